@@ -15,7 +15,14 @@ from tests.support.cluster import PASSWORD, Cluster, wait_for
 from tests.support.grown.watcher import Watcher
 from tests.support.mariadb import MariaDb
 
-OPTIONS: dict[str, Any] = {"charset": "utf8mb4", "read_timeout": 600, "client_flag": CLIENT.MULTI_STATEMENTS}
+OPTIONS: dict[str, Any] = {
+    "charset": "utf8mb4",
+    "read_timeout": 600,
+    "client_flag": CLIENT.MULTI_STATEMENTS,
+    "local_infile": True,
+    # MariaDB has no certificate here, and only one side would pay for TLS.
+    "ssl_disabled": True,
+}
 #: Log lines that tell of a fault.
 _SIGNS = (" ERROR ", "Traceback", "never retrieved", "Error: ")
 
@@ -56,6 +63,7 @@ class Ours:
         self._cluster = Cluster(directory, readers=0, config=config)
         self._read_bytes: dict[Path, int] = {}
         self._cluster.start()
+        self._cluster.query("SET PERSIST max_connections = 5000")
 
     def watch(self) -> None:
         self._stop_watching()

@@ -10,6 +10,7 @@ from tests.support.grown.kinds import (
     lists,
     literals,
     nesting,
+    ordinary,
     parameters,
     patterns,
     programs,
@@ -22,7 +23,7 @@ THEMES = {
     module.__name__.rpartition(".")[2]: module.kinds
     for module in (
         literals, lists, chains, nesting, functions, patterns, words, parameters, sessions, writes,
-        definitions, programs,
+        definitions, programs, ordinary,
     )
 }  # fmt: skip
 
