@@ -216,6 +216,8 @@ ERRORS: dict[int, tuple[str, str]] = {
     1213: ("40001", "Deadlock found when trying to get lock; try restarting transaction"),
     1214: ("HY000", "The used table type doesn't support FULLTEXT indexes"),
     1215: ("HY000", "Cannot add foreign key constraint"),
+    1216: ("23000", "Cannot add or update a child row: a foreign key constraint fails"),
+    1217: ("23000", "Cannot delete or update a parent row: a foreign key constraint fails"),
     1223: ("HY000", "Can't execute the query because you have a conflicting read lock"),
     1221: ("HY000", "Incorrect usage of %s and %s"),
     1222: ("21000", "The used SELECT statements have a different number of columns"),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from aurora_mysql.catalog.model import ForeignKey, Table
 from aurora_mysql.catalog.values import render_key
@@ -12,14 +12,16 @@ from aurora_mysql.engine.new_columns import referring_values
 from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.engine.transaction.row_needs import checks_parents
 from aurora_mysql.engine.waiting import Turn
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.admin.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.ddl.foreign_keys import foreign_key_text
 from aurora_mysql.sql.dml.table_writer import TableWriter
 from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.rights import SOME_ON_TABLE
 
 #: Cascades that may follow from each other.
 DEPTH = 15
@@ -61,7 +63,7 @@ async def need_parents(
     the rows of one statement that only inserts, which parents were found (and are locked).
 
     Raises:
-        MySQLError: 1452 when one is missing.
+        MySQLError: 1452 or 1216 when one is missing.
     """
     if not table.foreign_keys or not checks_parents(ctx):
         return
@@ -76,9 +78,22 @@ async def need_parents(
         parent = pc.engine.catalog.table(fk.ref_database, fk.ref_table)
         own = parent is not None and parent.id == table.id and _refers(table, fk.ref_columns, row, values)
         if not own and (parent is None or await _parent(tx, parent, fk, values) is None):
-            raise mysql_error(1452, foreign_key_text(table, fk))
+            parents = [(key.ref_database, key.ref_table) for key in table.foreign_keys]
+            raise _refusal(pc, ctx, 1452, foreign_key_text(table, fk), parents)
         if known is not None and not own:
             known.add((fk.name, values))
+
+
+def _refusal(
+    pc: PlanContext, ctx: SessionContext, errno: int, text: str, others: Iterable[tuple[str, str]]
+) -> MySQLError:
+    """1451 or 1452 with the `text` of a foreign key, or one that tells nothing, for who has no right on one of the
+    `others`, the tables at the other end of such keys."""
+    catalog = pc.engine.catalog
+    accounts = accounts_of(catalog, ctx)
+    if all(has_privilege(catalog, accounts, SOME_ON_TABLE, *table) for table in others):
+        return mysql_error(errno, text)
+    return mysql_error({1451: 1217, 1452: 1216}[errno])
 
 
 async def columns_have_parents(
@@ -125,7 +140,8 @@ async def parent_changes(
     """Before `old` goes (`new` None) or changes: do what its children's foreign keys say.
 
     Raises:
-        MySQLError: 1451 for RESTRICT and NO ACTION, and below 15 cascades; 1452 and 1761 for what a cascade changes.
+        MySQLError: 1451 or 1217 for RESTRICT and NO ACTION, and below 15 cascades; 1452, 1216 and 1761 for what a
+            cascade changes.
     """
     children = pc.engine.catalog.referencing.get((table.database, table.name))
     if not children or table.temporary or not checks_parents(ctx):
@@ -146,7 +162,8 @@ async def parent_changes(
                 continue
             action = fk.on_delete if new is None else fk.on_update
             if action not in ("CASCADE", "SET NULL") or depth >= DEPTH:
-                raise mysql_error(1451, foreign_key_text(child, fk))
+                others = [(other.database, other.name) for other, _ in children]
+                raise _refusal(pc, ctx, 1451, foreign_key_text(child, fk), others)
             if action == "CASCADE" and new is None:
                 await parent_changes(pc, ctx, tx, child, row, None, depth + 1)
                 tx.delete(child, row)

@@ -161,7 +161,7 @@ class RowInserter:
             for row in rows:
                 await self._parents_exist(row)
         except MySQLError as error:
-            if error.errno != 1452:
+            if error.errno not in (1216, 1452):
                 raise
             return False
         return True

@@ -32,7 +32,7 @@ _ZERO_TEXT = {"char", "varchar", "tinytext", "text", "mediumtext", "longtext", "
 _ZERO_TEXT |= {"tinyblob", "blob", "mediumblob", "longblob"}
 
 #: IGNORE turns these into warnings and skips the row (or, for conversions, stores the nearest value).
-IGNORABLE = frozenset((1048, 1062, 1364, 1369, 1451, 1452, 1526, 1748, 3819))
+IGNORABLE = frozenset((1048, 1062, 1216, 1217, 1364, 1369, 1451, 1452, 1526, 1748, 3819))
 
 
 def ignorable(error: MySQLError) -> bool:

@@ -88,6 +88,21 @@ SCRIPTS: dict[str, Script] = {
         ("ann", "CREATE TABLE own.child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES shop.item (id))", None),
         ("admin", "DROP TABLE own.child", None),
     ],
+    "what a foreign key ties to a table is told to who has some right there": [
+        ("admin", "CREATE TABLE own.child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES shop.item (id))", None),
+        ("ann", "INSERT INTO own.child VALUES (9)", 1216),
+        ("ann", "INSERT IGNORE INTO own.child VALUES (9)", None),
+        ("ann", "SHOW WARNINGS", [
+            ("Warning", 1216, "Cannot add or update a child row: a foreign key constraint fails"),
+        ]),
+        ("ann", "INSERT INTO own.child VALUES (1)", None),
+        ("admin", "CREATE USER bob", None),
+        ("admin", "GRANT DELETE ON shop.item TO ann, bob", None),
+        ("ann", "INSERT INTO own.child VALUES (9)", 1452),
+        ("ann", "DELETE FROM shop.item", 1451),
+        ("bob", "DELETE FROM shop.item", 1217),
+        ("admin", "DROP TABLE own.child", None),
+    ],
     "a table made of a query gets rows": [
         ("admin", "GRANT CREATE ON shop.* TO ann", None),
         ("ann", "CREATE TABLE shop.a (id INT)", None),
