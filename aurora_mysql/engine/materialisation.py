@@ -42,6 +42,8 @@ _CHANGE = "catalog+"
 _NEVER = "1TB"
 #: A checkpoint writes this at least.
 _CHECKPOINT_BYTES = 4 << 20
+#: Of the disk's free space when the instance starts; DuckDB takes as much of a disk that it sees.
+_SPILL_SHARE = 0.9
 #: Of DuckDB's own threads.
 _WORKERS_NICE = 5
 
@@ -98,6 +100,9 @@ class Materialisation:
         if root is not None or hydrating is not None:
             name_of = own_files.mount(connection, root, spill, None if hydrating is None else (path, hydrating))
         connection.execute(f"SET temp_directory = '{_escape(str(spill) if root is None else name_of(spill))}'")
+        if root is not None:  # DuckDB sees no disk behind our files, and would spill until it is full
+            most_bytes = int(shutil.disk_usage(spill).free * _SPILL_SHARE)
+            connection.execute(f"SET max_temp_directory_size = '{most_bytes} bytes'")
         self._attach(name_of(path))
         connection.execute("SET GLOBAL TimeZone = 'UTC'")
         connection.execute("SET GLOBAL python_enable_replacements = false")

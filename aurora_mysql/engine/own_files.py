@@ -95,8 +95,18 @@ class _OwnFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def info(self, path: str, **_: Any) -> dict[str, Any]:
         file = _path(path)
-        kind = "directory" if file.is_dir() else "file"
-        return {"name": str(file), "size": file.stat().st_size, "type": kind}
+        if file.is_dir():
+            return {"name": str(file), "size": 0, "type": "directory"}
+        return {"name": str(file), "size": self._plain_size(file), "type": "file"}
+
+    def _plain_size(self, file: Path) -> int:
+        """What DuckDB has written there: it compares that with what it reads."""
+        if self._hydrating is not None and file == self._hydrating[0]:
+            return self._hydrating[1].size()
+        stored_bytes = file.stat().st_size
+        if self._root is None:
+            return stored_bytes
+        return (SPILL if file.is_relative_to(self._spill) else DATABASE).plain_size(stored_bytes)
 
     def modified(self, path: str) -> datetime.datetime:
         return datetime.datetime.fromtimestamp(_path(path).stat().st_mtime, datetime.UTC)
