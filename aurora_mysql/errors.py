@@ -170,6 +170,11 @@ ERRORS: dict[int, tuple[str, str]] = {
         "You are using MySQL as an anonymous user and anonymous users are not allowed to change passwords",
     ),
     1133: ("42000", "Can't find any matching row in the user table"),
+    1135: (
+        "HY000",
+        "Can't create a new thread (errno %d); if you are not out of available memory, you can consult the manual for"
+        " a possible OS-dependent bug",
+    ),
     1136: ("21S01", "Column count doesn't match value count at row %d"),
     1138: ("22004", "Invalid use of NULL value"),
     1139: ("42000", "Got error '%s' from regexp"),
@@ -499,6 +504,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     3163: ("HY000", "Authorization ID '%s'@'%s' already exists."),
     3165: ("42000", "A path expression is not a path to a cell in an array."),
     3167: ("HY000", "The '%s' feature is disabled"),
+    3170: ("HY000", "Memory capacity of %d bytes for '%s' exceeded. %s"),
     3523: ("HY000", "Unknown authorization ID `%s`@`%s`"),
     3530: ("HY000", "`%s`@`%s` is not granted to `%s`@`%s`"),
     3628: (

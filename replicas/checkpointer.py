@@ -9,6 +9,7 @@ from pathlib import Path
 
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoint import CheckpointStore
 from replicas.proof import prove
 
@@ -55,6 +56,8 @@ class Checkpointer:
             if proof_s > _SHORT_S:
                 self._rests_until_s = time.monotonic() + proof_s / _PROOF_SHARE
             checkpoint = await asyncio.to_thread(self._store.publish, target, lsn, time_us=time_us)
+        except OSError as error:
+            raise StorageError(f"the system refuses what a checkpoint needs: {error}") from error
         finally:
             target.unlink(missing_ok=True)
         elapsed_s = time.monotonic() - began_s

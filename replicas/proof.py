@@ -18,6 +18,7 @@ from aurora_mysql import own_process
 from aurora_mysql.catalog.physical import quote
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.materialisation import open_read_only
+from aurora_mysql.engine.memory_limit import MemoryLimit
 from aurora_mysql.errors import StorageError
 from aurora_mysql.private_files import keep_files_private
 from aurora_mysql.redaction import redacted
@@ -25,7 +26,7 @@ from aurora_mysql.redo.catalog_codec import decode_catalog
 
 #: Everybody else comes first.
 _NICE = 19
-_MEMORY_MB = 256
+_MEMORY_BYTES = 256 << 20
 
 
 async def prove(copy: Path, lsn: int, time_us: int, root: RootKey | None) -> float:
@@ -58,7 +59,7 @@ async def prove(copy: Path, lsn: int, time_us: int, root: RootKey | None) -> flo
 def check(copy: Path, lsn: int, time_us: int, root: RootKey | None) -> None:
     """As :func:`prove`, in this process, which DuckDB may end. Raises duckdb.Error for what can't be read, too."""
     with open_read_only(copy, root) as connection:
-        connection.execute(f"SET memory_limit = '{_MEMORY_MB}MB'")
+        memory = MemoryLimit(connection, _MEMORY_BYTES)
         meta = dict(connection.execute("SELECT k, v FROM aurora_meta").fetchall())
         found = (
             connection.execute("SELECT lsn FROM aurora_applied").fetchall()[0][0],
@@ -68,8 +69,18 @@ def check(copy: Path, lsn: int, time_us: int, root: RootKey | None) -> None:
             raise StorageError(f"it ends with the commit {found}, not {(lsn, time_us)}")
         catalog = decode_catalog(meta["catalog"])
         for name in sorted({table.storage_name for table in catalog.tables.values()}):
+            _read_whole(connection, memory, name)
+
+
+def _read_whole(connection: duckdb.DuckDBPyConnection, memory: MemoryLimit, table: str) -> None:
+    while True:
+        try:
             # The hash needs every value, and every block that is read has its checksum tested.
-            connection.execute(f"SELECT bit_xor(hash(COLUMNS(*))) FROM main.{quote(name)}").fetchall()
+            connection.execute(f"SELECT bit_xor(hash(COLUMNS(*))) FROM main.{quote(table)}").fetchall()
+            return
+        except duckdb.Error as error:
+            if not memory.widen_for(error):
+                raise
 
 
 def main() -> int:

@@ -25,13 +25,14 @@ class BytesLiteral(bytes):
     __slots__ = ()
 
     @classmethod
-    def of_digits(cls, digits: str) -> BytesLiteral:
-        """The value of ``0x`` and hexadecimal digits, of which the first may be left out."""
+    def of_digits(cls, digits: str) -> bytes:
+        """The value of ``0x`` and hexadecimal digits, of which the first may be left out. What is far too long for a
+        number is plain bytes, which nobody has to copy."""
         digits = digits if len(digits) % 2 == 0 else "0" + digits
         if len(digits) <= _SLICE_DIGITS:
             return cls.fromhex(digits)
         slices = (digits[at : at + _SLICE_DIGITS] for at in range(0, len(digits), _SLICE_DIGITS))
-        return cls(b"".join(map(bytes.fromhex, slices)))
+        return b"".join([bytes.fromhex(part) for part in slices])
 
 
 class Problems:

@@ -25,6 +25,8 @@ TEXT_BYTES = {
 #: A text that may stand for a member of an ENUM or SET by its number.
 _INDEX = re.compile(r"[0-9]{1,20}")
 
+_FOUR_BYTES = re.compile("[\U00010000-\U0010ffff]")
+
 
 def _checked_text(column: Column) -> Callable[[str], str | None] | None:
     """A function that gives the offending rest of a text the character set can't hold (None: fine), or None."""
@@ -32,7 +34,7 @@ def _checked_text(column: Column) -> Callable[[str], str | None] | None:
     if charset is None or charset.codec in ("utf8", "binary"):
         return None
     if charset.codec == "utf8mb3":
-        return lambda text: next((text[i:] for i, c in enumerate(text) if c > "\uffff"), None)
+        return lambda text: None if (found := _FOUR_BYTES.search(text)) is None else text[found.start() :]
     codec = charset.codec
 
     def check(text: str) -> str | None:

@@ -24,6 +24,7 @@ from aurora_mysql.cluster.status_document import ask_instances
 from aurora_mysql.cluster.status_text import status_text
 from aurora_mysql.errors import AuroraError, KeyUnavailableError
 from aurora_mysql.private_files import keep_files_private
+from aurora_mysql.threads import ThreadPool
 
 log = logging.getLogger(__name__)
 
@@ -102,6 +103,7 @@ def _start(options: argparse.Namespace) -> int:
 
     async def run() -> None:
         loop = asyncio.get_running_loop()
+        loop.set_default_executor(ThreadPool(4, "aside"))
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, stop.set)
         loop.add_signal_handler(signal.SIGHUP, _outlive_terminal)

@@ -31,6 +31,7 @@ from aurora_mysql.errors import (
     AuroraError,
     CheckpointHeldUpError,
     ConfigError,
+    FencedError,
     KeyUnavailableError,
     StorageError,
     UnappliableError,
@@ -53,6 +54,7 @@ from aurora_mysql.storage.layout import default_layout
 from aurora_mysql.storage.reader import VolumeReader
 from aurora_mysql.storage.retention import Retention, floor_of_log
 from aurora_mysql.storage.volume import Volume
+from aurora_mysql.threads import ThreadPool
 from replicas.checkpointer import Checkpointer
 from replicas.lag import LagMeter
 from replicas.receiver import Receiver
@@ -62,6 +64,8 @@ log = logging.getLogger(__name__)
 
 #: How long `status` waits to hear of the disks how full they are.
 _DISKS_PATIENCE_S = 0.2
+#: Nobody is taken for hung, and replaced, in so short a time.
+_AWAKE_S = 0.2
 _EXIT_FENCED = 3
 _EXIT_FAILED = 4
 
@@ -171,6 +175,7 @@ class Instance:
     async def run(self) -> None:
         """Serve until told to stop."""
         loop = asyncio.get_running_loop()
+        loop.set_default_executor(ThreadPool(min(32, (os.cpu_count() or 1) + 4), "aside", least=2))
         loop.add_signal_handler(signal.SIGTERM, self._stopping.set)
         loop.add_signal_handler(signal.SIGINT, self._stopping.set)
         self.directory.announce(self.spec.id, await self._control.start())
@@ -193,7 +198,19 @@ class Instance:
         while True:
             self.loop_watch.turn()
             self.garbage.turn()
+            if self._server is not None:
+                self._stay_awake()
             await asyncio.sleep(TURN_S)
+
+    def _stay_awake(self) -> None:
+        """A writer that has stood still may have been replaced meanwhile: it proves its epoch before it answers."""
+        now_s = time.monotonic()
+        if now_s > self.server.awake_until_s and self.volume is not None:
+            try:
+                self.volume.prove_epoch()
+            except FencedError as error:
+                self.fenced(str(error))
+        self.server.awake_until_s = now_s + _AWAKE_S
 
     async def _start(self) -> None:
         config = self.config
@@ -241,6 +258,7 @@ class Instance:
         executor = Executor(services)
         self._scheduler = EventScheduler(executor)
         self._server = SqlServer(executor, services, self._session_settings())
+        self._server.on_waking = self._stay_awake
         await self._server.add_listener(self.spec.host, self.spec.port)
         self._status = "available"
         self.loop_watch.serving = True

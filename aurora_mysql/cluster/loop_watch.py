@@ -33,7 +33,7 @@ _OF_COMMANDS = (Connection._run.__code__, Connection._command.__code__)
 _OWN = ("aurora_mysql.", "replicas.")
 _NO_CODE = "it ran no code of ours, and waited for a processor or for another thread's long call"
 #: Threads that are in these modules have nothing to do.
-_WAITING = ("concurrent.futures.thread", "threading", "queue", "selectors")
+_WAITING = ("concurrent.futures.thread", "threading", "queue", "selectors", "aurora_mysql.storage.runtime")
 _MOST_OTHERS = 3
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
+import socket
 import sys
 from collections.abc import Callable
 
@@ -110,10 +112,22 @@ async def start(
         for spec in state.members:
             say(f"instance {spec.id}: {spec.host}:{spec.port}")
         say("ready")
+        _tell_service_manager()
     ready.cancel()
     await running
     if supervisor.suspended and supervisor.key_guard is not None:
         raise KeyUnavailableError(f"the cluster had stopped before: {supervisor.key_guard.reason}")
+
+
+def _tell_service_manager() -> None:
+    """systemd waits to hear that clients may come (sd_notify), and so do services that are ordered after this one."""
+    address = os.environ.get("NOTIFY_SOCKET")
+    if address:
+        try:
+            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+                manager.sendto(b"READY=1", "\0" + address[1:] if address[0] == "@" else address)
+        except OSError as error:
+            log.warning("the service manager can't be told that the cluster is ready: %s", error)
 
 
 def _key(

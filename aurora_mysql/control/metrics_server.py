@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 
 from aurora_mysql.control.connections import ConnectionServer
 from aurora_mysql.control.families import Family
+from aurora_mysql.threads import ThreadPool
 
 log = logging.getLogger(__name__)
 
@@ -25,7 +25,7 @@ class MetricsServer:
     def __init__(self, measure: Callable[[], Sequence[Family]]) -> None:
         self._measure = measure
         self._server = ConnectionServer("metrics", self._serve, most=_MOST)
-        self._writing = ThreadPoolExecutor(1, thread_name_prefix="metrics")
+        self._writing = ThreadPool(1, "metrics")
 
     async def start(self, host: str, port: int) -> int:
         """Listen; returns the port, a free one for 0. Raises OSError."""

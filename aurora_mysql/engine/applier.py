@@ -10,10 +10,12 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from itertools import repeat
 from typing import Any
 
+import duckdb
 import msgpack
 import pyarrow as pa
 
@@ -21,6 +23,7 @@ from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.catalog.physical import quote
 from aurora_mysql.engine.arrow_rows import ArrowLayout
 from aurora_mysql.engine.buffer import CHANGE_ROWS
+from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.crashed_tables import CrashedTables
 from aurora_mysql.engine.fetched import fetch_all
 from aurora_mysql.engine.give_way import give_way
@@ -183,7 +186,7 @@ class Applier:
             pass
 
     def _applied(self, commits: Sequence[Commit], counters: bytes | None, hurry: bool) -> bool:
-        """:meth:`apply`; False when a table was given up, and nothing else has happened."""
+        """:meth:`apply`; False when a table was given up or more memory was granted, and nothing else has happened."""
         con = self._duck.root
         catalog = self.catalog
         rows = 0
@@ -232,15 +235,19 @@ class Applier:
             # Not by an UPDATE: DuckDB does not checkpoint beside a transaction that may need what it replaced.
             con.execute(parsed(con, "DELETE FROM vol.main.aurora_applied"))
             con.execute(parsed(con, "INSERT INTO vol.main.aurora_applied VALUES ($1)"), [commits[-1].lsn])
-            con.execute(parsed(con, "COMMIT"))
+            with self._duck.memory.lifted() if self._may_lack_memory(commits) else nullcontext():
+                con.execute(parsed(con, "COMMIT"))
         except Exception as error:
             self._ahead = None
-            con.execute("ROLLBACK")
+            with suppress(duckdb.TransactionException):  # a COMMIT that fails has ended it
+                con.execute("ROLLBACK")
             for layout in self._layouts.values():
                 layout.close()
             self._layouts.clear()
             lsns, at = range(commits[0].lsn, commits[-1].lsn + 1), self._at
             self._at = None
+            if self._duck.memory.widen_for(error):
+                return False
             if at is not None and self.crashed.gives_up(error, lsns):
                 self.crashed.add(at)
                 table = catalog.tables_by_id.get(at)
@@ -263,6 +270,12 @@ class Applier:
             self.held_bytes = self._duck.held_bytes()
         return True
 
+    def _may_lack_memory(self, commits: Sequence[Commit]) -> bool:
+        """To lift the limit takes a millisecond, which a small batch with DuckDB to itself is spared."""
+        if self._duck.is_read or any([commit.schema is not None or is_large(commit) for commit in commits]):
+            return True
+        return not self._duck.memory.is_ample(self.held_bytes + sum([commit.size_bytes for commit in commits]))
+
     @property
     def to_free_bytes(self) -> int:
         """Memory that a checkpoint would give back, roughly."""
@@ -276,11 +289,12 @@ class Applier:
             CheckpointHeldUpError: not as long as a transaction is open that began before a schema change.
         """
         con = self._duck.root
-        con.execute("BEGIN")
-        self._duck.put_meta({"commit_time_us": self.applied_time_us.to_bytes(8, "little")})
-        if self._filed_version != self.catalog.version:
-            self._duck.put_catalog(self.catalog)
-        con.execute("COMMIT")
+        with self._duck.memory.lifted():
+            con.execute("BEGIN")
+            self._duck.put_meta({"commit_time_us": self.applied_time_us.to_bytes(8, "little")})
+            if self._filed_version != self.catalog.version:
+                self._duck.put_catalog(self.catalog)
+            con.execute("COMMIT")
         self._filed_version = self.catalog.version
         self._duck.checkpoint()
         self.rows_since_checkpoint = 0

@@ -13,7 +13,6 @@ import logging
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 
@@ -21,6 +20,7 @@ from aurora_mysql.engine.applier import Applier
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.errors import CheckpointHeldUpError, StorageError
 from aurora_mysql.redo.record import Commit, SchemaChange
+from aurora_mysql.threads import ThreadPool
 
 log = logging.getLogger(__name__)
 
@@ -35,6 +35,8 @@ _MOST_INTERVALS = 4
 _LARGE_PART = 8
 #: The event loop takes note of so many applied rows at once, which takes up to a millisecond.
 _ROWS_A_TURN = 250
+#: Larger rows count as several, so that bounds in rows are bounds in bytes.
+_ROW_BYTES = 512
 
 
 def commit_rows(commit: Commit) -> int:
@@ -42,7 +44,7 @@ def commit_rows(commit: Commit) -> int:
     rows = 0
     for change in commit.changes:
         rows += len(change.upserts) + len(change.deletes)
-    return rows
+    return max(rows, commit.size_bytes // _ROW_BYTES) if rows else 0
 
 
 class ApplyQueue:
@@ -80,7 +82,7 @@ class ApplyQueue:
         self.applied_lsn = applier.applied_lsn
         self.checkpointed_lsn = applier.applied_lsn
         self.checkpointed_time_us = applier.applied_time_us
-        self._thread = ThreadPoolExecutor(1, thread_name_prefix="applier")
+        self._thread = ThreadPool(1, "applier")
         self._work = asyncio.Event()
         self._urgent = asyncio.Event()
         self._waiters: list[tuple[int, int, asyncio.Future[None]]] = []

@@ -83,6 +83,13 @@ class RedoBuffer:
         """A point that :meth:`rollback_to` returns to."""
         return len(self._undo)
 
+    def mark_towards(self, mark: int, steps: int) -> int:
+        """A mark between two rows, some `steps` before the present one, and not before `mark`."""
+        at = max(mark, len(self._undo) - steps)
+        while at > mark and self._undo[at][1] is not self._undo[at][0].rows:
+            at -= 1
+        return at
+
     def rollback_to(self, mark: int) -> list[tuple[TableKeys, Key, Row]]:
         """Undo what came after `mark`. Returns the insertions that are gone: key and image."""
         gone: list[tuple[TableKeys, Key, Row]] = []

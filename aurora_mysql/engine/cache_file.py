@@ -13,11 +13,11 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Iterable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 from aurora_mysql.engine.private_file import SEAL_BYTES, DamagedError, PrivateFile, disk_has_room
+from aurora_mysql.threads import ThreadPool
 
 log = logging.getLogger(__name__)
 
@@ -48,7 +48,7 @@ class CacheFile:
         self._unwritten: dict[int, bytes] = {}
         self._unwritten_bytes = 0
         self._is_writing = False
-        self._thread: ThreadPoolExecutor | None = None
+        self._thread = ThreadPool(1, "cache-file")
         self._failed = not self._most_extents
         #: What was made of the contents that were read last, by place; so many bytes of them are kept.
         self.recent: dict[int, Any] = {}
@@ -87,8 +87,6 @@ class CacheFile:
             writes = self._unwritten_bytes >= _WRITE_BYTES and not self._is_writing
             self._is_writing = self._is_writing or writes
         if writes:
-            if self._thread is None:
-                self._thread = ThreadPoolExecutor(1, thread_name_prefix="cache-file")
             self._thread.submit(self._write)
         return place
 
@@ -133,8 +131,7 @@ class CacheFile:
     def close(self) -> None:
         """Give the disk's space back."""
         self._failed = True
-        if self._thread is not None:
-            self._thread.shutdown(wait=True)
+        self._thread.shutdown(wait=True)
         if self._file is not None:
             self._file.close()
             self._file = None

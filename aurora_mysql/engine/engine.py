@@ -13,7 +13,6 @@ import logging
 import subprocess
 import time
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -44,6 +43,7 @@ from aurora_mysql.engine.transaction.row_write import RowWrite
 from aurora_mysql.errors import MySQLError, StalePlanError, StorageError, mysql_error
 from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
 from aurora_mysql.storage.hydrating_file import HydratingFile
+from aurora_mysql.threads import ThreadPool
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.client_session import ClientSession
@@ -86,7 +86,7 @@ class Engine:
         )
         self._applier = Applier(self.duck, failed_before)
         # The gate bounds how many are busy with statements; what the engine itself asks for does not wait for those.
-        self.executor = ThreadPoolExecutor(_MOST_THREADS, thread_name_prefix="query")
+        self.executor = ThreadPool(_MOST_THREADS, "query", least=options.long_queries + 1)
         self.gate = QueryGate(options.query_threads, options.long_queries)
         self.left_calls = LeftCalls(self.executor)
         self.table_sizes = TableSizes(self.duck, self._applier, self.executor)
@@ -283,7 +283,7 @@ class Engine:
                 await self.apply_queue.wait(commit.lsn)
                 self._swap_catalog(commit.schema.delta, commit.lsn)
                 self._is_visible(commit)
-        if self.apply_queue.pending_rows > self.options.dirty_rows_limit:
+        if not self.apply_queue.has_room:
             await self.apply_queue.room()
 
     def passed_tables(self, lsn: int, base_lsn: int) -> frozenset[int]:

@@ -320,13 +320,15 @@ class TablePages(Generic[P, L]):
 class KeyPages(TablePages[KeyPage[int], PageLoad]):
     """The pages of one table with an integer key, by number: those in memory, and those it had no room for."""
 
-    __slots__ = ("cold_reads", "filed", "is_swept", "pages", "sweep")
+    __slots__ = ("cold_reads", "filed", "has_large_rows", "is_swept", "pages", "sweep")
 
     def __init__(self, use: MemoryUse, file: CacheFile) -> None:
         super().__init__(use, PAGE_KEYS)
         #: How often somebody has waited for DuckDB, since the last part of the table was brought behind that.
         self.cold_reads = 0
         self.is_swept = False
+        #: DuckDB had no memory for a stretch of them: only those are read that somebody waits for.
+        self.has_large_rows = False
         #: None before anything was brought so.
         self.sweep: Sweep | None = None
         self.pages: dict[int, KeyPage[int]] = {}

@@ -24,6 +24,7 @@ from aurora_mysql.catalog.convert_text import mysql_convert
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine import own_files
+from aurora_mysql.engine.memory_limit import MemoryLimit
 from aurora_mysql.errors import CheckpointHeldUpError
 from aurora_mysql.redo.catalog_codec import decode_catalog, decode_delta, encode_catalog, encode_delta
 from aurora_mysql.storage.hydrating_file import HydratingFile
@@ -81,7 +82,6 @@ class Materialisation:
             ":memory:",
             config={
                 "threads": threads,
-                "memory_limit": f"{memory_limit_bytes // (1024 * 1024)}MB",
                 "allow_unsigned_extensions": "false",
                 "autoinstall_known_extensions": "false",
                 "autoload_known_extensions": "false",
@@ -96,6 +96,7 @@ class Materialisation:
                 own = os.getpriority(os.PRIO_PROCESS, thread)
                 os.setpriority(os.PRIO_PROCESS, thread, own + _WORKERS_NICE)
         connection = self._root
+        self.memory = MemoryLimit(connection, memory_limit_bytes)
         name_of: Callable[[Path], str] = str
         if root is not None or hydrating is not None:
             name_of = own_files.mount(connection, root, spill, None if hydrating is None else (path, hydrating))
@@ -118,6 +119,7 @@ class Materialisation:
             allowed = ", ".join(f"'{_escape(str(path) + suffix)}'" for suffix in _SUFFIXES)
             connection.execute(f"SET allowed_paths = [{allowed}]")
         connection.execute("SET enable_external_access = false")
+        connection.execute("SET allowed_configs = ['memory_limit']")
         connection.execute("SET lock_configuration = true")
         self._pool: list[duckdb.DuckDBPyConnection] = []
         #: Guards the pool, and tells when no cursor is borrowed.
@@ -222,6 +224,11 @@ class Materialisation:
                 self._pool_lock.notify_all()
 
     @property
+    def is_read(self) -> bool:
+        """Whether anybody has a cursor."""
+        return self._borrowed > 0
+
+    @property
     def is_whole(self) -> bool:
         """Whether the file itself has everything that DuckDB finds in it."""
         return self._hydrating is None or not self._hydrating.missing
@@ -262,7 +269,8 @@ class Materialisation:
         if shutil.disk_usage(self.path.parent).free < self.held_bytes() + _CHECKPOINT_BYTES:
             raise CheckpointHeldUpError("the disk is full: no checkpoint until there is room")
         try:
-            self._root.execute("CHECKPOINT vol")
+            with self.memory.lifted():
+                self._root.execute("CHECKPOINT vol")
         except duckdb.TransactionException as error:
             raise CheckpointHeldUpError("an older transaction is open: no checkpoint until it has ended") from error
 

@@ -16,6 +16,7 @@ import duckdb
 _MOST_CHARACTERS = 400_000
 #: A text that is longer is hardly asked for again.
 _LONGEST = 20_000
+_SLICE_ITEMS = 10_000
 
 
 class ParsedStatements:
@@ -66,6 +67,11 @@ def ready(connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]
     Raises:
         duckdb.Error: DuckDB can't parse it.
     """
+    if list in map(type, params):
+        params = [
+            _listed(value) if type(value) is list and f"CAST(${number} AS BIGINT[])" in sql else value
+            for number, value in enumerate(params, 1)
+        ]
     if len(sql) <= _LONGEST:
         return parsed(connection, sql), list(params)
     written = [_written(value) for value in params]
@@ -76,6 +82,12 @@ def ready(connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]
         return found[0] if found[1] is None else str(written[int(found[1]) - 1])
 
     return f"FROM query({_quoted(_PLACES.sub(place, sql))})", []
+
+
+def _listed(numbers: list[int]) -> str:
+    """As a text that DuckDB casts by itself: it keeps the interpreter while it takes a list's items one by one."""
+    slices = [",".join(map(str, numbers[at : at + _SLICE_ITEMS])) for at in range(0, len(numbers), _SLICE_ITEMS)]
+    return f"[{','.join(slices)}]"
 
 
 def _written(value: Any) -> str | None:
@@ -90,7 +102,9 @@ def _written(value: Any) -> str | None:
         case float():
             return f"CAST('{value!r}' AS DOUBLE)"
         case str():
-            return None if "\0" in value else f"CAST({_quoted(value)} AS VARCHAR)"
+            return f"decode({_written(value.encode())})" if "\0" in value else f"CAST({_quoted(value)} AS VARCHAR)"
+        case bytes():
+            return f"from_hex('{value.hex()}')"
         case dt.datetime():
             return f"CAST('{value}' AS TIMESTAMP)" if value.tzinfo is None else None
         case dt.date():

@@ -79,13 +79,20 @@ class StoreLoads:
         """
         pages = stored.pages
         assert pages is not None
+        try:
+            await self._pages(stored, pages, numbers)
+        except duckdb.OutOfMemoryException:
+            pages.has_large_rows = True
+            await self._pages(stored, pages, numbers)
+
+    async def _pages(self, stored: TableRows, pages: KeyPages, numbers: Sequence[int] | range) -> None:
         loop = asyncio.get_running_loop()
         await self._warm(pages, numbers)
         await self._bulk_applied(stored)
         alone, last, is_cold = not self._waiting, None, next(pages.missing(numbers), None) is not None
         self._waiting += 1
         try:
-            if alone and (stretches := list(pages.missing(numbers))):
+            if (alone or pages.has_large_rows) and (stretches := list(pages.missing(numbers))):
                 # Who looks for rows here and there does not go on beside them.
                 last = stretches[0] if len(stretches) == 1 else None
                 self._load(stored, pages, stretches, stretches)
@@ -97,7 +104,7 @@ class StoreLoads:
         finally:
             self._waiting -= 1
         pages.cold_reads += is_cold
-        if pages.is_swept:
+        if pages.is_swept or pages.has_large_rows:
             return
         if pages.cold_reads >= _SWEEP_AFTER and self._store.file.has_room:
             pages.is_swept = True
@@ -128,7 +135,8 @@ class StoreLoads:
         loads = [PageLoad(*both, loop.create_future()) for both in zip(stretches, asked, strict=True)]
         for load in loads:
             pages.begin(load)
-        done = loop.run_in_executor(self._executor, self._read_stretches, stored.keys, loads)
+        read = self._read_one_by_one if pages.has_large_rows else self._read_stretches
+        done = loop.run_in_executor(self._executor, read, stored.keys, loads)
         for load in loads:
             load.done = done
             done.add_done_callback(partial(self._pages_read, stored, load))
@@ -176,6 +184,7 @@ class StoreLoads:
         except (duckdb.Error, StorageError) as error:
             log.info("rows of %s could not be read ahead: %s", stored.keys.table.name, error)
             pages.cold_reads = -_SWEEP_AGAIN_AFTER
+            pages.has_large_rows |= isinstance(error, duckdb.OutOfMemoryException)
         finally:
             pages.is_swept = False
 
@@ -231,6 +240,24 @@ class StoreLoads:
         bounds = [bound for load in loads for bound in (load.low, load.high)]
         rows: list[Row] = self._with_cursor(lambda cursor: fetch_all(cursor.execute(parsed(cursor, sql), bounds)))
         return PagesRead.of(rows, table.key_positions[0], {number for load in loads for number in load.asked})
+
+    def _read_one_by_one(self, keys: TableKeys, loads: Sequence[PageLoad]) -> PagesRead:
+        """For a range DuckDB unpacks 2,000 neighbours, however large; a single row it takes by its index."""
+        table, key = keys.table, quote(keys.table.key_columns[0])
+        names = ", ".join(quote(c.name) for c in table.columns)
+        source = f"FROM vol.main.{table.physical_name} WHERE {key}"
+
+        def read(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
+            within, one = f"SELECT {key} {source} BETWEEN $1 AND $2", f"SELECT {names} {source} = $1"
+            cursor.execute("BEGIN")
+            try:
+                found = [k for load in loads for k in cursor.execute(within, [load.low, load.high]).fetchall()]
+                return [row for k in found for row in fetch_all(cursor.execute(one, k))]
+            finally:
+                cursor.execute("ROLLBACK")
+
+        asked = {number for load in loads for number in load.asked}
+        return PagesRead.of(self._with_cursor(read), table.key_positions[0], asked)
 
     def _pages_read(self, stored: TableRows, load: PageLoad, done: asyncio.Future[PagesRead]) -> None:
         failed = done.cancelled() or done.exception() is not None

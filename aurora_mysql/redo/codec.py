@@ -168,6 +168,7 @@ def encode_commit(commit: Commit, changes: bytes | None = None, *, part_bytes: i
     else:
         tail = _packb(commit.counters, default=pack_value) + _packb(schema, default=pack_value)
         body = b"".join((_ARRAY_OF_4, _packb(commit.commit_time_us), changes, tail))
+    commit.size_bytes = len(body)
     # Arrow's buffers are compressed already, and were so on another thread.
     if len(body) >= COMPRESS_FROM_BYTES and not flags & (_ARROW | _ARROW_BEFORE):
         packed = _contexts.compressor.compress(body)
@@ -206,7 +207,9 @@ def decode_body(flags: int, body: bytes, pause: Callable[[], None] = _no_pause) 
             delta, statements = schema[:2]
             before = decode_delta(schema[2]) if len(schema) > 2 else None
             change = SchemaChange(decode_delta(delta), list(statements), before)
-        return Commit(commit_time_us=commit_time_us, changes=changes, counters=counters, schema=change)
+        return Commit(
+            commit_time_us=commit_time_us, changes=changes, counters=counters, schema=change, size_bytes=len(body)
+        )
     except (CorruptRecordError, VolumeFormatError):
         raise
     except Exception as error:

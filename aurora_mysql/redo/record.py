@@ -86,6 +86,7 @@ class Commit:
     `lsn` and `epoch` are given by the volume at append (0 before). `commit_time_us` is the writer's clock (Unix
     microseconds) at the append, and above that of every commit before. `counters` are next AUTO_INCREMENT values by
     table id. With both a schema and changes, the schema comes first: the changes are the first rows of tables it makes.
+    `size_bytes` is the length of its body, known once it was encoded or decoded.
     """
 
     lsn: int = 0
@@ -94,3 +95,4 @@ class Commit:
     changes: Sequence[TableChange] = ()
     counters: dict[int, int] = field(default_factory=dict)
     schema: SchemaChange | None = None
+    size_bytes: int = field(default=0, compare=False)

@@ -13,6 +13,7 @@ import asyncio
 import logging
 import socket
 import ssl
+import sys
 import time
 from collections.abc import Coroutine
 from enum import IntEnum
@@ -289,6 +290,8 @@ class Connection(asyncio.Protocol):
     def _command(self, payload: bytes) -> None:
         handler = self.handler
         assert handler is not None
+        if time.monotonic() > self.server.awake_until_s:
+            self.server.on_waking()
         try:
             answer = handler.dispatch(payload)
             if answer is not None:
@@ -403,6 +406,10 @@ class Connection(asyncio.Protocol):
     def send_internal_error(self, error: Exception | None = None) -> None:
         """For an exception nobody expected (None: the one being handled): the log gets all of it, the client that it
         happened."""
+        if isinstance(error or sys.exception(), MemoryError):
+            log.warning("connection %d: the system has no memory for its command", self.connection_id)
+            self.send_error(mysql_error(1041))
+            return
         log.error("connection %d: command failed unexpectedly", self.connection_id, exc_info=error or True)
         self.send_error(mysql_error(1815, "unexpected failure, see the server's log"))
 

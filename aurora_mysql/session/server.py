@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import time
 from collections import OrderedDict
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.model import User
@@ -25,6 +25,7 @@ from aurora_mysql.session.tls import Handshakes, LoginKey, server_context
 from aurora_mysql.sql.admin import descriptors
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.instance_services import InstanceServices
+from aurora_mysql.threads import ThreadPool
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +63,10 @@ class SqlServer:
         self.pace = Pace(self.loop)
         self.column_plans = ColumnsPlanCache()
         self.prepared_count = 0
-        self._pool = ThreadPoolExecutor(2, thread_name_prefix="login")
+        self._pool = ThreadPool(2, "login")
+        #: A command that comes later (by time.monotonic) may have been slept through: `on_waking` is called before it.
+        self.awake_until_s = math.inf
+        self.on_waking: Callable[[], None] = lambda: None
         login_key = LoginKey(settings.data_dir, settings.secrets_key)
         self.authenticator = Authenticator(
             executor.find_account,

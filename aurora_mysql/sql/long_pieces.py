@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from typing import Any
+
+from aurora_mysql.errors import mysql_error
 
 #: A text of more characters is read this way; a slice takes some 10 ms.
-SLICE_CHARS = 1 << 20
+SLICE_CHARS = 1 << 18
 
 #: What stands within quotes, in whole escapes and doubled quotes: by the quote, and whether a backslash is an escape.
 _RUNS = {
@@ -16,8 +19,10 @@ _RUNS = {
     for quote in "'\""
     for backslash in (True, False)
 }
-#: What pieces begin with that may be very long.
-_MAY_BE_LONG = "'\"xX0/"
+#: Of a name or a number.
+_LONGEST_WORD = 1 << 17
+_SPACES = re.compile(rf"\s{{1,{_LONGEST_WORD}}}")
+_LINE_COMMENT = re.compile(r"\#|--[\s\x00-\x1f]")
 _DIGITS = re.compile(r"[0-9A-Fa-f]*+")
 
 
@@ -37,25 +42,44 @@ class LongPiece:
         return self._end
 
 
-def sliced(match: Callable[[str, int], re.Match[str] | None], *, backslash: bool) -> Callable[[str, int], LongPiece]:
-    """As `match`, the pieces' expression, which reads what is short. `backslash`: it begins an escape."""
+def sliced(
+    match: Callable[[str, int, int], re.Match[str] | None], *, backslash: bool
+) -> Callable[[str, int], LongPiece]:
+    """As `match`, the pieces' expression, which reads what is short. `backslash`: it begins an escape. It raises 1059
+    for a name, and 1367 for a number, that takes long to read."""
 
-    def piece(sql: str, at: int) -> LongPiece:
+    def piece(sql: str, at: int) -> Any:
         first = sql[at]
-        if first not in _MAY_BE_LONG:
-            return match(sql, at)  # type: ignore[return-value]
-        end, kind = None, ""
+        end, kind = None, "space"
         if first in "'\"":
             kind, end = "string", string_end(sql, at, backslash=backslash)
-        elif first in "xX0" and sql[at + 1 : at + 2] in ("'", "x"):
+            if end is None:
+                return LongPiece("op", first, at + 1)
+        elif first in "xXbB0" and sql[at + 1 : at + 2] in ("'", "x", "b"):
             kind, end = "raw", _digits_end(sql, at)
-        elif sql.startswith("/*", at) and not sql.startswith("/*!", at):
-            kind, end = "comment", sql.find("*/", at + 2) + 2
-        if end is None or end < at + 2:
-            return match(sql, at)  # type: ignore[return-value]
-        return LongPiece(kind, sql[at:end], end)
+        elif first == "/" and sql.startswith("/*", at) and not sql.startswith("/*!", at):
+            kind, end = "comment", _behind(sql, "*/", at + 2)
+        elif first in "#-" and _LINE_COMMENT.match(sql, at):
+            end = _behind(sql, "\n", at) or len(sql)
+        elif first.isspace() and (spaces := _SPACES.match(sql, at)):
+            end = spaces.end()
+        if end is not None:
+            return LongPiece(kind, sql[at:end], end)
+        found = match(sql, at, at + 2 * _LONGEST_WORD)
+        if found is not None and found.end() - at > _LONGEST_WORD:
+            shown = sql[at : at + 100]
+            raise mysql_error(1367, "double", shown) if found.lastgroup == "number" else mysql_error(1059, shown)
+        return found
 
     return piece
+
+
+def _behind(sql: str, mark: str, at: int) -> int | None:
+    """Where the first `mark` from `at` on has ended."""
+    for start in range(at, len(sql), SLICE_CHARS):
+        if (found := sql.find(mark, start, start + SLICE_CHARS + len(mark))) >= 0:
+            return found + len(mark)
+    return None
 
 
 def string_end(sql: str, at: int, *, backslash: bool) -> int | None:
@@ -80,7 +104,7 @@ def _digits_end(sql: str, at: int) -> int | None:
         if found.end() < stop + SLICE_CHARS:
             break
         stop = found.end()
-    if found is None or stop == at + 2:
+    if found is None or found.end() - at < _LONGEST_WORD - 1:
         return None
     stop = found.end()
     if sql[at + 1] == "'":

@@ -23,11 +23,12 @@ from aurora_mysql.sql.long_lists import CASE_OF_LIST, EACH
 from aurora_mysql.sql.long_pieces import SLICE_CHARS
 from aurora_mysql.sql.missing_items import check_items
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.statement import double_text, split
+from aurora_mysql.sql.statement import MOST_PIECES, double_text, split, too_many_pieces
 
 #: Sentinel literals: recognised by this number, made unlike anything a client writes.
 _BASE = 918_273_645_000_000_000
 _STRING = "\x01lit"
+_LONG_DIGITS = 1000
 
 #: In the meta of an ``IN``: its literals are one, which stands for a list of values, the parameter with this index.
 LISTED = "listed"
@@ -62,6 +63,8 @@ def parse_shape(shape: Shape, text: str) -> ParsedShape:
     Every literal node carries its parameter's index in ``meta["param"]`` and its own text again. An INSERT of
     several rows has ``meta["row_count"]`` and ``meta["params_per_row"]``.
     """
+    if len(shape.pieces) > MOST_PIECES:
+        raise too_many_pieces()
     check_items(shape.pieces, text)
     check_syntax(shape.pieces, text)
     check_depth(shape.pieces)
@@ -79,6 +82,7 @@ def parse_shape(shape: Shape, text: str) -> ParsedShape:
         else:
             pieces[at] = number if kind in "iI" else number + (".5" if kind in "dD" else "e0")
             sentinels[pieces[at]] = index
+    long_bytes = _take_long_bytes(pieces) if max(map(len, pieces)) > _LONG_DIGITS else {}
     _name_calls(pieces)
     _order_options(pieces)
     into = _take_into(pieces)
@@ -86,6 +90,8 @@ def parse_shape(shape: Shape, text: str) -> ParsedShape:
     fixed: set[int] = set()
     seen: set[int] = set()
     for node in tree.walk():
+        if long_bytes and isinstance(node, exp.HexString):
+            node.args["this"] = long_bytes.get(node.this, node.this)
         for name, value in node.args.items():
             if not isinstance(value, str) or value not in sentinels:
                 continue
@@ -118,6 +124,16 @@ def parse_shape(shape: Shape, text: str) -> ParsedShape:
         tree.meta["params_per_row"] = shape.row_params
         tree.meta["tail_params"] = shape.tail_params
     return tree, fixed
+
+
+def _take_long_bytes(pieces: list[str]) -> dict[str, str]:
+    """Put sentinels for long hexadecimal literals, of which the parser would make numbers. Their digits by sentinel."""
+    found = {}
+    for at, piece in enumerate(pieces):
+        if len(piece) > _LONG_DIGITS and piece.startswith(("x'", "X'", "0x")):
+            sentinel = f"{at:0{_LONG_DIGITS}}"  # longer than all that stay
+            found[sentinel], pieces[at] = piece[2:] if piece[0] == "0" else piece[2:-1], f"x'{sentinel}'"
+    return found
 
 
 def _takes_list(node: exp.Expr, index: int) -> bool:

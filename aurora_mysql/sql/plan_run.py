@@ -72,7 +72,7 @@ async def _run_inside(
         if error.errno == 1213 or (error.errno == 1205 and _rolls_back_on_timeout(services, ctx)):
             await verbs.rollback(ctx)
         else:
-            transaction.rollback_to_mark(mark)
+            await transaction.go_back_to(mark)
         raise
     except BaseException:
         transaction.rollback_to_mark(mark)
@@ -141,7 +141,7 @@ def _going_back(transaction: Transaction, mark: Mark) -> Callable[[], Awaitable[
 
     async def abandon() -> None:
         if transaction.active:
-            transaction.rollback_to_mark(mark)
+            await transaction.go_back_to(mark)
 
     return abandon
 

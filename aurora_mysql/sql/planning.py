@@ -118,11 +118,11 @@ class Planning:
     @staticmethod
     def is_heavy(statement: Statement) -> bool:
         """Whether planning it would hold up the event loop."""
-        return len(statement.text) > LONG_TEXT or len(statement.pieces) > MANY_PIECES
+        return len(statement.pieces) > MANY_PIECES or max(len(statement.text), statement.chars) > LONG_TEXT
 
     async def plan_aside(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
         """As :meth:`plan`, of a heavy statement: on a thread, while the event loop turns."""
-        chars = len(statement.text)
+        chars = statement.chars
         shape = key = None
         if statement.verb in SHAPED:
             shape = await self._threads.run(ctx, chars, partial(_hashed_shape, statement))

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import ctypes
+import errno
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -18,6 +19,7 @@ from aurora_mysql.deep_stack import too_deep
 from aurora_mysql.engine.locks import Interruptible
 from aurora_mysql.engine.waiting import in_task
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.threads import NoThreadError, start_thread
 
 _Made = TypeVar("_Made")
 
@@ -43,7 +45,7 @@ class PlanningThreads:
         """What `work` makes of a text of so many characters. It must not change what others see.
 
         Raises:
-            MySQLError: 1317 when `ctx` is interrupted; whatever `work` raises.
+            MySQLError: 1317 when `ctx` is interrupted, 1135 without a thread; whatever `work` raises.
         """
         await in_task()
         if ctx.kill_query:
@@ -67,9 +69,13 @@ class PlanningThreads:
             if not job.made.done():
                 if self._running and self._running_chars + job.chars > self._most_chars:
                     return
-                self._running += 1
-                self._running_chars += job.chars
-                threading.Thread(target=job.run, name="planning", daemon=True).start()
+                try:
+                    start_thread(job.run, "planning")
+                except NoThreadError:
+                    job.made.set_exception(mysql_error(1135, errno.EAGAIN))
+                else:
+                    self._running += 1
+                    self._running_chars += job.chars
             self._waiting.popleft()
 
     def _ended(self, job: _Job[Any]) -> None:

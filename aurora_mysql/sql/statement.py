@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.lexer import double, unescape, whole_number
 from aurora_mysql.sql.literal_runs import literal_run
 from aurora_mysql.sql.long_pieces import SLICE_CHARS, sliced
@@ -52,6 +52,14 @@ _ANSI_STRING = re.compile(r'"(?:[^"]|"")*"')
 LITERAL_KINDS = frozenset("siIdDf")
 #: A decimal of kind d has no more digits than this on either side of its point.
 FEW_DIGITS = 10
+#: Of a statement that is to be parsed, which takes some `_PIECE_BYTES` for each. A list of literals counts as one, and
+#: so do the rows of an INSERT that look alike.
+MOST_PIECES = 3_000_000
+_PIECE_BYTES = 1000
+
+
+def too_many_pieces() -> MySQLError:
+    return mysql_error(3170, MOST_PIECES * _PIECE_BYTES, "parser_max_mem_size", "Parser bailed out for this query.")
 
 
 @dataclass(slots=True)
@@ -81,6 +89,11 @@ class Statement:
     is_first_row: bool = False
     row_values: list[Value] | None = None
 
+    @property
+    def chars(self) -> int:
+        """How long it is, with the values that are bound."""
+        return sum(map(len, self.pieces)) if self.asked else len(self.text)
+
 
 def split(sql: str, *, ansi_quotes: bool = False, backslash: bool = True) -> list[Statement]:
     """The statements of a text, without empty ones.
@@ -93,6 +106,7 @@ def split(sql: str, *, ansi_quotes: bool = False, backslash: bool = True) -> lis
     begin = 0
     depth = 0
     at, length = 0, len(sql)
+    read = 0  # the end of the last piece
     match: Any = _PIECE[backslash].match
     if length > SLICE_CHARS:
         match = sliced(match, backslash=backslash)
@@ -118,12 +132,17 @@ def split(sql: str, *, ansi_quotes: bool = False, backslash: bool = True) -> lis
         text = m.group()
         start, at = at, m.end()
         if kind == "space" or kind == "comment":
-            if odd and has_odd_bytes(text):
-                reworded.append((start, at, " "))
+            # Those who read the statement's text again do so in one piece.
+            if at - read > SLICE_CHARS or (odd and has_odd_bytes(text)):
+                joins = reworded and reworded[-1][1:] == (start, " ")
+                reworded.append((reworded.pop()[0] if joins else start, at, " "))
             continue
+        read = at
         if odd and kind != "string" and has_odd_bytes(text):
             raise mysql_error(1300, "utf8mb4", _shown_bytes(text))
         pieces = current.pieces
+        if len(pieces) > MOST_PIECES and current.verb not in ("INSERT", "REPLACE"):
+            raise too_many_pieces()
         if pieces and pieces[-1] == "(" and text[0] in "'0123456789" and not odd and _lists(current):
             run = literal_run(sql, start)
             if run is not None:
@@ -156,8 +175,7 @@ def split(sql: str, *, ansi_quotes: bool = False, backslash: bool = True) -> lis
                 continue
             if pieces and pieces[-1].lower() == "_binary":
                 pieces.pop()
-            digits = [raw[part : part + SLICE_CHARS].hex() for part in range(0, len(raw), SLICE_CHARS)]
-            pieces.append("".join(("x'", *digits, "'")))
+            pieces.append(_hexadecimal(raw))
             reworded.append((start, at, pieces[-1]))
         elif kind == "number":
             current.literals[len(pieces)] = _number(text)
@@ -277,6 +295,11 @@ def _raw_bytes(text: str) -> bytes:
     return b"".join([part.encode("utf-8", "surrogateescape") for part in _slices(text)])
 
 
+def _hexadecimal(raw: bytes | bytearray | memoryview) -> str:
+    """As a literal."""
+    return "".join(("x'", *[raw[at : at + SLICE_CHARS].hex() for at in range(0, len(raw), SLICE_CHARS)], "'"))
+
+
 def _shown_bytes(text: str) -> str:
     """The first bytes of `text` that are none, as MySQL's messages have them."""
     odd = re.search("[\ud800-\udfff]{1,6}", text)
@@ -321,7 +344,7 @@ def bound(value: Value) -> tuple[str, Value, str]:
         text = f"{value:f}"
         return (_decimal_kind(text) if value >= 0 else "", value, text)
     if isinstance(value, bytes | bytearray | memoryview):
-        return ("", value, f"x'{bytes(value).hex()}'")
+        return ("", value, _hexadecimal(value))
     if isinstance(value, dt.datetime):
         text = value.isoformat(" ")
     elif isinstance(value, dt.timedelta):

@@ -49,7 +49,7 @@ def parse_lock_tables(text: str, ctx: SessionContext) -> list[Wish]:
         if not cur.accept_op(","):
             break
     cur.expect_end()
-    return wishes
+    return list(dict.fromkeys(wishes))
 
 
 async def lock_tables(engine: Engine, ctx: SessionContext, wishes: Sequence[Wish]) -> None:

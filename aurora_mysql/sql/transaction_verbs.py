@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
@@ -24,6 +25,8 @@ _IN_TRANS = 1
 _IN_TRANS_READONLY = _IN_TRANS | 8192
 
 #: Nobody changes it.
+#: A statement of more is read beside the event loop.
+_MANY_WORDS = 1000
 _OK = Ok()
 
 _LEVELS = ("READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE")
@@ -109,7 +112,8 @@ async def run_verb(services: InstanceServices, ctx: SessionContext, statement: S
         table_locks.unlock_tables(engine, ctx)
         table_locks.thaw(engine, ctx)
     elif verb == "LOCK" and words[1:2] in (["TABLES"], ["TABLE"]):
-        wishes = table_locks.parse_lock_tables(statement.text, ctx)
+        read = partial(table_locks.parse_lock_tables, statement.text, ctx)
+        wishes = await asyncio.to_thread(read) if len(words) > _MANY_WORDS else read()
         if engine.freeze.held_by(ctx) and any(mode == "WRITE" for _, _, mode in wishes):
             raise mysql_error(1223)
         await commit(ctx)
@@ -171,7 +175,7 @@ async def _roll_back_to(services: InstanceServices, ctx: SessionContext, transac
     behind that ends it, with its read view and its locks. Raises 1305."""
     names = transaction.savepoints_at_start(name)
     if not names:
-        transaction.rollback_to_savepoint(name)
+        await transaction.rollback_to_savepoint(name)
         return
     await rollback(ctx)
     anew = ctx.transaction = services.engine.begin(

@@ -238,7 +238,7 @@ class CopyWriter:
             if batch is None or not self.live or not self.queue or self.queue[0] is not batch:
                 self.wake()  # the copy was taken out meanwhile
                 return False
-            if not durable or not self._still_ours():
+            if not durable or not self.sees_own_fence():
                 self._thread_writes = True  # it writes the batch again, and finds out
                 self.wake()
                 return False
@@ -346,11 +346,11 @@ class CopyWriter:
         moved away in that moment is a copy lost just after its acknowledgement, which the quorum allows for.
         """
         now_s = self._now_s()
-        if not self._still_ours() or now_s - self._proved_s > _LOOK_S:
+        if not self.sees_own_fence() or now_s - self._proved_s > _LOOK_S:
             self._prove_by_path()
             self._proved_s = now_s
 
-    def _still_ours(self) -> bool:
+    def sees_own_fence(self) -> bool:
         """Whether the fence that lay beside the segment when it was opened names this writer."""
         watch = self._watch
         try:

@@ -5,7 +5,10 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Hashable, Mapping
+from functools import partial
 from typing import Generic, TypeVar
+
+from aurora_mysql.threads import NoThreadError, start_thread
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -39,9 +42,10 @@ class Glimpses(Generic[K, V]):
                 if key in self._looking or now_s - self._seen_s.get(key, -self._fresh_s) < self._fresh_s:
                     continue
                 ended = self._looking[key] = threading.Event()
-            # Daemons: the end of the process must not wait for a disk.
-            name = f"{self._name}-{key}"
-            threading.Thread(target=self._look, args=(key, look, ended), name=name, daemon=True).start()
+            try:
+                start_thread(partial(self._look, key, look, ended), f"{self._name}-{key}")
+            except NoThreadError:
+                self._end(key, ended)
             begun.append(ended)
         for ended in begun:
             ended.wait(max(0.0, now_s + patience_s - time.monotonic()))
@@ -54,7 +58,10 @@ class Glimpses(Generic[K, V]):
             with self._lock:
                 self._known[key] = seen
         finally:
-            with self._lock:
-                self._seen_s[key] = time.monotonic()
-                del self._looking[key]
-            ended.set()
+            self._end(key, ended)
+
+    def _end(self, key: K, ended: threading.Event) -> None:
+        with self._lock:
+            self._seen_s[key] = time.monotonic()
+            del self._looking[key]
+        ended.set()

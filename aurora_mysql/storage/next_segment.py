@@ -19,6 +19,7 @@ from aurora_mysql.storage.disk import File
 from aurora_mysql.storage.layout import file_in
 from aurora_mysql.storage.runtime import Runtime
 from aurora_mysql.storage.segment import SegmentName
+from aurora_mysql.threads import NoThreadError
 
 log = logging.getLogger(__name__)
 
@@ -81,7 +82,8 @@ class NextSegment:
         """Begin to make it; at most one is ordered at a time."""
         self._ordered = made = MadeSegment(header, size)
         self.start_lsn = header.start_lsn
-        self._runtime.spawn(lambda: self._make(made), f"volume-segment-{self._copy.id}")
+        with contextlib.suppress(NoThreadError):  # it is never ready then, and the copy's own thread makes one
+            self._runtime.spawn(lambda: self._make(made), f"volume-segment-{self._copy.id}")
 
     def take(self, start_lsn: int, need: int) -> MadeSegment | None:
         """The segment, if it is ready, begins at `start_lsn` and has room for `need` bytes. Else it is given up."""

@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
 from typing import Any, Generic, Protocol, TypeVar
 
+from aurora_mysql.threads import start_thread
+
 T = TypeVar("T")
 R = TypeVar("R")
 
@@ -120,9 +122,7 @@ class ThreadRuntime:
         return _TokenBell()
 
     def spawn(self, work: Callable[[], None], name: str) -> Worker:
-        thread = threading.Thread(target=work, name=name, daemon=True)
-        thread.start()
-        return thread
+        return start_thread(work, name)
 
     def each(self, work: Callable[[T], R | None], items: Iterable[T], enough: int, grace_s: float) -> list[R | None]:
         gathering: Gathering[R] = Gathering(enough)

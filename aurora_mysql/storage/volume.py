@@ -33,7 +33,7 @@ from aurora_mysql.storage.membership import Membership, MembershipChange
 from aurora_mysql.storage.next_segment import Cuts
 from aurora_mysql.storage.opening import Opening, Recovered
 from aurora_mysql.storage.peers import Peers
-from aurora_mysql.storage.quorum import QuorumTracker
+from aurora_mysql.storage.quorum import READ_QUORUM, QuorumTracker
 from aurora_mysql.storage.runtime import THREADS, Runtime
 from aurora_mysql.storage.scrubber import Scrubber
 from aurora_mysql.storage.tails import tail_copies
@@ -628,6 +628,19 @@ class Volume:
                 return
             writer.state = "behind"
         log.info("copy %d of the volume is fast again", writer.id)
+
+    def prove_epoch(self) -> None:
+        """Raises FencedError if a later writer has the volume. That one needs four fences: where three are seen to be
+        ours no disk is asked, and a copy that can't be read is nobody's."""
+        doubtful = [writer for writer in self._writers.values() if not writer.sees_own_fence()]
+        if len(self._writers) - len(doubtful) < READ_QUORUM:
+            for writer in doubtful:
+                try:
+                    writer.prove()
+                except FencedError:
+                    raise
+                except (OSError, StorageError) as error:
+                    log.debug("the fence of copy %d can't be read: %s", writer.id, error)
 
     def fenced(self, reason: str) -> None:
         """A newer writer exists: acknowledge nothing any more."""

@@ -60,7 +60,7 @@ class Reader:
                 self._wait_until(block, lambda block=block: self._as_shown(block, first.output()))
             elif block.mark == "repeat":
                 self._wait_until(block, lambda block=block, second=second: self._run(second, block)[0])
-            elif block.mark != "skip":
+            elif block.mark != "root":
                 fine, output = self._run(second, block)
                 assert fine, f"{block}:\n{block.commands}prints:\n{output}"
         if first is not second:

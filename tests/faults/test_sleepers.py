@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import select
 import signal
 from pathlib import Path
 
 import pymysql
 import pytest
+from pymysql.constants import COMMAND
 
+from aurora_mysql.cluster.data_dir import DataDir
+from aurora_mysql.storage.layout import default_layout
+from aurora_mysql.storage.volume import Volume
 from tests.support.cluster import Cluster, wait_for
 
 pytestmark = pytest.mark.cluster
@@ -63,5 +68,27 @@ def test_the_supervisor_dies_while_the_writer_sleeps(tmp_path: Path) -> None:
         assert pid not in cluster.announced().values(), "it may still answer"
         with pytest.raises(pymysql.err.MySQLError), session.cursor() as cursor:
             cursor.execute("SELECT * FROM t")
+    finally:
+        cluster.close()
+
+
+def test_a_writer_that_wakes_up_replaced_answers_nobody(tmp_path: Path) -> None:
+    """Whoever has taken the volume, and though nobody has ended the sleeper."""
+    cluster = Cluster(tmp_path, readers=0)
+    try:
+        cluster.start()
+        session = cluster.connect()
+        for _ in range(3):
+            session.query("SELECT 1")
+        cluster.kill("supervisor")
+        cluster.kill("instance-1", signal.SIGSTOP)
+        session._execute_command(COMMAND.COM_QUERY, "SELECT 1")
+        assert not select.select([session._sock], [], [], 0.5)[0], "it sleeps"
+        root, ignored = cluster.data_dir, lambda *_: None
+        cluster_id = DataDir(root).load().cluster_id
+        Volume.open_for_writing(root, default_layout(root), cluster_id, on_vdl=ignored, on_state=ignored).close()
+        cluster.kill("instance-1", signal.SIGCONT)
+        with pytest.raises(pymysql.err.OperationalError, match="2013"):
+            session._read_query_result()
     finally:
         cluster.close()

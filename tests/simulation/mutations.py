@@ -49,7 +49,7 @@ def _read_quorum_of_two(patch: Patch) -> None:
 
 def _no_fence_check_after_sync(patch: Patch) -> None:
     patch(CopyWriter, "_prove", lambda self: None)
-    patch(CopyWriter, "_still_ours", lambda self: True)
+    patch(CopyWriter, "sees_own_fence", lambda self: True)
 
 
 def _acknowledged_before_the_sync(patch: Patch) -> None:
@@ -108,7 +108,7 @@ def _nonce_ignored(patch: Patch) -> None:
     patch(Fence, "__eq__", lambda self, other: isinstance(other, Fence) and self.epoch == other.epoch)
     patch(Fence, "__hash__", lambda self: hash(self.epoch))
     patch(CopyWriter, "_prove", CopyWriter._prove_by_path)
-    patch(CopyWriter, "_still_ours", lambda self: Fence.decode(self._watch.read()) == self._fence)
+    patch(CopyWriter, "sees_own_fence", lambda self: Fence.decode(self._watch.read()) == self._fence)
 
 
 def _nobody_scrubs(patch: Patch) -> None:

@@ -59,6 +59,16 @@ class MariaDb:
             "--max-connections=500",
             *self._options,
         ]
+        self._run(arguments)
+
+    def restart(self) -> None:
+        """Kill it, and start it with what it has stored."""
+        assert self._process is not None
+        self._process.kill()
+        self._process.wait()
+        self._run(self._process.args)
+
+    def _run(self, arguments: Any) -> None:
         with (self._directory / "log").open("wb") as log:
             self._process = subprocess.Popen(arguments, stdout=log, stderr=subprocess.STDOUT)
         wait_for(self._answers, 60, "MariaDB to answer")

@@ -16,7 +16,7 @@ from pathlib import Path
 
 MARKS = {
     "": "it ends, and well",
-    "skip": "not here: it needs root, or a machine that is not there",
+    "root": "it changes the machine, so it runs in a container",
     "foreground": "in the first terminal, where it stays: it is there once it has printed what is shown",
     "fails": "its last command fails; what is shown is the end of what it prints",
     "repeat": "until it prints what is shown: readers and new writers need a moment",

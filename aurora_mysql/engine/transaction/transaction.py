@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import itertools
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from aurora_mysql.catalog.model import Table
@@ -20,6 +20,9 @@ from aurora_mysql.engine.transaction.queries import TransactionQueries
 from aurora_mysql.engine.transaction.state import Mark
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Commit, Row, TableChange
+
+#: Changes that are taken back in one turn of the event loop.
+_UNDONE_AT_ONCE = 2000
 
 
 class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
@@ -53,13 +56,32 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
 
     def rollback_to_mark(self, mark: Mark) -> None:
         """Undo what came since. Locks stay, but for those that insertions took: their rows are no more."""
+        for _ in self._steps_back(mark):
+            pass
+
+    async def go_back_to(self, mark: Mark) -> None:
+        """As :meth:`rollback_to_mark`, of what may be many rows: others have their turns. All is undone in any case."""
+        steps = self._steps_back(mark)
+        try:
+            for _ in steps:
+                await asyncio.sleep(0)
+        finally:
+            for _ in steps:
+                pass
+
+    def _steps_back(self, mark: Mark) -> Iterator[None]:
         images, locks = mark
-        gone = self._buffer.rollback_to(images)
+        gone = self._buffer.rollback_to(self._buffer.mark_towards(images, _UNDONE_AT_ONCE))
+        while self._buffer.mark() > images:
+            yield
+            gone += self._buffer.rollback_to(self._buffer.mark_towards(images, _UNDONE_AT_ONCE))
         if not gone:
             return
         # In the order in which they were taken; older ones are for something else.
         since = set(itertools.islice(self.owner.held, locks, None))
-        for keys, key, row in gone:
+        for number, (keys, key, row) in enumerate(gone, 1):
+            if not number % _UNDONE_AT_ONCE:
+                yield
             table_id = keys.table.id
             resources: list[tuple[Any, ...]] = [("r", table_id, key)]
             for name, unique_of in keys.unique.items():
@@ -77,10 +99,10 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
         has_begun = self._used_tables or self._buffer or self.snapshot_lsn
         self._savepoints.append((lowered, self.statement_mark(), not has_begun))
 
-    def rollback_to_savepoint(self, name: str) -> None:
+    async def rollback_to_savepoint(self, name: str) -> None:
         """Undo what came after; the savepoint stays, later ones go. Raises 1305 when there is none."""
         position = self._savepoint_position(name)
-        self.rollback_to_mark(self._savepoints[position][1])
+        await self.go_back_to(self._savepoints[position][1])
         del self._savepoints[position + 1 :]
 
     def savepoints_at_start(self, name: str) -> list[str]:

@@ -228,8 +228,13 @@ class SystemVariables:
             ctx.variables[name] = value
 
 
+_LONGEST_VALUE = 1 << 16
+
+
 def _checked(name: str, variable: Variable, value: Value, ctx: SessionContext) -> Value:
     default = variable.default
+    if isinstance(value, str | bytes) and len(value) > _LONGEST_VALUE:
+        raise mysql_error(1231, name, value[:200])
     if value == "NULL" and not isinstance(default, int | float):
         if name == "character_set_results":
             # Texts go out as they are.

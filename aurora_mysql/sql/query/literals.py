@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 
 #: Integers of so many digits are all of one type.
 _SURE_DIGITS = 18
+#: Longer ones are bound: DuckDB reads a query's text several times.
+_LONGEST_WRITTEN_BYTES = 1 << 16
 
 
 def literal(tr: Translator, node: exp.Literal, _: Scope) -> Ex:
@@ -66,7 +68,7 @@ def literal(tr: Translator, node: exp.Literal, _: Scope) -> Ex:
     return Ex(f"CAST('{raw}' AS {types.duckdb_type(t)})", t, value=raw)
 
 
-def written_bytes(node: exp.HexString | exp.BitString) -> BytesLiteral:
+def written_bytes(node: exp.HexString | exp.BitString) -> bytes:
     """The value of ``x'4A'``, ``0x4A`` or ``b'101'``."""
     digits = str(node.this)
     if isinstance(node, exp.BitString):
@@ -74,9 +76,21 @@ def written_bytes(node: exp.HexString | exp.BitString) -> BytesLiteral:
     return BytesLiteral.of_digits(digits)
 
 
+def given_bytes(node: exp.Expression) -> bytes | None:
+    """The value of ``x'4A'``, ``_binary x'4A'`` (which is never a number) and the like; None for all else."""
+    if isinstance(node, exp.HexString | exp.BitString):
+        return written_bytes(node)
+    if isinstance(node, exp.Introducer) and str(node.this).lower() == "_binary":
+        found = given_bytes(node.expression)
+        return None if found is None else bytes(found)
+    return None
+
+
 def binary(tr: Translator, node: exp.HexString | exp.BitString, _: Scope) -> Ex:
     tr.b.bake(node)
     data = written_bytes(node)
+    if len(data) > _LONGEST_WRITTEN_BYTES and not tr.b.baking:
+        return Ex(f"CAST({tr.b.param(lambda ctx, tx: data)} AS BLOB)", types.BINARY, value=data)
     return Ex(blob_literal(data), types.BINARY, value=data)
 
 

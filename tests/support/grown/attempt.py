@@ -31,6 +31,7 @@ class Outcome:
     kill_s: float | None = None
     memory_mib: int = 0
     sent_bytes: int = 0
+    stall: str = ""
     complaints: list[str] = field(default_factory=list)
 
 
@@ -100,7 +101,7 @@ class _Guarded:
         outcome.ended = server.process_id() != self.process_id
         if outcome.ended:
             server.watch()
-        outcome.complaints = server.complaints()
+        outcome.complaints, outcome.stall = server.complaints(), server.stall
 
     def _memory_kib(self) -> int:
         try:

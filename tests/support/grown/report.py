@@ -25,6 +25,8 @@ def line(found: Finding) -> str:
         ratio = f", ratio {last.took_s / peer.took_s:.1f}" if peer.took_s else ""
         failed = f", error {peer.error}" if peer.error else ""
         parts.append(f"MariaDB {peer.took_s:.2f} s{ratio}{failed}")
+    if found.fault == "waits" and last.stall:
+        parts.append(f"...{last.stall[-160:]}")
     if last.complaints:
         parts.append(f"log: {last.complaints[-1][:200]}")
     return "; ".join(parts)

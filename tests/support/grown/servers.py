@@ -25,6 +25,7 @@ OPTIONS: dict[str, Any] = {
 }
 #: Log lines that tell of a fault.
 _SIGNS = (" ERROR ", "Traceback", "never retrieved", "Error: ")
+_STALL = "the event loop stood still"
 
 
 #: Words of MySQL for which MariaDB has others.
@@ -34,6 +35,8 @@ _WORDS = {**COLLATIONS, "cte_max_recursion_depth": "max_recursive_iterations"}
 class Server(Protocol):
     name: str
     watcher: Watcher
+    #: What held up everybody, as far as the last :meth:`complaints` found it in the log.
+    stall: str
 
     def watch(self) -> None:
         """Start the watcher, once there is the table that it reads, and anew when the process is another."""
@@ -43,7 +46,7 @@ class Server(Protocol):
     def process_id(self) -> int | None: ...
 
     def end_process(self) -> None:
-        """It is beyond help. (MariaDB is waited for.)"""
+        """It is beyond help."""
 
     def complaints(self) -> list[str]:
         """What its log says about faults since the last call."""
@@ -86,11 +89,12 @@ class Ours:
             os.kill(found, signal.SIGKILL)
 
     def complaints(self) -> list[str]:
-        found = []
+        found, self.stall = [], ""
         for path in sorted((self._cluster.data_dir / "log").glob("*.log")):
             data = path.read_bytes()
             new = data[self._read_bytes.get(path, 0) :].decode(errors="replace")
             self._read_bytes[path] = len(data)
+            self.stall = next((line.partition(_STALL)[2] for line in new.splitlines() if _STALL in line), self.stall)
             found += [line[:300] for line in new.splitlines() if any(sign in line for sign in _SIGNS)]
         return found
 
@@ -106,6 +110,7 @@ class Theirs:
     """MariaDB, which may have more connections than it has by default."""
 
     name = "MariaDB"
+    stall = ""
 
     def __init__(self, directory: Path) -> None:
         options = ("--max-connections=5000", "--max-allowed-packet=64M", "--event-scheduler=ON")
@@ -113,6 +118,8 @@ class Theirs:
         self._server.start()
 
     def watch(self) -> None:
+        if hasattr(self, "watcher"):
+            self.watcher.close()
         self.watcher = Watcher("127.0.0.1", self._server.port, "root", "", self.process_id() or 0)
 
     def connect(self) -> Any:
@@ -122,7 +129,7 @@ class Theirs:
         return self._server.process_id
 
     def end_process(self) -> None:
-        pass
+        self._server.restart()
 
     def complaints(self) -> list[str]:
         return []

@@ -181,7 +181,7 @@ def test_a_unique_value_is_found_again_after_a_savepoint(tmp_path: Path) -> None
         tx.savepoint("s")
         tx.update(ITEMS, (1, "a", 1), (1, "b", 1))
         await insert(tx, ITEMS, (2, "a", 1))
-        tx.rollback_to_savepoint("S")
+        await tx.rollback_to_savepoint("S")
         found = await tx.find_unique(ITEMS, CODE, ("a",))
         assert found == (1, "a", 1), "else another row could get the same value"
         await tx.rollback()
@@ -256,12 +256,12 @@ def test_savepoints(tmp_path: Path) -> None:
         await insert(tx, ITEMS, (3, "c", 1))
         tx.savepoint("ONE")  # the older one goes
         await insert(tx, ITEMS, (4, "d", 1))
-        tx.rollback_to_savepoint("one")
+        await tx.rollback_to_savepoint("one")
         assert [r[0] for r in await select(tx)] == [1, 2, 3]
-        tx.rollback_to_savepoint("two")
+        await tx.rollback_to_savepoint("two")
         assert [r[0] for r in await select(tx)] == [1, 2]
         with pytest.raises(MySQLError, match="one"):
-            tx.rollback_to_savepoint("one")
+            await tx.rollback_to_savepoint("one")
         tx.release_savepoint("two")
         with pytest.raises(MySQLError, match="two"):
             tx.release_savepoint("two")

@@ -11,7 +11,7 @@ from tests.support.pages import Terminal, blocks
 _PAGE = """\
 Install:
 
-<!-- test: skip -->
+<!-- test: root -->
 ```sh
 apt-get install it
 ```
@@ -35,7 +35,7 @@ def test_blocks_of_a_page(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
     page.write_text(_PAGE)
     install, look = blocks(page)
-    assert (install.mark, install.commands, install.shown) == ("skip", "apt-get install it\n", "")
+    assert (install.mark, install.commands, install.shown) == ("root", "apt-get install it\n", "")
     assert (look.mark, look.commands, look.line) == ("", "it status\n", 11)
     assert look.prints("it has 12 parts at home\nand\nmore\n| n     | name |\n+-------+------+\n")
     assert look.prints("it has 3 parts at home\n| n  | name |\n+----+------+\n")
@@ -45,7 +45,7 @@ def test_blocks_of_a_page(tmp_path: Path) -> None:
 
 def test_an_unknown_mark_is_told(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
-    page.write_text(_PAGE.replace("skip", "skipped"))
+    page.write_text(_PAGE.replace("root", "skipped"))
     with pytest.raises(ValueError, match=r"page.md:5: unknown mark 'skipped'"):
         blocks(page)
 

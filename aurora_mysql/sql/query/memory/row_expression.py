@@ -24,7 +24,7 @@ from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.builder import subtracts_signed
 from aurora_mysql.sql.query.expression import CONNECTION_COLLATION
-from aurora_mysql.sql.query.literals import written_bytes
+from aurora_mysql.sql.query.literals import given_bytes
 from aurora_mysql.sql.query.memory import (
     json_functions,
     moment_functions,
@@ -216,8 +216,7 @@ def compile_row_expression(
 
 def compile_row_part(node: exp.Expression, table: Table, pc: PlanContext, *, certain: bool = True) -> Part | None:
     """As :func:`compile_row_expression`, with what is known of the value."""
-    if isinstance(node, exp.HexString | exp.BitString):
-        literal = written_bytes(node)
+    if (literal := given_bytes(node)) is not None:
         return Part(types.BINARY, lambda row, params, ctx: literal, constant=True)
     compiler = RowCompiler(NamedColumns([(table.name.lower(), table)], pc), pc, certain=certain)
     compiler.stores = True

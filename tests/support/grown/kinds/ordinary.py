@@ -47,6 +47,11 @@ _NESTED = {
     "ABS": ("ABS(", "i", ")", 350),
 }
 _BLOBS = (*FRESH, "CREATE TABLE w (id INT PRIMARY KEY, v LONGBLOB)")
+_ONE_ROW = "INSERT INTO w VALUES (1, '')"
+_BLOB_WRITES = {
+    "an UPDATE": "UPDATE w SET v = _binary X'%s' WHERE id = 1",
+    "an upsert": "INSERT INTO w VALUES (1, _binary X'%s') ON DUPLICATE KEY UPDATE v = VALUES(v), id = 1",
+}
 
 
 def _exists(size: int, _random: Random) -> Script:
@@ -83,6 +88,10 @@ def kinds() -> list[Kind]:
             for name, (b, x, e, levels) in _NESTED.items()
         ),
         text_kind("a BLOB", lambda n: f"INSERT INTO w VALUES (1, _binary X'{'fe' * n}')", 30_000_000, *_BLOBS),
+        *(
+            text_kind(f"a BLOB in {name}", lambda n, sql=sql: sql % ("fe" * n), 30_000_000, *_BLOBS, _ONE_ROW)
+            for name, sql in _BLOB_WRITES.items()
+        ),
         text_kind("LENGTH of a text", lambda n: f"SELECT LENGTH('{'a' * n}')", 60_000_000),
         text_kind(
             "columns of a table",

@@ -1,0 +1,86 @@
+"""A copy of this machine that boots with systemd, without a network. What is changed in it is thrown away."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.support.cluster import wait_for
+
+_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+
+class Container:
+    """`root`: its files. `shown`: directories of this machine that it may read, by where it has them."""
+
+    def __init__(self, root: Path, shown: Mapping[str, Path]) -> None:
+        self.root, self._shown = root, shown
+        self._process: subprocess.Popen[bytes] | None = None
+
+    def boot(self) -> None:
+        """Returns when its services are started. Skips the test where no container can run."""
+        command = ["systemd-nspawn", "--boot", "--private-network", "--register=no", "--keep-unit", "--link-journal=no"]
+        command += [f"--directory={self.root}", "--hostname=localhost", "--console=passive"]
+        command += [f"--bind-ro={outside}:{inside}" for inside, outside in self._shown.items()]
+        process = self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL)
+
+        def is_up() -> bool:
+            if process.poll() is not None:
+                pytest.skip(f"systemd-nspawn can't run here: exit code {process.returncode}")
+            return bool(self._init()) and self.run("systemctl is-active multi-user.target").returncode == 0
+
+        wait_for(is_up, 60, "the container to boot", every_s=0.2)
+
+    def _init(self) -> str:
+        """The id of its first process, once that is systemd."""
+        assert self._process is not None
+        found = subprocess.run(["pgrep", "-x", "systemd", "-P", str(self._process.pid)], capture_output=True, text=True)
+        return found.stdout.strip()
+
+    def run(self, commands: str) -> subprocess.CompletedProcess[str]:
+        """In a shell of root's that ends at the first failure."""
+        return subprocess.run(
+            ["nsenter", "--all", "--target", self._init(), "bash", "-ec", commands],
+            env={"PATH": _PATH, "LANG": "C.UTF-8"},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=180,
+        )
+
+    def shut_down(self) -> None:
+        if self._process is not None:
+            self._process.terminate()
+            self._process.wait(180)
+
+
+@contextmanager
+def container(directory: Path, shown: Mapping[str, Path]) -> Iterator[Container]:
+    """Not booted yet, and without this machine's services. Skips the test where there can't be one."""
+    if os.geteuid() != 0 or shutil.which("systemd-nspawn") is None:
+        pytest.skip("a container needs root and systemd-nspawn")
+    with ExitStack() as stack:
+
+        def mount(kind: str, options: str, place: Path) -> None:
+            if subprocess.run(["mount", "-t", kind, "-o", options, kind, str(place)]).returncode:
+                pytest.skip(f"no {kind} can be mounted")
+            stack.callback(subprocess.run, ["umount", "-l", str(place)], check=True)
+
+        mount("tmpfs", "size=4g", directory)
+        changes, work, root = (directory / name for name in ("changes", "work", "root"))
+        for made in (changes, work, root):
+            made.mkdir()
+            made.chmod(0o755)
+        mount("overlay", f"lowerdir=/,upperdir={changes},workdir={work}", root)
+        for enabled in (root / "etc/systemd/system").glob("*.wants"):
+            shutil.rmtree(enabled)
+        (root / "etc/machine-id").write_text(f"{os.urandom(16).hex()}\n")
+        found = Container(root, shown)
+        stack.callback(found.shut_down)
+        yield found
