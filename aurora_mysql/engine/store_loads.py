@@ -68,22 +68,27 @@ class StoreLoads:
         #: Sessions that wait for pages.
         self._waiting = 0
 
-    async def pages(self, stored: TableRows, numbers: Sequence[int] | range) -> None:
+    async def pages(self, stored: TableRows, numbers: Sequence[int] | range) -> bool:
         """Bring pages of a table with an integer key into the row store; waits also for loads that others began.
 
         To find rows costs DuckDB as much as to read a thousand, so neighbours are brought, too: behind the answer, or
-        with it when other sessions wait for pages as well, since then many are wanted.
+        with it when other sessions wait for pages as well, since then many are wanted. False: the rows are so large
+        that several pages are not brought.
 
         Raises:
             duckdb.Error: DuckDB could not read them.
         """
         pages = stored.pages
         assert pages is not None
-        try:
+        if not pages.has_large_rows:
+            try:
+                await self._pages(stored, pages, numbers)
+                return True
+            except duckdb.OutOfMemoryException:
+                pages.has_large_rows = True
+        if len(numbers) == 1:
             await self._pages(stored, pages, numbers)
-        except duckdb.OutOfMemoryException:
-            pages.has_large_rows = True
-            await self._pages(stored, pages, numbers)
+        return len(numbers) == 1
 
     async def _pages(self, stored: TableRows, pages: KeyPages, numbers: Sequence[int] | range) -> None:
         loop = asyncio.get_running_loop()

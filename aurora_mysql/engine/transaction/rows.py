@@ -230,7 +230,7 @@ class TransactionRows(TransactionView):
             many = use.bytes < use.limit_bytes * 0.9 or stored.secondary.large
             if len(missing) > (_MOST_PAGES if many else _MOST_PAGES_WHEN_FULL):
                 return False
-            await self._engine.loads.pages(stored, missing)
+            return await self._engine.loads.pages(stored, missing)
         return True
 
     async def _leaf(self, stored: TableRows, key: LeafKey) -> KeyLeaf | None:
