@@ -245,6 +245,7 @@ ERRORS: dict[int, tuple[str, str]] = {
         "Client does not support authentication protocol requested by server; consider upgrading MySQL client",
     ),
     1253: ("42000", "COLLATION '%s' is not valid for CHARACTER SET '%s'"),
+    1260: ("HY000", "Row %d was cut by GROUP_CONCAT()"),
     1261: ("01000", "Row %d doesn't contain data for all columns"),
     1262: ("01000", "Row %d was truncated; it contained more data than there were input columns"),
     1263: ("22004", "Column set to default value; NULL supplied to NOT NULL column '%s' at row %d"),
@@ -529,6 +530,9 @@ ERRORS: dict[int, tuple[str, str]] = {
     3665: ("22035", "Missing value for JSON_TABLE column '%s'"),
     3666: ("2203F", "Can't store an array or an object in the scalar JSON_TABLE column '%s'"),
     3667: ("42000", "Every table function must have an alias"),
+    3602: ("HY000", "Argument #%d of GROUPING function is not in GROUP BY"),
+    3668: ("HY000", "INNER or LEFT JOIN must be used for LATERAL references made by '%s'"),
+    3966: ("22035", "No value was found by '%s' on the specified path."),
     3707: ("HY000", "Restart server failed (mysqld is not managed by supervisor process)."),
     3730: (
         "HY000",

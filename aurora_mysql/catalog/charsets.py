@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from aurora_mysql.catalog.latin1 import LATIN1
 from aurora_mysql.errors import mysql_error
 
 
@@ -34,7 +35,7 @@ CHARSETS: dict[str, Charset] = {
     for c in (
         Charset("ascii", "US ASCII", "ascii_general_ci", 1, "ascii"),
         Charset("binary", "Binary pseudo charset", "binary", 1, "binary"),
-        Charset("latin1", "cp1252 West European", "latin1_swedish_ci", 1, "cp1252"),
+        Charset("latin1", "cp1252 West European", "latin1_swedish_ci", 1, LATIN1),
         Charset("utf8mb3", "UTF-8 Unicode", "utf8mb3_general_ci", 3, "utf8mb3"),
         Charset("utf8mb4", "UTF-8 Unicode", "utf8mb4_0900_ai_ci", 4, "utf8"),
     )

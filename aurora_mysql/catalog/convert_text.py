@@ -15,8 +15,10 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Any
 
+from aurora_mysql.catalog.conversion import Problems
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.physical import duckdb_type, quote
+from aurora_mysql.catalog.string_converters import string_of
 from aurora_mysql.catalog.value_text import format_datetime, format_time
 from aurora_mysql.catalog.values import Warn, converter
 from aurora_mysql.catalog.zero_date import ANY_DATE, DateRules, ZeroDate, as_duckdb, of_fetched
@@ -119,7 +121,12 @@ def column_conversion(
     textual = new.type.name in ("char", "varchar", "tinytext", "text", "mediumtext", "longtext", "enum", "set")
 
     def run(text: str, row: int, warn: Warn) -> Any:
+        if not text and old.name == new.type.name == "enum":
+            return text  # what stands for a wrong value is carried over
         value = stored_value(text, old, tz, numeric=numeric)
+        if isinstance(value, bytes) and new.type.charset == "latin1":
+            # Redo of schema changes has them read as UTF-8, and what the log means never changes.
+            value = string_of(value, "utf-8", Problems(new, strict), row, warn)
         if textual and isinstance(value, dt.datetime):
             value = format_datetime(value, old.scale or 0)
         elif textual and isinstance(value, ZeroDate):

@@ -10,6 +10,7 @@ from typing import Any
 from aurora_mysql.catalog.charsets import CHARSETS
 from aurora_mysql.catalog.collation import collation_key
 from aurora_mysql.catalog.conversion import Converter, Problems, Warn, bounded
+from aurora_mysql.catalog.latin1 import LATIN1
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.value_json import JsonError, ReadDocument, dump_json, normalise_json
 from aurora_mysql.catalog.value_text import to_text
@@ -41,20 +42,18 @@ def _checked_text(column: Column) -> Callable[[str], str | None] | None:
         try:
             text.encode(codec)
         except UnicodeEncodeError as error:
-            # MySQL's latin1 is cp1252 with its five holes filled by the C1 controls.
-            if codec == "cp1252" and all(c in "\x81\x8d\x8f\x90\x9d" for c in text[error.start : error.end]):
-                return None
             return text[error.start :]
         return None
 
     return check
 
 
-def _string_of(value: Any, problems: Problems, row: int, warn: Warn) -> str:
+def string_of(value: Any, codec: str, problems: Problems, row: int, warn: Warn) -> str:
+    """`value` as a text; bytes are in `codec`."""
     if isinstance(value, bytes | bytearray | memoryview):
         raw = bytes(value)
         try:
-            return raw.decode()
+            return raw.decode(codec)
         except UnicodeDecodeError as error:
             problems.report(_bad_string(raw[error.start :], problems.column, row), warn)
             return raw[: error.start].decode()
@@ -77,9 +76,10 @@ def text_converter(column: Column, strict: bool) -> Converter:
     problems = Problems(column, strict)
     check = _checked_text(column)
     ascii_is_fine = check is not None
+    codec = LATIN1 if column.type.charset == "latin1" else "utf-8"
 
     def slow(value: Any, row: int, warn: Warn) -> str:
-        text = value if type(value) is str else _string_of(value, problems, row, warn)
+        text = value if type(value) is str else string_of(value, codec, problems, row, warn)
         if check is not None and not (ascii_is_fine and text.isascii()):
             rest = check(text)
             if rest is not None:
@@ -169,7 +169,7 @@ def enum_converter(column: Column, strict: bool) -> Converter:
                 return found
         elif isinstance(value, int | float | Decimal):
             return by_index(int(bounded(value)), row, warn)
-        text = _string_of(value, problems, row, warn).rstrip(" ")
+        text = string_of(value, "utf-8", problems, row, warn).rstrip(" ")
         found = folded.get(collation_key(text, collation))
         if found is not None:
             return found
@@ -199,7 +199,7 @@ def set_converter(column: Column, strict: bool) -> Converter:
             if mask & ~everything:
                 problems.truncated(row, warn)
             return of_mask(mask & everything)
-        text = _string_of(value, problems, row, warn)
+        text = string_of(value, "utf-8", problems, row, warn)
         if not text:
             return ""
         mask = 0

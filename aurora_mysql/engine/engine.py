@@ -438,7 +438,7 @@ class Engine:
             if current is None:
                 self.numbering.forget(table_id)
             elif current.auto_increment > table.auto_increment:
-                self.numbering.define(current, table)
+                self.numbering.define(current)
 
     # --- files -----------------------------------------------------------------------------------------------
 

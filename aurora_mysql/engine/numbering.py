@@ -80,14 +80,9 @@ class Numbering:
             self._logged[table_id] = max(value, self._logged.get(table_id, 0))
             self._is_packed = False
 
-    def define(self, table: Table, before: Table) -> None:
-        """A new definition may say where to go on: also lower, since no row has a number from there on."""
-        if table.auto_increment == before.auto_increment:
-            return
-        self._next[table.id] = table.auto_increment
-        self._logged.pop(table.id, None)
-        self._named[table.id] = table.auto_increment - 1
-        self._is_packed = False
+    def define(self, table: Table) -> None:
+        """A definition says where to begin."""
+        self._next[table.id] = max(table.auto_increment, self._next.get(table.id, 0))
 
     def forget(self, table_id: int) -> None:
         self._next.pop(table_id, None)

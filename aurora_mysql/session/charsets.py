@@ -9,6 +9,7 @@ from functools import lru_cache
 
 from mysql_mimic.charset import Collation
 
+from aurora_mysql.catalog.latin1 import LATIN1
 from aurora_mysql.sql.lexer import unescape
 
 #: MySQL character set -> Python codec. latin1 is Windows-1252 in MySQL. Charsets with NUL bytes inside characters
@@ -18,7 +19,7 @@ CODECS = {
     "utf8mb3": "utf-8",
     "utf8": "utf-8",
     "binary": "utf-8",
-    "latin1": "cp1252",
+    "latin1": LATIN1,
     "ascii": "ascii",
     "big5": "big5",
     "gbk": "gbk",
@@ -81,6 +82,15 @@ def charset_of_collation(collation_id: int) -> ClientCharset:
 def codec_of(charset: object) -> str:
     """The codec for the value of a character_set_* variable; UTF-8 for NULL, binary and unknown names."""
     return CODECS.get(charset, "utf-8") if isinstance(charset, str) else "utf-8"
+
+
+_SET_NAMES = re.compile(rb"\s*(?:/\*!\d*\s*)?SET\s+NAMES\s+['\"`]?(\w+)[^;]{0,100};", re.IGNORECASE)
+
+
+def codec_of_text(data: bytes, charset: object, begin: int = 0) -> str:
+    """Of statements from `begin` on that a client in `charset` sends: the first may name another one for the rest."""
+    named = _SET_NAMES.match(data, begin, begin + 200)
+    return codec_of(charset if named is None else named[1].decode().lower())
 
 
 #: character set -> default collation id for column definitions, per character_set_results.

@@ -8,10 +8,11 @@ import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any
 
+from aurora_mysql.engine.waiting import Turn
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session import constants as c
 from aurora_mysql.session import packets
-from aurora_mysql.session.charsets import LONG_BYTES, codec_of, decode_long, with_plain_bytes
+from aurora_mysql.session.charsets import LONG_BYTES, codec_of, codec_of_text, decode_long, with_plain_bytes
 from aurora_mysql.session.infile import receive_infile
 from aurora_mysql.session.replies import Replies
 from aurora_mysql.session.results import MANY_COLUMNS, Buffer, ColumnsPlan
@@ -20,7 +21,7 @@ from aurora_mysql.session.tracking import SessionTracker
 from aurora_mysql.session.wire import Reader, frame
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.known_statements import Cut, cut
-from aurora_mysql.sql.result import LocalInfile, Ok, PackedResult, PackedRows, Result, ResultSet
+from aurora_mysql.sql.result import LocalInfile, Ok, OutParameters, PackedResult, PackedRows, Result, ResultSet
 
 if TYPE_CHECKING:
     from aurora_mysql.session.connection import Connection
@@ -31,10 +32,19 @@ _REFRESH = {1: "PRIVILEGES", 2: "LOGS", 8: "HOSTS", 16: "STATUS", 4: "TABLES"}
 _UNCOUNTED = frozenset((0x0E, 0x09, 0x16, 0x1A))
 #: Rows encoded between two looks at the socket's buffer.
 ROWS_PER_CHUNK = 1000
+_VALUES_PER_CHUNK = 30_000
 #: What is written at once, at most about.
 CHUNK_BYTES = 256 * 1024
 #: What a session with an expired password may say.
 _PASSWORD_CHANGE = re.compile(r"\s*(alter\s+user|set)\b", re.IGNORECASE)
+
+
+def _own_status(result: Result) -> int:
+    return c.STATUS_PS_OUT_PARAMS | c.STATUS_MORE_RESULTS if isinstance(result, OutParameters) else 0
+
+
+def _rows_of_chunk(result: ResultSet) -> int:
+    return min(ROWS_PER_CHUNK, _VALUES_PER_CHUNK // (len(result.columns) + 1) + 1)
 
 
 class CommandHandler:
@@ -164,7 +174,9 @@ class CommandHandler:
 
     def decode(self, data: bytes) -> str:
         """Text of the client; undecodable bytes become surrogates (see ExecutorLike)."""
-        codec = codec_of(self.ctx.variables.get("character_set_client"))
+        if data.isascii():
+            return data.decode()
+        codec = codec_of_text(data, self.ctx.variables.get("character_set_client"))
         return with_plain_bytes(data, codec).decode(codec, "surrogateescape")
 
     def results_codec(self) -> str:
@@ -194,7 +206,7 @@ class CommandHandler:
         ctx.command, ctx.state, ctx.info, ctx.takes_packed = "Query", "executing", "", "text"
 
         async def work() -> None:
-            codec = codec_of(ctx.variables.get("character_set_client"))
+            codec = codec_of_text(payload, ctx.variables.get("character_set_client"), 1)
             sql = ctx.info = await asyncio.to_thread(decode_long, payload, codec, 1)
             if self.password_expired:
                 self._check_sandbox(sql)
@@ -272,7 +284,7 @@ class CommandHandler:
             return True
         if isinstance(result, ResultSet) and len(result.columns) <= MANY_COLUMNS:
             rows = result.rows
-            if (rows.__class__ is list or isinstance(rows, Sequence)) and len(rows) <= ROWS_PER_CHUNK:
+            if (rows.__class__ is list or isinstance(rows, Sequence)) and len(rows) <= _rows_of_chunk(result):
                 connection = self.connection
                 sequence = connection.sequence
                 try:
@@ -292,7 +304,7 @@ class CommandHandler:
         data, connection.sequence = self._plan(result).announce(connection.sequence)
         if self.deprecate_eof and not force_end:
             return data
-        return data + self.end_of_rows(status, result.warnings)
+        return data + self.end_of_rows(status | _own_status(result), result.warnings)
 
     def _plan(self, result: ResultSet | PackedResult) -> ColumnsPlan:
         return self.server.column_plans.get(result.columns, self.ctx.variables.get("character_set_results"))
@@ -315,7 +327,7 @@ class CommandHandler:
 
     def _finisher(self, result: Result) -> Callable[[int], bytes]:
         """Makes the last packet of `result`, from what holds now; its argument is MORE_RESULTS or 0."""
-        status = self.executor.status_flags(self.ctx)
+        status = self.executor.status_flags(self.ctx) | _own_status(result)
         if isinstance(result, Ok):
             state = self.tracker.changes() if self.tracker is not None else b""
             info = result.info.encode() if result.info else b""
@@ -394,12 +406,15 @@ class CommandHandler:
             ConnectionError: the client is gone.
         """
         size = sum(map(len, out))
-        for start in range(0, len(rows), ROWS_PER_CHUNK):
+        step, turn = _rows_of_chunk(result), Turn(self.ctx)
+        for start in range(0, len(rows), step):
+            if turn.is_over():
+                await turn.pass_on()
             if self.ctx.kill_query:
                 raise mysql_error(1317)
             before = len(out)
             try:
-                self._encode(result, rows[start : start + ROWS_PER_CHUNK], out, binary=binary)
+                self._encode(result, rows[start : start + step], out, binary=binary)
             except BaseException:
                 del out[before:]
                 raise

@@ -112,7 +112,7 @@ def column_definition(column: ResultColumn, codec: str, collation: int) -> bytes
                 c.COLLATION_BINARY if binary else collation or column.collation_id,
                 min(column.length_bytes, 0xFFFFFFFF),
                 column.type_code,
-                column.flags & 0xFFFF,
+                column.flags & 0x7FFF,  # without NUM, which clients set themselves
                 column.decimals,
                 0,
             ),

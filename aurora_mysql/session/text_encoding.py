@@ -187,7 +187,12 @@ def column_encoder(column: ResultColumn, codec: str) -> Encoder:
     def general(value: Any) -> bytes:
         return NULL if value is None else lenenc_bytes(to_text(value, column, codec))
 
-    if column.type_code in _INT_TYPES and not column.flags & FLAG_ZEROFILL:
+    def filled(value: Any) -> bytes:
+        return NULL if value is None else lenenc_bytes(to_text(value, column, codec).rjust(column.length_bytes, b"0"))
+
+    if column.flags & FLAG_ZEROFILL:
+        return filled
+    if column.type_code in _INT_TYPES:
 
         def integer(value: Any) -> bytes:
             if value.__class__ is int:

@@ -14,8 +14,9 @@ from sqlglot import exp
 from sqlglot.dialects.mysql import MySQL
 from sqlglot.tokens import TokenType  # type: ignore[attr-defined]
 
-from aurora_mysql.sql.json_table_grammar import parse_json_table
-from aurora_mysql.sql.match_grammar import parse_match
+from aurora_mysql.sql.grammar.json_table import parse_json_table
+from aurora_mysql.sql.grammar.json_value import parse_json_value
+from aurora_mysql.sql.grammar.match import parse_match
 
 #: Calls with a syntax of their own, which keep sqlglot's parsers.
 _SPECIAL_SYNTAX = {"CAST", "CHAR", "CONVERT", "EXTRACT", "GROUP_CONCAT", "POSITION", "SUBSTR", "SUBSTRING", "TRIM"}
@@ -46,8 +47,19 @@ def _call_or_type(parser: Any) -> Any:
     return parser._parse_column() if is_call else parser._parse_type()
 
 
+def _variable(parser: Any) -> Any:
+    """``@v``, or ``@v := expression``, which may stand wherever an operand does."""
+    variable = parser._parse_parameter()
+    if parser._match(TokenType.COLON_EQ):
+        return exp.PropertyEQ(this=variable, expression=parser._parse_assignment())
+    return parser._parse_column_ops(variable)
+
+
 def _install() -> None:
     parser = MySQL.Parser
+    parser.UNARY_PARSERS[TokenType.PARAMETER] = _variable
+    # For MySQL = binds as tightly as <.
+    parser.COMPARISON.update(parser.EQUALITY)
     for token in parser.TYPE_TOKENS - {TokenType.INTERVAL}:
         parser.UNARY_PARSERS.setdefault(token, _call_or_type)
     for name in list(parser.FUNCTIONS):
@@ -60,6 +72,8 @@ def _install() -> None:
     parser.FUNC_TOKENS.add(TokenType.DEFAULT)
     parser.FUNCTION_PARSERS["JSON_TABLE"] = parse_json_table  # type: ignore[assignment]
     parser.FUNCTION_PARSERS["MATCH"] = parse_match  # type: ignore[assignment]
+    parser.FUNCTION_PARSERS["JSON_VALUE"] = parse_json_value  # type: ignore[assignment]
+    parser.FUNCTION_PARSERS["VALUES"] = lambda p: exp.Anonymous(this="VALUES", expressions=[p._parse_column()])
     for kind in (exp.DataType.Type.DATE, exp.DataType.Type.TIME, exp.DataType.Type.TIMESTAMPTZ):
         parser.TYPE_LITERAL_PARSERS[kind] = _typed_literal  # type: ignore[assignment]
     # What stands for || as concatenation (sql_mode.CONCATENATION) binds as tightly as MySQL's.

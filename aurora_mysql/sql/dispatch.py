@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.dml.client_bytes import assign_bytes, inserting_bytes
 from aurora_mysql.sql.dml.export import is_export, plan_export
+from aurora_mysql.sql.dml.read_target import refuse_read_target
 from aurora_mysql.sql.fingerprint import Shape
+from aurora_mysql.sql.lexer import syntax_error
 from aurora_mysql.sql.parse import parse_shape
 from aurora_mysql.sql.plan import Plan, PlanContext
 from aurora_mysql.sql.rights import Needs
@@ -28,6 +32,8 @@ _OPTION_PIECES = 14
 _NO_LIMIT = 2**62
 #: Characters of a piece that may be a word; others are literals, perhaps of many megabytes.
 _LONGEST_WORD = 64
+#: Without it a statement has no query that assigns or locks.
+_FILLS = re.compile(" (?::=|FOR|LOCK) ", re.IGNORECASE)
 
 
 def plan_shaped(shape: Shape, statement: Statement, pc: PlanContext) -> Plan:
@@ -37,21 +43,21 @@ def plan_shaped(shape: Shape, statement: Statement, pc: PlanContext) -> Plan:
     tree, fixed = parse_shape(shape, statement.text)
     pc.baked |= fixed
     pc.reordered = shape.tail_params > 0
-    if ":=" in statement.pieces:
-        from aurora_mysql.sql.query import AfterAssignments, fill_assigning_tables
+    if tree.meta.get("ignore"):
+        for query in tree.find_all(exp.Select, exp.SetOperation):
+            query.meta["ignore"] = True
+    if _FILLS.search(shape.key):
+        from aurora_mysql.sql.query import AfterFilling, plan_filled_tables
 
-        tables = fill_assigning_tables(tree, pc)
+        tables = plan_filled_tables(tree, pc)
         if tables:
-            return AfterAssignments(tables, _plan_tree(tree, statement, pc))
+            return AfterFilling(tables, _plan_tree(tree, statement, pc))
     return _plan_tree(tree, statement, pc)
 
 
 def _plan_tree(tree: exp.Expression, statement: Statement, pc: PlanContext) -> Plan:
     name = tree.key
-    if tree.args.get("returning") is not None:
-        # sqlglot knows it from other databases.
-        at = statement.text.upper().rfind("RETURNING")
-        raise mysql_error(1064, statement.text[at : at + 80], 1)
+
     if name in ("insert", "update", "delete"):
         from aurora_mysql.sql.dml import (
             note_rights,
@@ -63,12 +69,17 @@ def _plan_tree(tree: exp.Expression, statement: Statement, pc: PlanContext) -> P
         )  # fmt: skip
 
         note_rights(tree, pc)
+        if name != "insert":
+            refuse_read_target(tree, pc)
         write = through_view(tree, pc)
         if name != "insert" and pc.ctx.variables.get("sql_safe_updates"):
             refuse_whole_table(tree, pc)
         planner = {"insert": plan_insert, "update": plan_update, "delete": plan_delete}[name]
+        if pc.ctx.speaks_latin1:
+            assign_bytes(tree, pc)
         plan = planner(tree, pc)
-        return plan if write is None else write.finish(plan, pc)
+        plan = plan if write is None else write.finish(plan, pc)
+        return inserting_bytes(plan) if pc.ctx.speaks_latin1 else plan
     if statement.verb not in _QUERIES:
         raise mysql_error(1064, statement.text[:80], 1)
     from aurora_mysql.sql.query import plan_select
@@ -111,6 +122,8 @@ def plan_text(statement: Statement, pc: PlanContext) -> Plan:
             from aurora_mysql.sql.routines.statements import plan_routine
 
             return plan_routine(text, pc)
+        if not kind:
+            raise syntax_error(text, len(text) - len(text[len(verb) :].lstrip()))
         if kind not in ("USER", "ROLE"):
             raise unsupported(" ".join(words[:2]))
     if words[:2] == ["LOAD", "INDEX"]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import logging
+import re
 from collections.abc import AsyncIterator, Callable, Coroutine, Hashable, Sequence
 from time import perf_counter
 from typing import Any, TypeVar
@@ -21,12 +22,11 @@ from aurora_mysql.redaction import beginning
 from aurora_mysql.sql import table_locks
 from aurora_mysql.sql import transaction_verbs as verbs
 from aurora_mysql.sql.context import SessionContext
-from aurora_mysql.sql.dispatch import SHAPED
 from aurora_mysql.sql.dml.insert import InsertPlan
 from aurora_mysql.sql.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.dml.scanned_values import ScannedValues, scan
 from aurora_mysql.sql.fingerprint import lift
-from aurora_mysql.sql.foreign_syntax import check_parameters
+from aurora_mysql.sql.grammar.statements import check_parameters
 from aurora_mysql.sql.heading import headed, under_headings, written_in, written_of
 from aurora_mysql.sql.instance_services import InstanceServices
 from aurora_mysql.sql.known_statements import (
@@ -48,7 +48,7 @@ from aurora_mysql.sql.planning import LONG_TEXT, Planning, are_heavy
 from aurora_mysql.sql.prepared_statement import Prepared, can_be_prepared
 from aurora_mysql.sql.result import Ok, PackedResult, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.shortcuts import Encoding, Shortcuts, ShortcutTables
-from aurora_mysql.sql.statement import Statement, bind, literal_kinds, split
+from aurora_mysql.sql.statement import SHAPED, Statement, bind, literal_kinds, split
 from aurora_mysql.sql.statement_times import counter_of
 
 log = logging.getLogger(__name__)
@@ -62,6 +62,8 @@ MANY_VALUES = 32_768
 _MANY_HEADINGS = 1000
 #: Characters within which the first of many rows ends.
 _FIRST_ROW = 32_768
+
+_TIME_HINT = re.compile(r"[\s(]*(?:/\*[^*]*\*/\s*)*SELECT\s*/\*\+[^*]*?MAX_EXECUTION_TIME\s*\(\s*(\d{1,10})", re.I)
 
 _AUTOCOMMIT, _NO_BACKSLASH = 2, 512
 #: Statements that leave the diagnostics area for the next one to read.
@@ -110,7 +112,7 @@ class Executor:
             yield Ok(0)  # a comment, as dumps have them
             return
         for statement in statements:
-            check_parameters(statement, sql)
+            check_parameters(statement)
         if len(statements) > 1 and not ctx.multi_statements:
             raise mysql_error(1064, statements[1].text[:80], 1)
         only = sql if len(statements) == 1 else None
@@ -300,7 +302,7 @@ class Executor:
         if ctx.warnings and verb not in _KEEP_WARNINGS:
             ctx.warnings.clear()
         try:
-            limit_s = self._limit_s(ctx, verb)
+            limit_s = self._limit_s(ctx, verb, text)
             if limit_s is None:
                 result = await work
             else:
@@ -337,8 +339,9 @@ class Executor:
         return result
 
     @staticmethod
-    def _limit_s(ctx: SessionContext, verb: str) -> float | None:
-        limit_ms = ctx.variables.get("max_execution_time", 0)
+    def _limit_s(ctx: SessionContext, verb: str, text: str) -> float | None:
+        hint = _TIME_HINT.match(text, 0, LONG_TEXT)
+        limit_ms = (hint and int(hint[1])) or ctx.variables.get("max_execution_time", 0)
         return int(limit_ms) / 1000 if limit_ms and verb in ("SELECT", "WITH", "(") else None
 
     async def _plan(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
@@ -473,8 +476,15 @@ class Executor:
         sql = ctx.prepared_sql.get(pieces[1].strip("`").lower())
         if sql is None:
             raise mysql_error(1243, pieces[1], "EXECUTE")
-        names = [p for p in pieces[3:] if p != ","]
-        return bind(self.planning.split(ctx, sql)[0], [_user_variable(ctx, name) for name in names])
+        names = pieces[3::2]
+        if len(pieces) % 2 or set(pieces[4::2]) - {","}:
+            raise mysql_error(1064, " ".join(pieces[3:])[:80], 1)
+        made = bind(self.planning.split(ctx, sql)[0], [_user_variable(ctx, name) for name in names])
+        if made.verb != "CALL":
+            return made
+        # A procedure may give values back to the variables.
+        places = dict(zip(sorted(made.asked), names, strict=True))
+        return self.planning.split(ctx, " ".join(places.get(at, piece) for at, piece in enumerate(made.pieces)))[0]
 
     # -- the rest of a session ----------------------------------------------------------------------------------
 

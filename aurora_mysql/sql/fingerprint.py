@@ -8,6 +8,7 @@ from decimal import Decimal
 
 from aurora_mysql.catalog.conversion import BytesLiteral
 from aurora_mysql.sql import long_lists
+from aurora_mysql.sql.grammar.statements import check_pieces, check_text
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statement import Statement
 
@@ -38,7 +39,7 @@ class Shape:
     single: Callable[[], Shape] | None = None
 
 
-_INSERT_MODIFIERS = ("LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY", "INTO", "IGNORE")
+_PRIORITIES = ("LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY")
 
 
 def plain_insert(statement: Statement) -> Statement:
@@ -48,8 +49,8 @@ def plain_insert(statement: Statement) -> Statement:
     """
     pieces = statement.pieces
     at = 1
-    while at < len(pieces) and pieces[at].upper() in _INSERT_MODIFIERS:
-        at += 1
+    for modifiers in (_PRIORITIES, ("IGNORE",) if statement.verb == "INSERT" else (), ("INTO",)):
+        at += at < len(pieces) and pieces[at].upper() in modifiers
     words = [piece.upper() for piece in pieces[:at]]
     flags: list[str] = [word for word in ("REPLACE", "IGNORE") if word in words]
     name = pieces[at : at + 1]
@@ -66,6 +67,8 @@ def plain_insert(statement: Statement) -> Statement:
             begin = place
             while place < len(pieces) and pieces[place] not in ("=", ":="):
                 place += 1
+            if place == begin or place + 1 >= len(pieces) or "," in pieces[begin:place]:
+                check_text(statement.text)
             columns += [*pieces[begin:place], ","]
             start = place = place + 1
             depth = 0
@@ -103,8 +106,6 @@ _CHANGE_MODIFIERS = {"UPDATE": ("LOW_PRIORITY", "IGNORE"), "DELETE": ("LOW_PRIOR
 
 def plain_change(statement: Statement) -> Statement:
     """UPDATE and DELETE without their modifiers, which the parser doesn't know; IGNORE becomes a flag."""
-    if ":=" in statement.pieces:
-        statement = _with_enclosed_assignments(statement)
     pieces, verb = statement.pieces, statement.verb
     start = 1
     if verb == "WITH":
@@ -117,32 +118,12 @@ def plain_change(statement: Statement) -> Statement:
     dropped = {*range(start, end), *(_stars(pieces, end) if verb == "DELETE" else ())}
     if not dropped:
         return statement
+    check_pieces(pieces, statement.text)  # before words go
     flags = ["IGNORE"] if "IGNORE" in (piece.upper() for piece in pieces[start:end]) else []
     kept = [i for i in range(len(pieces)) if i not in dropped]
     literals = {new: statement.literals[old] for new, old in enumerate(kept) if old in statement.literals}
     texts = [pieces[i] for i in kept]
     return Statement(statement.text, texts, literals, statement.verb, statement.param_count, flags)
-
-
-def _with_enclosed_assignments(statement: Statement) -> Statement:
-    """``SET a = @x := 1`` as ``SET a = (@x := 1)``, which the parser takes."""
-    pieces: list[str] = []
-    literals: dict[int, tuple[str, Value]] = {}
-    depth, enclosed = 0, False
-    for at, piece in enumerate(statement.pieces):
-        depth += (piece == "(") - (piece == ")")
-        if enclosed and depth == 0 and (piece == "," or piece.upper() in ("WHERE", "ORDER", "LIMIT")):
-            pieces.append(")")
-            enclosed = False
-        if at in statement.literals:
-            literals[len(pieces)] = statement.literals[at]
-        pieces.append(piece)
-        if depth == 0 and piece == "=" and statement.pieces[at + 2 : at + 3] == [":="]:
-            pieces.append("(")
-            enclosed = True
-    if enclosed:
-        pieces.append(")")
-    return Statement(statement.text, pieces, literals, statement.verb, statement.param_count, statement.flags)
 
 
 def _stars(pieces: list[str], start: int) -> list[int]:

@@ -30,7 +30,7 @@ _TOKEN = re.compile(
   | (?P<bit>[bB]'[01]*'|0b[01]+(?![\w$]))
   | (?P<number>(?:\d+\.\d*|\.\d+)(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+|\d+(?![\w$]))
   | (?P<national>[nN](?='))
-  | (?P<word>[\w$]+)
+  | (?P<word>[\w$\u00a1-\u1fff\u2030-\u2fff]+)
   | (?P<quote>['"`])
   | (?P<sysvar>@@(?:(?:[gG][lL][oO][bB][aA][lL]|[sS][eE][sS][sS][iI][oO][nN]|[lL][oO][cC][aA][lL]
         |[pP][eE][rR][sS][iI][sS][tT](?:_[oO][nN][lL][yY])?)\s*\.\s*)?(?:`[^`]+`|[\w$]+)(?:\.(?:`[^`]+`|[\w$]+))?)
@@ -313,6 +313,12 @@ class TokenCursor:
         if not self.accept_word(*words):
             raise self.syntax_error()
 
+    def expect_any(self, *words: str) -> str:
+        found = self.accept_any(*words)
+        if found is None:
+            raise self.syntax_error()
+        return found
+
     def peek_op(self, *ops: str) -> bool:
         token = self.peek()
         return token is not None and token.kind == "op" and token.text in ops
@@ -371,6 +377,11 @@ class TokenCursor:
             raise self.syntax_error()
         self.position += 1
         return token.value
+
+    def expect_whole_part(self) -> int:
+        """Of a number that may have decimals."""
+        token = self.peek()
+        return int(self.next().value) if token is not None and token.kind == "number" else self.expect_integer()
 
     def expect_end(self) -> None:
         """1064 when anything but closing semicolons is left."""

@@ -18,10 +18,10 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.dialect import DEFAULT_OF  # importing it tells sqlglot to leave function calls alone
 from aurora_mysql.sql.expression_depth import check_depth
 from aurora_mysql.sql.fingerprint import Shape, lift
-from aurora_mysql.sql.foreign_syntax import check_syntax
+from aurora_mysql.sql.grammar.statements import check_pieces
+from aurora_mysql.sql.grammar.words import SELECT_MODIFIERS
 from aurora_mysql.sql.long_lists import CASE_OF_LIST, EACH
 from aurora_mysql.sql.long_pieces import SLICE_CHARS
-from aurora_mysql.sql.missing_items import check_items
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statement import MOST_PIECES, double_text, split, too_many_pieces
 
@@ -36,11 +36,7 @@ LISTED = "listed"
 LISTED_ROWS = "listed_rows"
 
 _FIRST = frozenset(("ALL", "DISTINCT", "DISTINCTROW"))
-#: What may stand between SELECT and the first item.
-SELECT_MODIFIERS = _FIRST | {
-    *("HIGH_PRIORITY", "STRAIGHT_JOIN", "SQL_SMALL_RESULT", "SQL_BIG_RESULT", "SQL_BUFFER_RESULT"),
-    *("SQL_NO_CACHE", "SQL_CACHE", "SQL_CALC_FOUND_ROWS"),
-}
+
 _INTO = re.compile(r"^@[\w$.`]+$")
 
 
@@ -65,9 +61,8 @@ def parse_shape(shape: Shape, text: str) -> ParsedShape:
     """
     if len(shape.pieces) > MOST_PIECES:
         raise too_many_pieces()
-    check_items(shape.pieces, text)
-    check_syntax(shape.pieces, text)
     check_depth(shape.pieces)
+    check_pieces(["REPLACE", *shape.pieces[1:]] if "REPLACE" in shape.flags else shape.pieces, text)
     pieces = list(shape.pieces)
     sentinels: dict[str, int] = {}
     for index, (at, kind) in enumerate(zip(shape.places, shape.kinds, strict=True)):

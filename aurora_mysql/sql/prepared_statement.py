@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from aurora_mysql.sql.dispatch import SHAPED
 from aurora_mysql.sql.result import ResultColumn, Value
-from aurora_mysql.sql.statement import Statement
+from aurora_mysql.sql.statement import SHAPED, Statement
 
 #: What PREPARE takes beside queries and changes of rows; anything else is no statement.
 _PREPARABLE = frozenset(

@@ -61,6 +61,12 @@ class ResultSet:
     warnings: int = 0
 
 
+class OutParameters(ResultSet):
+    """The one row in which a prepared CALL gives back the values of its ``?`` for OUT and INOUT parameters."""
+
+    __slots__ = ()
+
+
 @dataclass(slots=True)
 class PackedResult:
     """As :class:`ResultSet`, for who asked for packed rows (see :attr:`SessionContext.takes_packed`)."""

@@ -15,7 +15,7 @@ from decimal import Decimal
 from typing import Any
 
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.lexer import double, unescape, whole_number
+from aurora_mysql.sql.lexer import double, syntax_error, unescape, whole_number
 from aurora_mysql.sql.literal_runs import literal_run
 from aurora_mysql.sql.long_pieces import SLICE_CHARS, sliced
 from aurora_mysql.sql.result import Value
@@ -32,7 +32,7 @@ _PIECES = r"""
   | (?P<ident>`(?:[^`]|``)*`)
   | (?P<raw>[xXbB]'[0-9A-Fa-f]*+'|0x[0-9A-Fa-f]+(?![\w$])|0b[01]+(?![\w$]))
   | (?P<number>(?:\d+\.\d*|\.\d+)(?:[eE][+-]?\d+)?(?![\w$])|\d+[eE][+-]?\d+(?![\w$])|\d+(?![\w$.]))
-  | (?P<word>[\w$]+|@`[^`]*`|@@?[\w$.]*)
+  | (?P<word>[\w$\u00a1-\u1fff\u2030-\u2fff]+|@`[^`]*`|@@?[\w$.]*)
   | (?P<param>\?)
   | (?P<end>;)
   | (?P<op><=>|->>|->|:=|<<|>>|<=|>=|<>|!=|\|\||&&|.)
@@ -46,6 +46,9 @@ _PIECE = {
     )
 }
 
+_ODBC_ESCAPE = re.compile(r"\{\s*([A-Za-z]+)\b")
+#: What stands for the beginning and the end of ``{d '2024-01-31'}``. Any other one is its expression.
+_ODBC_MEANINGS = {"d": ("DATE", ""), "t": ("TIME", ""), "ts": ("TIMESTAMP", ""), "oj": ("", "")}
 _ANSI_STRING = re.compile(r'"(?:[^"]|"")*"')
 
 #: s string, i integer (I: of 19 digits or more), d decimal (D: of many digits), f floating point.
@@ -95,8 +98,10 @@ class Statement:
         return sum(map(len, self.pieces)) if self.asked else len(self.text)
 
 
-def split(sql: str, *, ansi_quotes: bool = False, backslash: bool = True) -> list[Statement]:
-    """The statements of a text, without empty ones.
+def split(
+    sql: str, *, ansi_quotes: bool = False, backslash: bool = True, starts: list[int] | None = None
+) -> list[Statement]:
+    """The statements of a text, without empty ones. `starts` gets where each piece of the first one begins.
 
     Raises:
         MySQLError: 1064 for a string, identifier or comment without an end.
@@ -107,6 +112,7 @@ def split(sql: str, *, ansi_quotes: bool = False, backslash: bool = True) -> lis
     depth = 0
     at, length = 0, len(sql)
     read = 0  # the end of the last piece
+    escapes: list[str] = []  # what closes those that are open
     match: Any = _PIECE[backslash].match
     if length > SLICE_CHARS:
         match = sliced(match, backslash=backslash)
@@ -117,6 +123,8 @@ def split(sql: str, *, ansi_quotes: bool = False, backslash: bool = True) -> lis
 
     def finish(end: int) -> None:
         nonlocal current, begin
+        if escapes:
+            raise syntax_error(sql, end)
         if current.pieces:
             current.text = (_reworded(sql, begin, end, reworded) if reworded else sql[begin:end]).strip()
             found.append(current)
@@ -141,6 +149,8 @@ def split(sql: str, *, ansi_quotes: bool = False, backslash: bool = True) -> lis
         if odd and kind != "string" and has_odd_bytes(text):
             raise mysql_error(1300, "utf8mb4", _shown_bytes(text))
         pieces = current.pieces
+        if starts is not None and not found:
+            starts[len(pieces) :] = [start]
         if len(pieces) > MOST_PIECES and current.verb not in ("INSERT", "REPLACE"):
             raise too_many_pieces()
         if pieces and pieces[-1] == "(" and text[0] in "'0123456789" and not odd and _lists(current):
@@ -197,6 +207,14 @@ def split(sql: str, *, ansi_quotes: bool = False, backslash: bool = True) -> lis
             else:
                 depth += 1
             reworded.append((start, at, " " * (at - start)))
+        elif (escape := text == "{" and _ODBC_ESCAPE.match(sql, start)) or (text == "}" and escapes):
+            if escape:
+                at, (meant, closing) = escape.end(), _ODBC_MEANINGS.get(escape[1].lower(), ("(", ")"))
+                escapes.append(closing)
+            else:
+                meant = escapes.pop()
+            pieces += [meant] if meant else []
+            reworded.append((start, at, f"{meant} "))
         elif kind == "close" and depth:
             depth -= 1
             reworded.append((start, at, " " * (at - start)))
@@ -398,6 +416,8 @@ def bind(statement: Statement, values: Sequence[Value]) -> Statement:
         value = next(given)
         if isinstance(value, str | float) and _counts_rows(pieces, at):
             value = _row_count(value)
+        elif isinstance(value, dt.date) and pieces[at - 2][:20].upper() == "UNIX_TIMESTAMP":
+            value = f"{value:%Y-%m-%d %H:%M:%S.%f}"  # MySQL makes a DATETIME(6) of a parameter there
         bound_kind, bound_value, pieces[at] = bound(value)
         if bound_kind:
             literals[at] = (bound_kind, bound_value)

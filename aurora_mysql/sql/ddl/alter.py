@@ -70,7 +70,9 @@ async def alter_table(run: Run, spec: AlterSpec) -> Result:
             p for fk in altered.table.foreign_keys if (p := catalog.table(fk.ref_database, fk.ref_table)) is not None
         ]
         await engine.apply_queue.wait(engine.visible_lsn)
-        rebuild = spec.copies or needs_rebuild(table, altered)
+        # A table's counter never goes down, on any instance: a lower one is that of a new table.
+        lowers = altered.auto_increment is not None and altered.auto_increment < engine.numbering.value(table)
+        rebuild = spec.copies or needs_rebuild(table, altered) or (lowers and table.auto_increment_column is not None)
         told = copies_in_mysql(table, altered, strict=run.strict, foreign_key_checks=run.foreign_key_checks)
         counted = await on_data(run, Rebuild(run, table, altered).rows) if rebuild or told else 0
         statements: list[str] = []

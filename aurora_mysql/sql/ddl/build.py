@@ -20,7 +20,13 @@ from aurora_mysql.catalog.physical import collation_key_columns
 from aurora_mysql.catalog.values import converter, to_text
 from aurora_mysql.catalog.zero_date import ANY_DATE
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
-from aurora_mysql.sql.ddl.expressions import canonical, check_generated, names_of, refuse_stored
+from aurora_mysql.sql.ddl.expressions import (
+    canonical,
+    check_generated,
+    names_of,
+    refuse_stored,
+    unqualified,
+)
 from aurora_mysql.sql.ddl.parse_column import quote_string
 from aurora_mysql.sql.ddl.plan import Run
 from aurora_mysql.sql.ddl.spec import CheckSpec, ColumnSpec, KeySpec
@@ -145,6 +151,8 @@ def _canonical_default(column: Column, text: str) -> str:
             return quote_string((value if isinstance(value, bytes) else stored).decode())
         except (UnicodeDecodeError, AttributeError):
             return quote_string(value) if isinstance(value, str) else "0x" + value.hex()
+    if kind in ("float", "double") and column.type.scale is not None:
+        return f"{stored:.{column.type.scale}f}"
     if kind in _AUTO or kind in ("decimal", "year"):
         return to_text(stored) if kind != "year" else f"{stored:04d}"
     if kind in ("datetime", "timestamp", "time"):
@@ -303,7 +311,7 @@ def build_check(spec: CheckSpec, name: str, columns: Mapping[str, str]) -> Check
     return Check(name, expression, spec.enforced)
 
 
-def finish_generated(columns: Sequence[Column]) -> tuple[Column, ...]:
+def finish_generated(columns: Sequence[Column], table: Table) -> tuple[Column, ...]:
     """`columns` with the expressions of generated ones and of defaults in the catalog's form, checked.
 
     Raises:
@@ -317,12 +325,14 @@ def finish_generated(columns: Sequence[Column]) -> tuple[Column, ...]:
     names = names_of(columns)
     for column in columns:
         if column.generated is not None:
-            column = replace(column, generated=canonical(column.generated, names, unknown))
+            column = replace(column, generated=canonical(unqualified(column.generated, table), names, unknown))
         elif column.default_is_expr and not (column.default or "").upper().startswith("CURRENT_TIMESTAMP"):
             column = replace(
                 column,
                 default=canonical(
-                    column.default or "", names, lambda name: mysql_error(1054, name, "default value expression")
+                    unqualified(column.default or "", table),
+                    names,
+                    lambda name: mysql_error(1054, name, "default value expression"),
                 ),
             )
         finished.append(column)
@@ -362,7 +372,7 @@ def finish_table(table: Table) -> Table:
         raise mysql_error(1075)
     if sum(map(storage_bytes, columns)) > MAX_ROW_BYTES:
         raise mysql_error(1118, MAX_ROW_BYTES)
-    columns = finish_generated(columns)
+    columns = finish_generated(columns, table)
     finished = replace(table, columns=columns, indexes=sorted_indexes(table.indexes, columns))
     if finished.key_index is None:
         hidden = Column(HIDDEN_KEY, ColumnType("bigint"), nullable=False, invisible=True)

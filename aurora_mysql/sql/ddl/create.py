@@ -10,7 +10,7 @@ from aurora_mysql.catalog.charsets import resolve
 from aurora_mysql.catalog.model import Catalog, Database, Table
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.ddl.build import build_check, build_column, build_index, check_identifier, finish_table
-from aurora_mysql.sql.ddl.expressions import names_of, referenced
+from aurora_mysql.sql.ddl.expressions import names_of, referenced, unqualified
 from aurora_mysql.sql.ddl.foreign_keys import ImplicitNames, add_foreign_keys
 from aurora_mysql.sql.ddl.spec import CheckSpec, KeySpec, TableSpec
 
@@ -78,7 +78,7 @@ def add_checks(table: Table, specs: Sequence[CheckSpec], catalog: Catalog) -> Ta
         name = spec.name or implicit.next()
         if name.lower() in used:
             raise mysql_error(3822, name)
-        check = build_check(spec, name, columns)
+        check = build_check(dataclasses.replace(spec, expression=unqualified(spec.expression, table)), name, columns)
         named = referenced(check.expression)
         if spec.column and named - {spec.column.lower()}:
             raise mysql_error(3813, name)

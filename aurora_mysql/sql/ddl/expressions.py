@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from aurora_mysql.catalog.model import Column
+from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.lexer import Token, tokenize
 
@@ -63,6 +63,15 @@ def check_generated(columns: Sequence[Column]) -> None:
 def names_of(columns: Iterable[Column]) -> dict[str, str]:
     """The names that an expression may have, by their lower case."""
     return {column.name.lower(): column.name for column in columns}
+
+
+def unqualified(expression: str, table: Table) -> str:
+    """`expression` without the name of its own `table` and database before columns."""
+    tokens = tokenize(expression) if "." in expression else []
+    for at in reversed(range(len(tokens) - 1)):
+        if tokens[at + 1].text == "." and tokens[at].value in (table.name, table.database):
+            expression = expression[: tokens[at].start] + expression[tokens[at + 1].end :]
+    return expression
 
 
 def canonical(expression: str, names: Mapping[str, str], unknown: Callable[[str], MySQLError]) -> str:
@@ -145,12 +154,12 @@ _KEYWORD = re.compile(
     r"(?i)AND|OR|XOR|NOT|IN|IS|NULL|LIKE|BETWEEN|REGEXP|RLIKE|ESCAPE|TRUE|FALSE|UNKNOWN|CASE|WHEN|THEN|ELSE|END|DIV|MOD|"
     r"INTERVAL|DAY|MONTH|YEAR|HOUR|MINUTE|SECOND|WEEK|QUARTER|MICROSECOND|AS|SIGNED|UNSIGNED|CHAR|DECIMAL|DATE|"
     r"DATETIME|TIME|JSON|BINARY|COLLATE|TIMESTAMP|SOUNDS|CHARACTER|SET|_\w+|FROM|BOTH|LEADING|TRAILING|FOR|DOUBLE|FLOAT|"
-    r"INTEGER|USING"
+    r"INTEGER|USING|RETURNING|ON|EMPTY|ERROR|DEFAULT|MEMBER|OF|CHARSET"
 )
 
 
 def _literal_word(tokens: Sequence[Token], position: int) -> bool:
-    return position > 0 and tokens[position - 1].upper in ("COLLATE", "USING", "SET")
+    return position > 0 and tokens[position - 1].upper in ("COLLATE", "USING", "SET", "CHARSET")
 
 
 def _is_name(tokens: Sequence[Token], position: int) -> bool:

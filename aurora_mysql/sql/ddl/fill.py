@@ -7,7 +7,7 @@ so that other sessions and a crash see all of it or nothing.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any
@@ -23,7 +23,6 @@ from aurora_mysql.sql.ddl.plan import Run
 from aurora_mysql.sql.ddl.spec import ColumnSpec, TableSpec
 from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.query.output import OutputColumn
-from aurora_mysql.sql.query.types import result_type
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.rights import Needs
 
@@ -59,12 +58,6 @@ class Selected:
     columns: list[OutputColumn]
     rows: list[tuple[Value, ...]] | ColumnRows
 
-    def values(self, position: int) -> Iterable[Value]:
-        """Those of a column."""
-        if isinstance(self.rows, ColumnRows):
-            return self.rows.table.column(position).to_pylist()  # type: ignore[no-any-return]
-        return [row[position] for row in self.rows]
-
 
 async def run_select(run: Run, text: str) -> Selected:
     """Run the query `text` on the newest committed state.
@@ -75,9 +68,9 @@ async def run_select(run: Run, text: str) -> Selected:
     from aurora_mysql.sql.admin import privileges
     from aurora_mysql.sql.fingerprint import lift
     from aurora_mysql.sql.parse import parse_shape
-    from aurora_mysql.sql.query import AfterAssignments, fill_assigning_tables, plan_select
+    from aurora_mysql.sql.query import AfterFilling, plan_filled_tables, plan_select
     from aurora_mysql.sql.query.memory.select import through_duckdb
-    from aurora_mysql.sql.query.select import translate_select
+    from aurora_mysql.sql.query.select import described
     from aurora_mysql.sql.query.select_plan import SelectPlan
     from aurora_mysql.sql.statement import split
 
@@ -96,12 +89,12 @@ async def run_select(run: Run, text: str) -> Selected:
         needs=Needs(),
     )
     with privileges.checked(engine.catalog, ctx, pc.needs):
-        tables = fill_assigning_tables(tree, pc)
-        outputs = translate_select(tree.copy(), pc).outputs
+        tables = plan_filled_tables(tree, pc)
+        outputs = described(tree.copy(), pc)
         # Rows that may be many come as columns, from DuckDB.
         plan = through_duckdb(plan_select(tree, pc))
         if tables:
-            plan = AfterAssignments(tables, plan)
+            plan = AfterFilling(tables, plan)
     transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=ctx.transaction is None)
     try:
         reading = ctx.transaction or transaction
@@ -124,30 +117,27 @@ def with_selected_columns(spec: TableSpec, selected: Selected) -> TableSpec:
     """`spec` with the columns of its SELECT: after its own, or with its definition but in their place."""
     given = {c.name.lower(): c for c in spec.columns}
     from_select = []
-    for position, output in enumerate(selected.columns):
+    primary = {part[0].lower() for key in spec.keys if key.kind == "PRIMARY" for part in key.parts}
+    for output in selected.columns:
         defined = given.pop(output.name.lower(), None)
-        from_select.append(defined or _spec_of(output, selected.values, position))
+        from_select.append(defined or _spec_of(output, nullable=output.nullable and output.name.lower() not in primary))
     return dataclasses.replace(spec, columns=[*given.values(), *from_select])
 
 
-def _spec_of(output: OutputColumn, values_at: Callable[[int], Iterable[Value]], position: int) -> ColumnSpec:
+def _spec_of(output: OutputColumn, *, nullable: bool) -> ColumnSpec:
     column = output.column
     if column is None or output.table is None:
-        kind = result_type(output.t)
-        if output.t.kind == "null":
-            kind = dataclasses.replace(kind, name="binary", length=0, charset=None, collation=None)
-        elif kind.name in ("varchar", "varbinary") and output.t.declared is None:
-            longest = max((len(v) for v in values_at(position) if isinstance(v, str | bytes)), default=0)
-            if longest > (kind.length or 0):
-                name = "longtext" if kind.name == "varchar" else "longblob"
-                kind = dataclasses.replace(kind, name=name, length=None)
-        return ColumnSpec(output.name, kind, charset=kind.charset, collation=kind.collation)
+        kind = output.stored_type
+        spec = ColumnSpec(output.name, kind, charset=kind.charset, collation=kind.collation, nullable=nullable)
+        if not nullable and (output.t.numeric or kind.name in ("varchar", "varbinary")):
+            spec.default, spec.default_kind = "0" if output.t.numeric else "''", "literal"
+        return spec
     spec = ColumnSpec(
         output.name,
         column.type,
         charset=column.type.charset,
         collation=column.type.collation,
-        nullable=output.nullable,
+        nullable=nullable,
         comment=column.comment,
         on_update=column.on_update,
     )

@@ -9,6 +9,7 @@ from dataclasses import replace
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Index, IndexPart, Table
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.ddl.build import implicit_index_name, sorted_indexes
+from aurora_mysql.sql.ddl.expressions import referenced
 from aurora_mysql.sql.ddl.spec import ForeignKeySpec, KeySpec
 
 
@@ -59,6 +60,10 @@ def _foreign_key(table: Table, spec: ForeignKeySpec) -> ForeignKey:
         if "SET NULL" in (spec.on_delete, spec.on_update) and not column.nullable:
             raise mysql_error(1830, column.name, name)
         columns.append(column.name)
+    stored = [column.generated for column in table.columns if column.generated and column.generated_stored]
+    is_base = any(referenced(expression) & set(map(str.lower, columns)) for expression in stored)
+    if is_base and {"CASCADE", "SET NULL"} & {spec.on_delete, spec.on_update}:
+        raise mysql_error(1215)
     if "SET DEFAULT" in (spec.on_delete, spec.on_update):
         raise mysql_error(1215)
     return ForeignKey(

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, ColumnType, Table
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
-from aurora_mysql.sql.ddl.expressions import canonical, names_of
+from aurora_mysql.sql.ddl.expressions import canonical, names_of, unqualified
 from aurora_mysql.sql.ddl.plan import Run
 from aurora_mysql.sql.ddl.spec import EXPRESSION, ColumnSpec, KeySpec
 from aurora_mysql.sql.plan import PlanContext
@@ -65,7 +65,7 @@ def _unknown(name: str) -> MySQLError:
 
 
 def _hidden_column(run: Run, table: Table, key: str, number: int, expression: str) -> ColumnSpec:
-    text = canonical(expression, names_of(table.columns), _unknown)
+    text = canonical(unqualified(expression, table), names_of(table.columns), _unknown)
     if text.startswith("`") and text.endswith("`") and text.count("`") == 2:
         raise mysql_error(3758)
     kind = expression_type(run, table, text)

@@ -9,6 +9,7 @@ from aurora_mysql.sql.ddl.parse_column import charset_name, parse_column, parse_
 from aurora_mysql.sql.ddl.parse_partitions import PartitionAction, parse_partition_action
 from aurora_mysql.sql.ddl.parse_table import parse_key_or_constraint, parse_table_options
 from aurora_mysql.sql.ddl.spec import CheckSpec, ColumnSpec, ForeignKeySpec, KeySpec
+from aurora_mysql.sql.grammar.statements import enclosed_expression
 from aurora_mysql.sql.lexer import TokenCursor
 
 
@@ -194,6 +195,6 @@ def _alter(cur: TokenCursor, spec: AlterSpec) -> None:
         if cur.accept_word("NULL"):
             action.default_kind = "null"
         elif cur.peek_op("("):
-            action.default, action.default_kind = cur.skip_parentheses(), "expression"
+            action.default, action.default_kind = enclosed_expression(cur), "expression"
         else:
             action.default, action.default_kind = parse_default_literal(cur), "literal"

@@ -8,6 +8,7 @@ from aurora_mysql.catalog.charsets import charset_named
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.ddl.spec import CheckSpec, ColumnSpec
+from aurora_mysql.sql.grammar.statements import enclosed_expression
 from aurora_mysql.sql.lexer import TokenCursor
 
 _SYNONYMS = {
@@ -77,8 +78,9 @@ def _type(cur: TokenCursor, name: str) -> ColumnSpec:
         word = cur.next().upper
     national = national or word in ("NCHAR", "NVARCHAR")
     if word == "LONG":
-        base = "mediumblob" if cur.accept_word("VARBINARY") else "mediumtext"
-        cur.accept_word("VARCHAR")
+        if not (cur.accept_word("CHAR", "VARYING") or cur.accept_word("CHARACTER", "VARYING")):
+            cur.accept_any("VARCHAR", "VARCHARACTER")
+        base = "mediumblob" if cur.accept_any("VARBINARY", "BYTE") else "mediumtext"
     else:
         base = _SYNONYMS.get(word, word.lower() if word in _PLAIN else "")
         if not base:
@@ -177,7 +179,7 @@ def _sized(
         limits = (255, 65535, 16777215, 4294967295)
         step = 4 if base == "text" else 1
         for prefix, limit in zip(_TEXTS, limits, strict=True):
-            if length * step <= limit:
+            if length * step <= limit or (prefix == "long" and length <= limit):
                 return ColumnType(prefix + base)
         raise mysql_error(1439, name, 4294967295)
     if base in ("varchar", "varbinary"):
@@ -212,7 +214,7 @@ def _attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
             spec.charset = charset_named(charset).name
         elif cur.accept_word("COLLATE"):
             spec.collation = charset_name(cur)
-        elif cur.accept_word("BINARY") and spec.type.name in _CHARACTER:
+        elif spec.type.name in _CHARACTER and cur.accept_word("BINARY"):
             spec.collation = f"{spec.charset or 'utf8mb4'}_bin"
         elif cur.accept_word("ASCII"):
             spec.charset = "latin1"
@@ -234,7 +236,7 @@ def _attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
             cur.accept_word("KEY")
             spec.unique = True
         elif cur.accept_word("PRIMARY"):
-            cur.accept_word("KEY")
+            cur.expect_word("KEY")
             spec.primary = True
         elif cur.accept_word("KEY"):
             spec.primary = True
@@ -256,7 +258,7 @@ def _attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
         elif cur.peek_word("GENERATED") or cur.peek_word("AS"):
             cur.accept_word("GENERATED", "ALWAYS")
             cur.expect_word("AS")
-            spec.generated = cur.skip_parentheses()
+            spec.generated = enclosed_expression(cur)
             spec.generated_stored = cur.accept_any("VIRTUAL", "STORED", "PERSISTENT") in ("STORED", "PERSISTENT")
         else:
             return
@@ -265,7 +267,7 @@ def _attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
 def parse_check(cur: TokenCursor, name: str) -> CheckSpec:
     """``CHECK (expr) [[NOT] ENFORCED]``."""
     cur.expect_word("CHECK")
-    check = CheckSpec(name, cur.skip_parentheses())
+    check = CheckSpec(name, enclosed_expression(cur))
     if cur.accept_word("NOT", "ENFORCED"):
         check.enforced = False
     else:
@@ -306,7 +308,7 @@ def _default(cur: TokenCursor, spec: ColumnSpec) -> None:
         spec.default, spec.default_kind = _now(cur, spec, 1067), "now"
         return
     if cur.peek_op("("):
-        spec.default, spec.default_kind = cur.skip_parentheses(), "expression"
+        spec.default, spec.default_kind = enclosed_expression(cur), "expression"
         return
     call = _call(cur)
     if call:

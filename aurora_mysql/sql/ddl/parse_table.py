@@ -6,6 +6,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.ddl.parse_column import charset_name, parse_check, parse_column, reference_action
 from aurora_mysql.sql.ddl.parse_partitions import parse_partition_by
 from aurora_mysql.sql.ddl.spec import EXPRESSION, CheckSpec, ForeignKeySpec, KeySpec, TableSpec
+from aurora_mysql.sql.grammar.statements import enclosed_expression
 from aurora_mysql.sql.lexer import TokenCursor
 
 _VALUE_OPTIONS = {
@@ -116,7 +117,7 @@ def key_parts_and_options(cur: TokenCursor, kind: str, name: str) -> KeySpec:
     parts: list[tuple[str, int | None, bool]] = []
     while True:
         functional = cur.peek_op("(")
-        column = EXPRESSION + cur.skip_parentheses() if functional else cur.expect_ident()
+        column = EXPRESSION + enclosed_expression(cur) if functional else cur.expect_ident()
         length = None
         if not functional and cur.accept_op("("):
             length = cur.expect_integer()
@@ -194,7 +195,7 @@ def parse_table_options(cur: TokenCursor, options: dict[str, str]) -> bool:
         elif not default and (word := cur.accept_any(*_VALUE_OPTIONS)) is not None:
             cur.accept_op("=")
             if word == "AUTO_INCREMENT":
-                options[word] = str(min(cur.expect_integer(), 2**64 - 1))
+                options[word] = str(min(cur.expect_whole_part(), 2**64 - 1))
             else:
                 options["ENGINE" if word == "TYPE" else word] = str(cur.next().value)
         else:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import itertools
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -12,6 +13,7 @@ from aurora_mysql.catalog.model import CatalogDelta, View
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.ddl.build import check_identifier
 from aurora_mysql.sql.ddl.plan import DdlPlan, Run, note
+from aurora_mysql.sql.grammar.statements import check_text
 from aurora_mysql.sql.lexer import TokenCursor, tokenize
 from aurora_mysql.sql.plan import Plan, PlanContext
 from aurora_mysql.sql.result import Ok, Result
@@ -43,13 +45,13 @@ def plan_create_view(cur: TokenCursor, pc: PlanContext, *, alter: bool = False) 
     while not cur.accept_word("VIEW"):
         if cur.accept_word("ALGORITHM"):
             cur.expect_op("=")
-            algorithm = cur.expect_ident().upper()
+            algorithm = cur.expect_any("UNDEFINED", "MERGE", "TEMPTABLE")
         elif cur.accept_word("DEFINER"):
             cur.expect_op("=")
             definer = parse_definer(cur, pc)
         else:
             cur.expect_word("SQL", "SECURITY")
-            security = cur.expect_ident().upper()
+            security = cur.expect_any("DEFINER", "INVOKER")
     database, name = cur.expect_name()
     columns: list[str] = []
     if cur.accept_op("("):
@@ -70,6 +72,7 @@ def plan_create_view(cur: TokenCursor, pc: PlanContext, *, alter: bool = False) 
         altered = pc.catalog.views.get((database or pc.database, name)) if alter else None
         spec.definer = current_definer(pc) if altered is None else altered.definer
         need_definer(pc, spec.definer)
+    check_text(definition)
     tree = parse_one_mysql(definition, [])
     mark_shown(tree)
     translate_select(tree, dataclasses.replace(pc, sql_text=definition))
@@ -181,13 +184,28 @@ def _columns(run: Run, spec: ViewSpec, pc: PlanContext) -> tuple[tuple[str, ...]
     found = [c.name for c in translate_select(tree, inner).columns]
     if spec.columns and len(spec.columns) != len(found):
         raise mysql_error(1353)
-    names = spec.columns or found
+    names = spec.columns or _told_apart(found, tree)
     seen: set[str] = set()
     for name in names:
         if name.lower() in seen:
             raise mysql_error(1060, name)
         seen.add(name.lower())
     return tuple(names), _without_star(spec.definition, tree, found)
+
+
+def _told_apart(headings: Sequence[str], tree: exp.Expression) -> list[str]:
+    """`headings` with other names for expressions that have none of their own, where theirs is taken."""
+    items = tree.selects if isinstance(tree, exp.Query) else []
+    stars = [at for at, item in enumerate(items) if item.is_star] or [len(items)]
+    places = {*range(stars[0]), *range(stars[-1] + 1 - len(items), 0)}
+    unnamed = sorted(at % len(headings) for at in places if not isinstance(items[at], exp.Alias | exp.Column))
+    names = list(headings)
+    taken = {name.lower() for at, name in enumerate(names) if at not in unnamed}
+    for at in unnamed:
+        others = (f"Name_exp_{f'{number}_' if number else ''}{headings[at]}" for number in itertools.count())
+        names[at] = next(name for name in itertools.chain([headings[at]], others) if name.lower() not in taken)
+        taken.add(names[at].lower())
+    return names
 
 
 def _without_star(definition: str, tree: exp.Expression, names: Sequence[str]) -> str:

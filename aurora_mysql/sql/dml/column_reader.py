@@ -142,7 +142,8 @@ class ColumnReader:
             elif i in self._binary:
                 return None
             else:
-                plain = [unescaped(text, self._d.escaped) for text in column.filter(marked).to_pylist()]
+                null, texts = self._d.escaped + "N", column.filter(marked).to_pylist()
+                plain = [None if text == null else unescaped(text, self._d.escaped) for text in texts]
                 found.append(pc.replace_with_mask(column, pc.fill_null(marked, False), pa.array(plain, pa.string())))
         return found
 

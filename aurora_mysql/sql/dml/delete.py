@@ -22,7 +22,6 @@ from aurora_mysql.sql.dml.one_row import OneRowDelete
 from aurora_mysql.sql.dml.row_changes import delete_row
 from aurora_mysql.sql.dml.some_rows import SomeRowsDelete
 from aurora_mysql.sql.dml.table_writer import ignorable
-from aurora_mysql.sql.foreign_syntax import misplaced
 from aurora_mysql.sql.plan import Plan, PlanContext, Write, context_now
 from aurora_mysql.sql.query import RowsSql, resolve_table, translate_rows_query
 from aurora_mysql.sql.query.memory.key_access import Access
@@ -143,8 +142,6 @@ def plan_delete(ast: exp.Expression, pc: PlanContext) -> Plan:
         raise unsupported("DELETE from this source")
     joins = source.args.get("joins") or []
     where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
-    if (names is not None or joins) and (order is not None or limit is not None):
-        raise misplaced(pc.sql_text, "LIMIT" if order is None else "ORDER")
     plan = DeletePlan(pc, ignore=bool(ast.meta.get("ignore")))
     reaches_others = True
     if names is None and not joins:

@@ -164,6 +164,9 @@ class LineReader:
             else:
                 if opened and not self._final:
                     return None, at
+                if opened:  # no quote stands before an end, unless before that of the file
+                    closed = len(text) > at + 1 and text.endswith(self._d.enclosed)
+                    return [*row, self._enclosed(text[at + 1 : -1] if closed else text[at:])], len(text)
                 plain = self._plain.match(text, at)
                 if plain is None:
                     return None, at
@@ -174,6 +177,8 @@ class LineReader:
 
     def _enclosed(self, body: str) -> Field:
         quote = self._d.enclosed
+        if self._d.escaped and body == self._d.escaped + "N":
+            return None
         if quote + quote in body:
             body = body.replace(quote + quote, quote)
         return self._without_escapes(body)

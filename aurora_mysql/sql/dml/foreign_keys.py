@@ -135,9 +135,16 @@ async def _parent(tx: Transaction, parent: Table, fk: ForeignKey, values: tuple[
 
 
 async def parent_changes(
-    pc: PlanContext, ctx: SessionContext, tx: Transaction, table: Table, old: Row, new: Row | None, depth: int = 0
+    pc: PlanContext,
+    ctx: SessionContext,
+    tx: Transaction,
+    table: Table,
+    old: Row,
+    new: Row | None,
+    above: Sequence[tuple[int, Row]] = (),
 ) -> None:
-    """Before `old` goes (`new` None) or changes: do what its children's foreign keys say.
+    """Before `old` goes (`new` None) or changes: do what its children's foreign keys say. `above`: the rows, with
+    their tables' ids, whose cascades have led here.
 
     Raises:
         MySQLError: 1451 or 1217 for RESTRICT and NO ACTION, and below 15 cascades; 1452, 1216 and 1761 for what a
@@ -146,6 +153,7 @@ async def parent_changes(
     children = pc.engine.catalog.referencing.get((table.database, table.name))
     if not children or table.temporary or not checks_parents(ctx):
         return
+    path = [*above, (table.id, old)]
     for child, fk in children:
         values = _values(table, fk.ref_columns, old)
         if None in values or (new is not None and _values(table, fk.ref_columns, new) == values):
@@ -158,14 +166,14 @@ async def parent_changes(
             row = await tx.get_for_update(child, _values(child, child.key_columns, found))
             if row is None or not _refers(child, fk.columns, row, values):
                 continue
-            if child.id == table.id and row == old and new is None:
-                continue
             action = fk.on_delete if new is None else fk.on_update
-            if action not in ("CASCADE", "SET NULL") or depth >= DEPTH:
+            if new is None and action in ("CASCADE", "SET NULL") and (child.id, row) in path:
+                continue  # it is on its way out
+            if action not in ("CASCADE", "SET NULL") or len(above) >= DEPTH:
                 others = [(other.database, other.name) for other, _ in children]
                 raise _refusal(pc, ctx, 1451, foreign_key_text(child, fk), others)
             if action == "CASCADE" and new is None:
-                await parent_changes(pc, ctx, tx, child, row, None, depth + 1)
+                await parent_changes(pc, ctx, tx, child, row, None, path)
                 tx.delete(child, row)
                 continue
             changed = list(row)
@@ -174,7 +182,7 @@ async def parent_changes(
                 changed[child.position[column.lower()]] = value
             await _unique_in_child(tx, table, old, child, row, tuple(changed))
             await need_parents(pc, ctx, tx, child, tuple(changed), row, cascading=fk)
-            await parent_changes(pc, ctx, tx, child, row, tuple(changed), depth + 1)
+            await parent_changes(pc, ctx, tx, child, row, tuple(changed), path)
             image = await TableWriter(child, pc).generate(tuple(changed), ctx, tx)
             await tx.enter_gap(child, image, row)
             tx.update(child, row, image)

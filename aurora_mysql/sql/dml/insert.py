@@ -25,6 +25,7 @@ from aurora_mysql.sql.dml.table_writer import TableWriter, generated_error, is_s
 from aurora_mysql.sql.plan import Plan, PlanContext, Write, context_now
 from aurora_mysql.sql.query import plan_select, resolve_table
 from aurora_mysql.sql.query.from_clause import partition_condition
+from aurora_mysql.sql.query.parentheses import unwrap
 from aurora_mysql.sql.query.select_plan import SelectPlan
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
 
@@ -47,6 +48,7 @@ def plan_insert(ast: exp.Expression, pc: PlanContext) -> Plan:
     table = resolve_table(target, pc)
     columns = _columns(table, names)
     source = ast.args.get("expression")
+    source = source and unwrap(source)
     plan = InsertPlan(table, columns, pc, replace=bool(ast.meta.get("replace")), ignore=bool(ast.meta.get("ignore")))
     if target.args.get("partition") is not None:
         plan.writer.add_partition_check(partition_condition(table, target.args["partition"]), pc)

@@ -9,6 +9,7 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.latin1 import LATIN1
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, ColumnType, Table
 from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.engine.waiting import Turn
@@ -94,7 +95,8 @@ def _parse(text: str, pc: PlanContext) -> _Load:
     table = resolve_table(node, pc)
     if cursor.peek_word("PARTITION"):
         raise unsupported("LOAD DATA with PARTITION")
-    codec = parse_charset(cursor) or "utf-8"
+    own = pc.catalog.databases.get(pc.database)
+    codec = parse_charset(cursor) or (LATIN1 if own is not None and own.charset == "latin1" else "utf-8")
     delimiters = parse_delimiters(cursor)
     if delimiters.fixed_width:
         raise unsupported("LOAD DATA of fixed-width fields")
@@ -371,7 +373,8 @@ class _Loading:
     def _fitted(self, row: list[Any]) -> list[Any]:
         """Too few fields: the others are empty. Too many: the rest is dropped. Both are worth a warning."""
         if len(row) > self.width:
-            self._report(mysql_error(1262, self.read))
+            if row[self.width :] != [""]:
+                self._report(mysql_error(1262, self.read))
             return row[: self.width]
         full = list(row)
         for field in self.load.fields[len(row) :]:

@@ -398,7 +398,7 @@ class OneRowInsert(OneRowWrite):
             if not is_ready():
                 return None
             return engine.numbering.next(self._table), True
-        if isinstance(number, int) and number > 0:
+        if isinstance(number, int) and number:
             engine.numbering.bump(self._table, number)
             return number, False
         return 0, False

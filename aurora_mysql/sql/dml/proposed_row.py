@@ -49,7 +49,12 @@ class ProposedRow:
 
     def renamed(self, node: exp.Expression) -> exp.Expression:
         """`node` over the columns of :meth:`both`. Raises 1054."""
-        return node.copy().transform(self._rename)
+        copy = node.copy()
+        for inner in copy.find_all(exp.Anonymous):
+            table = inner.expressions[0].text("table") if str(inner.this).upper() == "VALUES" else ""
+            if table and table != self._name:
+                raise mysql_error(1054, f"{table}.{inner.expressions[0].name}", "field list")
+        return copy.transform(self._rename)
 
     def _rename(self, node: exp.Expression) -> exp.Expression:
         name = None

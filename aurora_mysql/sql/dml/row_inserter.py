@@ -278,7 +278,7 @@ class RowInserter:
             row = (*row[:auto], number, *row[auto + 1 :])
         elif auto is not None:
             explicit = row[auto]
-            if isinstance(explicit, int) and explicit > 0:
+            if isinstance(explicit, int) and explicit:
                 writer.engine.numbering.bump(writer.table, explicit)
                 self.last_id = explicit
                 self._reserved = [number for number in self._reserved if number > explicit]

@@ -28,7 +28,7 @@ _NUMBER = "row number "
 
 @dataclass(frozen=True)
 class _Given:
-    """A derived table whose rows are there, see :class:`aurora_mysql.sql.query.assigning_tables.FilledTable`."""
+    """A derived table whose rows are there, see :class:`aurora_mysql.sql.query.filled_tables.FilledTable`."""
 
     outputs: list[OutputColumn]
     columns: list[tuple[str, ColumnType]]

@@ -2,31 +2,20 @@
 
 from __future__ import annotations
 
-import re
-
+from aurora_mysql.catalog.latin1 import LATIN1
 from aurora_mysql.sql.functions.registry import udf
-
-#: Bytes that cp1252 leaves open. MySQL's latin1 gives them the letters of their own number.
-_GAPS = b"\x81\x8d\x8f\x90\x9d"
-
-
-_GAP = re.compile(f"[{_GAPS.decode('latin-1')}]")
-
-
-def _latin1_byte(letter: str) -> bytes:
-    return bytes((ord(letter),)) if letter in _GAPS.decode("latin-1") else letter.encode("cp1252", "replace")
 
 
 @udf("my_latin1_bytes", ["VARCHAR"], "BLOB")
 def latin1_bytes(text: str) -> bytes:
     """The bytes of a text in MySQL's latin1; question marks for letters that it doesn't have."""
-    return text.encode("cp1252", "replace") if _GAP.search(text) is None else b"".join(map(_latin1_byte, text))
+    return text.encode(LATIN1, "replace")
 
 
 @udf("my_latin1_text", ["BLOB"], "VARCHAR")
 def latin1_text(data: bytes) -> str:
     """The text whose bytes in MySQL's latin1 are `data`."""
-    return "".join(chr(byte) if byte in _GAPS else bytes((byte,)).decode("cp1252") for byte in data)
+    return data.decode(LATIN1)
 
 
 @udf("my_known_letters", ["VARCHAR", "VARCHAR"], "VARCHAR")
@@ -34,7 +23,8 @@ def known_letters(text: str, codec: str) -> str:
     """`text` with question marks for letters that the character set with this codec doesn't have."""
     if text.isascii():
         return text
-    return latin1_text(latin1_bytes(text)) if codec == "cp1252" else text.encode(codec, "replace").decode(codec)
+    codec = LATIN1 if codec == "cp1252" else codec  # as redo of schema changes may call it
+    return text.encode(codec, "replace").decode(codec)
 
 
 @udf("my_ucs_bytes", ["VARCHAR", "VARCHAR"], "BLOB")

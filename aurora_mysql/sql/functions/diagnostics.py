@@ -64,3 +64,20 @@ def no_logarithm(token: int, argument: float | None) -> None:
     """NULL, with a warning if `argument` has no logarithm."""
     if argument is not None and argument <= 0:
         conversion_warning(token, 3020, "Invalid argument for logarithm")
+
+
+@udf("my_is_one_row", ["BIGINT", "BIGINT"], "BOOLEAN")
+def is_one_row(rows: int, token: int) -> bool:
+    """Of a subquery for one value in a statement with IGNORE: more are a warning."""
+    if rows > 1:
+        conversion_warning(token, 1242, mysql_error(1242).message)
+    return rows <= 1
+
+
+@udf("my_group_cut", ["VARCHAR", "BIGINT", "BIGINT"], "VARCHAR")
+def group_cut(joined: str, most_bytes: int, token: int) -> str:
+    """The whole characters in `most_bytes` of what GROUP_CONCAT has `joined`, with a warning if that is not all."""
+    raw = joined.encode()
+    if len(raw) > most_bytes:
+        conversion_warning(token, 1260, mysql_error(1260, 1).message)
+    return raw[:most_bytes].decode(errors="ignore")

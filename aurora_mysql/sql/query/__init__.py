@@ -11,10 +11,10 @@ from aurora_mysql.sql.query import (
     functions_strings,
     functions_temporal,
 )
-from aurora_mysql.sql.query.assigning_tables import AfterAssignments, fill_assigning_tables
 from aurora_mysql.sql.query.builder import VirtualUse
 from aurora_mysql.sql.query.explain import plan_explain, plan_explain_write
 from aurora_mysql.sql.query.failures import mysql_failure
+from aurora_mysql.sql.query.filled_tables import AfterFilling, plan_filled_tables
 from aurora_mysql.sql.query.from_clause import resolve_table
 from aurora_mysql.sql.query.memory.row_expression import compile_row_expression
 from aurora_mysql.sql.query.relations import materialise
@@ -25,7 +25,7 @@ from aurora_mysql.sql.query.statement import plan_select
 from aurora_mysql.sql.query.stored_functions import Rounds
 
 __all__ = [
-    "AfterAssignments",
+    "AfterFilling",
     "ParamSource",
     "Rounds",
     "RowsSql",
@@ -34,7 +34,6 @@ __all__ = [
     "VirtualUse",
     "bind_sources",
     "compile_row_expression",
-    "fill_assigning_tables",
     "fulltext",
     "functions_bytes",
     "functions_json",
@@ -46,6 +45,7 @@ __all__ = [
     "mysql_failure",
     "plan_explain",
     "plan_explain_write",
+    "plan_filled_tables",
     "plan_select",
     "resolve_table",
     "translate_rows_query",

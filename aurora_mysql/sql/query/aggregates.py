@@ -11,6 +11,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.query import calendar, native, types, wide_decimals
 from aurora_mysql.sql.query.collation_mix import check_mix, joined
 from aurora_mysql.sql.query.expression import (
+    WARN,
     Ex,
     collated,
     document,
@@ -27,8 +28,9 @@ from aurora_mysql.sql.query.expression import (
     text_order,
     unsigned,
 )
+from aurora_mysql.sql.query.long_text import fitting
 from aurora_mysql.sql.query.operators import DIV_DECIMALS, quotient_digits
-from aurora_mysql.sql.query.scope import Scope
+from aurora_mysql.sql.query.scope import Grouping, Scope, same_names
 from aurora_mysql.sql.query.types import T
 
 if TYPE_CHECKING:
@@ -83,8 +85,12 @@ def aggregate(tr: Translator, node: exp.Expression, scope: Scope) -> Ex:
     name = call_name(node)
     if name == "grouping":
         return _grouping(tr, node, scope)
-    owner = scope
-    if scope.aggregate_depth or not owner.aggregates_allowed:
+    owner = scope if isinstance(node.parent, exp.Window) else tr.owner_of(node, scope)
+    if owner is not scope and owner.aggregates_allowed and not owner.aggregate_depth:
+        # It is of the rows of the query whose columns it names.
+        tr.b.reaches_out = True
+        scope, owner.group = owner, owner.group or Grouping([], implicit=True, strict=False)
+    if scope.aggregate_depth or not scope.aggregates_allowed:
         raise mysql_error(1111)
     scope.aggregate_depth += 1
     try:
@@ -96,7 +102,15 @@ def aggregate(tr: Translator, node: exp.Expression, scope: Scope) -> Ex:
 def _grouping(tr: Translator, node: exp.Expression, scope: Scope) -> Ex:
     if scope.group is None:
         raise mysql_error(1111)
-    items = [tr.expr(a, scope).sql for a in node.expressions]
+    items, grouped = [], [one for one, _ in scope.group.nodes]
+    for place, argument in enumerate(node.expressions, 1):
+        tr.b.bake(argument)
+        meant = [argument, scope.items.get(argument.name.lower(), argument)]
+        named = [same_names(one, replace(scope, alias_first=False)) for one in meant]
+        found = next((one for one in named if one in grouped), None)
+        if found is None or not scope.group.rollup:
+            raise mysql_error(3602, place) if scope.group.rollup else mysql_error(1111)
+        items.append(scope.group.keys[grouped.index(found)])
     return Ex(f"CAST(GROUPING({', '.join(items)}) AS BIGINT)", types.INT)
 
 
@@ -170,13 +184,22 @@ def _aggregate(tr: Translator, name: str, node: exp.Expression, scope: Scope) ->
             return Ex(f"var_samp({double(e)})", types.DOUBLE)
         case "any_value":
             return Ex(f"first({e.sql})", e.t, collated=False)
-        case "json_arrayagg":
-            return Ex(f"('[' || string_agg(COALESCE({document(e)}, 'null'), ', ') || ']')", types.JSON)
-        case "json_objectagg":
-            key = text(e)
-            member = f"{once(key, native.json_string)} || ': ' || COALESCE({document(items[1])}, 'null')"
-            return Ex(f"CASE WHEN count(*) > 0 THEN my_json_objectagg(list({key}), list({member})) END", types.JSON)
+        case "json_arrayagg" | "json_objectagg":
+            return _json_aggregate(items, "")
     raise unsupported(name)
+
+
+def _json_aggregate(items: list[Ex], over: str) -> Ex:
+    """An array of one expression's values, or an object of two. `over`: a window."""
+    value = f"COALESCE({document(items[-1])}, 'null')"
+    if len(items) == 1:
+        return Ex(f"('[' || string_agg({value}, ', '){over} || ']')", types.JSON)
+    key = text(items[0])
+    member = f"{once(key, native.json_string)} || ': ' || {value}"
+    made = f"my_json_objectagg(list({key}){over}, list({member}){over})"
+    # Too long an object is not made: DuckDB keeps the interpreter while it hands over its members.
+    size = f"CAST(sum(strlen({member})){over} AS BIGINT)"
+    return Ex(f"CASE WHEN count(*){over} > 0 THEN {fitting('json_objectagg', size, size, made)} END", types.JSON)
 
 
 def _exact_average(n: Ex, distinct: str, over: str) -> Ex:
@@ -243,11 +266,18 @@ def _group_concat(tr: Translator, node: exp.GroupConcat, scope: Scope) -> Ex:
         sensitive = not any(i.t.kind == "string" and is_ci(i.t.collation) for i in items)
         listed = f"list({value}{order}) FILTER (WHERE {value} IS NOT NULL)"
         sql = f"my_join_distinct({listed}, {text_literal(divider)}, {sensitive})"
-        return joined(tr.b, items, Ex(f"left({sql}, {limit})", types.STRING))
+        return joined(tr.b, items, _cut(sql, limit))
     if distinct and any(i.t.kind == "string" for i in items):
         value = value if items[0].collated and len(items) == 1 else f"({value} COLLATE {folding(items[0].t.collation)})"
     sql = f"string_agg({'DISTINCT ' if distinct else ''}{value}, {text_literal(divider)}{order})"
-    return joined(tr.b, items, Ex(f"left({sql}, {limit})", types.STRING))
+    return joined(tr.b, items, _cut(sql, limit))
+
+
+def _cut(sql: str, most_bytes: int) -> Ex:
+    most_bytes = min(most_bytes, 2**31 - 2)
+    cut = f"my_group_cut(left(all_, {most_bytes + 1}), {most_bytes}, {WARN})"
+    whole = f"CASE WHEN strlen(all_) > {most_bytes} THEN {cut} ELSE all_ END"
+    return Ex(f"list_transform([{sql}], lambda all_: {whole})[1]", types.STRING)
 
 
 def position_of(tr: Translator, node: exp.Expression, count: int, clause: str) -> int | None:
@@ -284,6 +314,13 @@ def window(tr: Translator, node: exp.Window, scope: Scope) -> Ex:
         function, t = _ranking(name, items)
         if name in ("lag", "lead", "first_value", "last_value", "nth_value") and t.kind == "bool":
             t = types.INT
+    elif name in ("json_arrayagg", "json_objectagg"):
+        if len(inner.expressions) != 1 + (name == "json_objectagg"):
+            raise mysql_error(1582, name.upper())
+        items = [tr.expr(a, scope) for a in inner.expressions]
+        return _json_aggregate(items, f" OVER ({_specification(tr, node, scope)})")
+    elif name == "group_concat":
+        raise unsupported("group_concat as window function")
     elif is_aggregate(inner):
         allowed, depth = scope.aggregates_allowed, scope.aggregate_depth
         group = scope.group
@@ -307,9 +344,7 @@ def window(tr: Translator, node: exp.Window, scope: Scope) -> Ex:
 
 
 def _over_groups(tr: Translator, name: str, inner: exp.Expression, scope: Scope) -> Ex:
-    marker = Scope(parent=scope, aggregates_allowed=True, clause=scope.clause)
     # Arguments resolve in the grouped scope: the aggregate itself must not raise the depth there.
-    del marker
     arguments = [inner.this] if isinstance(inner, exp.Count) else list(inner.expressions)
     if name == "count" and isinstance(arguments[0], exp.Star):
         return Ex("count(*)", types.INT)

@@ -70,7 +70,8 @@ class Builder:
     place; `recursive`: it has a recursive common table; `branches`: it has a set operation. `optimistic`: sums may be
     computed of 64-bit products, which fail where those don't do (`narrowed`: some are), and columns taken for what is
     known of their letters (`assumed`). `row`: while what orders a window is translated, what tells its rows apart.
-    `long`: the mentions of columns and variables whose texts may have any length."""
+    `long`: the mentions of columns and variables whose texts may have any length. `reaches_out`: a subquery has an
+    aggregate or an alias of the query around it."""
 
     pc: PlanContext
     sources: list[ParamSource] = field(default_factory=list)
@@ -85,6 +86,7 @@ class Builder:
     optimistic: bool = False
     narrowed: bool = False
     branches: bool = False
+    reaches_out: bool = False
     assumed: set[OneCase] = field(default_factory=set)
     row: list[str] | None = None
     long: set[str] = field(default_factory=set)

@@ -9,8 +9,9 @@ from sqlglot import exp
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.expression import is_ci
+from aurora_mysql.sql.query.failures import failing
 from aurora_mysql.sql.query.output import OutputColumn, Query, converted, merge
-from aurora_mysql.sql.query.scope import CommonTable, Scope
+from aurora_mysql.sql.query.scope import ANY_CHARS, CommonTable, Scope
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.query.select import SelectTranslator
@@ -33,7 +34,9 @@ def with_clause(selects: SelectTranslator, with_: exp.Expression, parent: Scope 
         else:
             merge(body)
             query = selects.query(body, scope)
-        scope.ctes[name.lower()] = CommonTable(sql_name, _columns(query, listed))
+        scope.ctes[name.lower()] = CommonTable(
+            sql_name, _columns(query, listed), chars=[c.chars for c in query.columns]
+        )
         texts.append(f"{sql_name} AS ({query.sql})")
     return scope, texts
 
@@ -75,19 +78,33 @@ def _recursive(
         if t.kind == "float":
             t = types.DOUBLE
         columns.append(OutputColumn(column.name, t, collated=t.kind == "string" and is_ci(t.collation)))
+        if column.t.kind == "string":
+            selects.b.bake(seed)
+            columns[-1].chars = column.chars
     alias = selects.b.alias("u")
     start = converted(first, columns, alias)
     if not distinct:
         start = f"SELECT *, CAST(1 AS BIGINT) AS lvl FROM ({start}) AS {selects.b.alias('u')}"
-    common = CommonTable(sql_name, _columns(Query("", columns), listed), level=not distinct)
+    common = CommonTable(sql_name, _columns(Query("", columns), listed), not distinct, [c.chars for c in columns])
     scope.ctes[name.lower()] = common
     steps = []
     for part in parts:
         step = selects.query(part.expression, scope)
         if len(step.columns) != len(columns):
             raise mysql_error(1222)
-        steps.append(converted(step, columns, selects.b.alias("u")))
+        steps.append(_fitted(selects, converted(step, columns, selects.b.alias("u")), common))
     del scope.ctes[name.lower()]
     word = "UNION" if distinct else "UNION ALL"
     tail = steps[0] if len(steps) == 1 else " UNION ALL ".join(f"({s})" for s in steps)
     return Query(f"({start}) {word} ({tail})", columns)
+
+
+def _fitted(selects: SelectTranslator, step: str, common: CommonTable) -> str:
+    """`step` with texts no longer than those of the first part can be: 1406 in strict mode, else they are cut."""
+    strict = "STRICT_" in str(selects.b.pc.ctx.variables.get("sql_mode", "STRICT_"))
+    items = []
+    for number, ((name, _, _), chars) in enumerate(zip(common.columns, common.chars, strict=True), 1):
+        if (most := chars()) < ANY_CHARS:
+            longer = failing(mysql_error(1406, name, 1)) if strict else f"left(c{number}, {most})"
+            items.append(f"CASE WHEN length(c{number}) > {most} THEN {longer} ELSE c{number} END AS c{number}")
+    return f"SELECT * REPLACE ({', '.join(items)}) FROM ({step}) AS {selects.b.alias('u')}" if items else step

@@ -16,6 +16,7 @@ from aurora_mysql.engine.letter_cases import OneCase
 from aurora_mysql.sql.query import calendar, native, types
 from aurora_mysql.sql.query.sources import Converted, number_complaint, string_double
 from aurora_mysql.sql.query.types import T
+from aurora_mysql.sql.result_types import display_length
 
 _Converted = TypeVar("_Converted", str, "Ex")
 
@@ -122,6 +123,10 @@ def _with_value(value: str, form: str) -> str:
 @written_once
 def text(e: Ex) -> str:
     """As a character string."""
+    declared = e.t.declared
+    if declared is not None and declared.zerofill:
+        digits = text(replace(e, t=replace(e.t, declared=replace(declared, zerofill=False))))
+        return f"lpad({digits}, CAST(greatest({display_length(declared)}, strlen({digits})) AS INTEGER), '0')"
     match e.t.kind:
         case "string" | "json":
             return e.sql
@@ -152,8 +157,6 @@ def text(e: Ex) -> str:
     if e.t.kind == "decimal" and e.t.precision == e.t.scale and e.t.precision < types.MAX_DIGITS:
         # DuckDB prints no zero before the point of such a type.
         return f"CAST(CAST({e.sql} AS DECIMAL({e.t.precision + 1},{e.t.scale})) AS VARCHAR)"
-    if e.t.declared is not None and e.t.declared.zerofill and e.t.declared.length:
-        return f"lpad(CAST({e.sql} AS VARCHAR), {e.t.declared.length}, '0')"
     return f"CAST({e.sql} AS VARCHAR)"
 
 
@@ -173,7 +176,7 @@ def as_shown(e: Ex) -> Ex:
 def blob(e: Ex) -> str:
     """As bytes, in the character set of the text."""
     charset = (e.t.collation or "").split("_")[0] if e.t.kind == "string" else ""
-    if charset == "latin1":
+    if charset == "latin1" or (e.t.in_latin1 and not charset):
         return f"my_latin1_bytes({e.sql})"
     if charset in WIDE_CODECS:
         return f"my_ucs_bytes({e.sql}, '{WIDE_CODECS[charset]}')"

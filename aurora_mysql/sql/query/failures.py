@@ -8,13 +8,21 @@ import duckdb
 
 from aurora_mysql.deep_stack import too_deep
 from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
+from aurora_mysql.sql.query.expression import text_literal
 
 #: error('AURORA:<number>:<argument>') in translated text.
 _OWN = re.compile(r"AURORA:(\d+):([^\n]*)")
-_OVERFLOW = re.compile(r"(?:Overflow|out of range|Could not cast value)[^\n]*")
+_OVERFLOW = re.compile(
+    r"(?:Overflow|out of range|Could not cast value|Could not convert string '-?\d+' to U?INT)[^\n]*"
+)
 _ARGUMENT = re.compile(r"Argument for (\w+) must be")
 #: A MySQLError that a Python function raised inside DuckDB prints as "(number, 'state', ...)" or with its text.
 _RAISED = re.compile(r"MySQLError: (?:ERROR )?\(?(\d{4})[^:]*:? ?(.*)")
+
+
+def failing(error: MySQLError) -> str:
+    """A DuckDB expression that ends its statement with `error` when it is come to."""
+    return f"error({text_literal(f'MySQLError: {error.errno}: {error.message}')})"
 
 
 def mysql_failure(error: duckdb.Error) -> MySQLError:
@@ -33,6 +41,8 @@ def mysql_failure(error: duckdb.Error) -> MySQLError:
         return mysql_error(1210, argument[1])
     if "More than one row returned by a subquery" in text:
         return mysql_error(1242)
+    if "must appear in the GROUP BY clause" in text:
+        return mysql_error(1140, 1, "")
     if "Max expression depth limit" in text:
         return too_deep()
     if isinstance(error, duckdb.OutOfMemoryException):

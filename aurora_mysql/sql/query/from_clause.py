@@ -20,7 +20,7 @@ from aurora_mysql.sql.query.builder import VirtualUse
 from aurora_mysql.sql.query.expression import Ex, is_common
 from aurora_mysql.sql.query.headings import Headings
 from aurora_mysql.sql.query.json_table import json_table
-from aurora_mysql.sql.query.output import Query, merge
+from aurora_mysql.sql.query.output import merge
 from aurora_mysql.sql.query.scope import Relation, RelationColumn, Scope, note_read
 from aurora_mysql.sql.rights import actor_of, is_target, read_privilege
 from aurora_mysql.sql.show.virtual import VirtualRelation, virtual_relation
@@ -166,6 +166,8 @@ class FromClause:
                     RelationColumn(n, f"{sql_alias}.c{i}", t, collated=c)
                     for i, (n, t, c) in enumerate(common.columns, 1)
                 ]
+                for column, chars in zip(columns, common.chars, strict=False):
+                    column.chars = chars
                 relation = Relation(alias, "", sql_alias, columns)
                 if common.level:
                     relation.level_sql = f"{sql_alias}.lvl"
@@ -279,13 +281,8 @@ class FromClause:
         if lateral is not None:
             parent = Scope(parent=scope.parent, relations=lateral.relations, merged=lateral.merged)
         filled = node.meta.get("filled")
-        if filled is None:
-            merge(node)
-            query = self.selects.query(node, parent)
-        else:
-            name = self.b.alias("virtual")
-            self.b.relations.append(VirtualUse(name, filled))
-            query = Query(f"SELECT * FROM {name}", filled.outputs)
+        merge(node)
+        query = self.selects.query(node, parent)
         columns = alias.args.get("columns") or []
         names = [c.name for c in columns] if columns else [c.name for c in query.columns]
         if len(names) != len(query.columns):
@@ -303,7 +300,8 @@ class FromClause:
     # --- joins -----------------------------------------------------------------------------------------------
 
     def join(self, left: Tree | None, node: exp.Join) -> Tree | None:
-        right = self.factor(node.this, left)
+        # What is lateral can't depend on a side that may have no row for it.
+        right = self.factor(node.this, left) if node.side != "RIGHT" else self._independent(node.this, left)
         if left is None or right is None:
             return left or right
         side = str(node.args.get("side") or "").upper()
@@ -344,6 +342,14 @@ class FromClause:
         else:
             out.sql = f"({left.sql} CROSS JOIN {right.sql})"
         return out
+
+    def _independent(self, node: exp.Expression, left: Tree | None) -> Tree | None:
+        try:
+            return self.factor(node, None)
+        except MySQLError as error:
+            if error.errno == 1054 and self.factor(node, left) is not None:
+                raise mysql_error(3668, node.alias) from None
+            raise
 
     def _merge(self, out: Tree, left: Tree, right: Tree, names: list[str], side: str, node: exp.Join) -> list[str]:
         """USING and NATURAL: equal columns appear once, first, in the order of the first table (of a RIGHT JOIN, the

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
-from aurora_mysql.errors import mysql_error
+from sqlglot import exp
+
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.grammar.json_value import WITH_CLAUSES
 from aurora_mysql.sql.query import native, types
+from aurora_mysql.sql.query.casts import cast
 from aurora_mysql.sql.query.expression import Ex, document, once, text
-from aurora_mysql.sql.query.function_table import function
+from aurora_mysql.sql.query.failures import failing
+from aurora_mysql.sql.query.function_table import RAW_FUNCTIONS, function
 from aurora_mysql.sql.query.long_text import fitting
 from aurora_mysql.sql.query.types import T
 
@@ -37,6 +42,40 @@ def _json_value(tr: Any, a: list[Ex]) -> Ex:
     # JSON's null is one of SQL's here.
     found = _json_extract(tr, a)
     return _json_unquote(tr, [Ex(f"NULLIF({found.sql}, 'null')", found.t)])
+
+
+def _json_value_with_clauses(tr: Any, nodes: list[Any], scope: Any) -> Ex:
+    """See :data:`aurora_mysql.sql.grammar.json_value.WITH_CLAUSES`."""
+    if len(nodes) != 5:
+        raise mysql_error(1582, "JSON_VALUE")
+    *given, kind, on_empty, on_error = nodes
+    tr.b.bake(kind)
+
+    def returned(e: Ex) -> Ex:
+        return cast(tr, e, kind.to) if isinstance(kind, exp.Cast) else Ex(text(e), JSON_TEXT)
+
+    def action(node: Any, error: MySQLError) -> str:
+        return failing(error) if isinstance(node, exp.Var) else returned(tr.expr(node, scope)).sql
+
+    arguments = [tr.expr(node, scope) for node in given]
+    found, plain = _json_extract(tr, arguments), _json_value(tr, arguments)
+    value = returned(plain)
+    if value.t.kind == "json":
+        value, wrong = found, "FALSE"
+    elif value.t.textual:
+        wrong = f"length({text(value)}) < length({plain.sql})"
+    else:
+        wrong = f"{plain.sql} IS NOT NULL AND TRY_CAST({plain.sql} AS {types.duckdb_type(value.t)}) IS NULL"
+    invalid = mysql_error(3156, "json_value")
+    return Ex(
+        f"CASE WHEN {arguments[0].sql} IS NULL THEN NULL"
+        f" WHEN {found.sql} IS NULL THEN {action(on_empty, mysql_error(3966, 'json_value'))}"
+        f" WHEN {wrong} THEN {action(on_error, invalid)} ELSE {value.sql} END",
+        value.t,
+    )
+
+
+RAW_FUNCTIONS[WITH_CLAUSES] = _json_value_with_clauses
 
 
 @function("json_quote", low=1)

@@ -56,6 +56,9 @@ def group_by(tr: Translator, node: exp.Select, scope: Scope, items: list[Item]) 
         key = group_key(e)
         if e.t.kind == "null":
             key = "CAST(NULL AS VARCHAR)"
+        elif out.rollup and not target.find(exp.Column):
+            key = f"coalesce({key}, NULL)"  # DuckDB takes a bare literal for a position
+        out.keys.append(key)
         one_case = None if out.rollup else e.one_case
         if one_case is not None:
             tr.b.assume(one_case)

@@ -60,7 +60,7 @@ def is_one_of(tr: Translator, node: exp.In, left: list[exp.Expression] | None, s
 def _compared(tr: Translator, e: Ex, literal: exp.Expression) -> tuple[str, str] | None:
     """`e` and the list that `literal` stands for, as they are compared."""
     convert: Callable[[Any], Any] = list
-    if e.t.integral and not literal.is_string:
+    if e.t.integral and not e.t.is_year and not literal.is_string:
         subject, kind = number(e).sql, "BIGINT"
     elif folds(e) and literal.is_string:
         subject, fold = folded(tr, e)

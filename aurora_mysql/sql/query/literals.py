@@ -36,9 +36,10 @@ def literal(tr: Translator, node: exp.Literal, _: Scope) -> Ex:
     if tr.b.baking and index is not None:
         tr.b.pc.baked.add(index)
     if node.is_string:
+        t = T("string", in_latin1=True) if tr.b.pc.ctx.speaks_latin1 and index is not None else types.STRING
         if index is None or tr.b.baking:
-            return Ex(text_literal(raw), types.STRING, lit=index, value=raw)
-        return Ex(f"CAST({tr.b.param(index)} AS VARCHAR)", types.STRING, lit=index, value=raw, bind=tr.b.param)
+            return Ex(text_literal(raw), t, lit=index, value=raw)
+        return Ex(f"CAST({tr.b.param(index)} AS VARCHAR)", t, lit=index, value=raw, bind=tr.b.param)
     if raw.isdigit():
         value = int(raw)
         if index is not None and len(raw) > _SURE_DIGITS:
@@ -143,6 +144,10 @@ def value_ex(b: Builder, value: Any, source: Any) -> Ex:
     """A bound Python value of known type."""
     if value is None:
         return Ex("NULL", types.NULL, value=None)
+    if isinstance(value, int) and not -(2**63) <= value < 2**64:
+        value = Decimal(value)
+    if isinstance(value, Decimal) and len(value.as_tuple().digits) > types.MAX_DIGITS:
+        return wide_decimals.literal(f"{value:f}")
     if isinstance(value, bool | int):
         t = types.INT if value < 2**63 else types.UINT
     elif isinstance(value, Decimal):

@@ -171,7 +171,17 @@ def _wide_side(b: Builder, e: Ex, other: Ex) -> str:
     return wide_decimals.as_wide(e)
 
 
+def _year(value: Any) -> Any:
+    """A literal beside a YEAR, as it would be stored there: 98 is 1998, '0' is 2000, 0 stays."""
+    found = literal_number(value) if isinstance(value, str) else value
+    if found not in range(100) or (not found and value not in ("0", "00")):
+        return found
+    return found + (2000 if found < 70 else 1900)
+
+
 def _numeric_side(b: Builder, e: Ex, other: Ex) -> str:
+    if other.t.is_year and e.is_literal and e.t.kind in ("string", "int"):
+        return converted_literal(b, e, _year, "DOUBLE")
     if e.t.kind == "string" and e.is_literal:
         if other.t.integral or other.t.kind == "decimal":
             return converted_literal(b, e, literal_number, "")
@@ -493,7 +503,8 @@ def _scaled_integer(e: Ex, scale: int) -> str:
 def integer_divide(b: Builder, a: Ex, c: Ex) -> Ex:
     """DIV: on integers, or on exact decimals cut to an integer."""
     x, y = number(a), number(c)
-    t = types.UINT if "uint" in (x.t.kind, y.t.kind) else types.INT
+    is_unsigned = any(e.t.kind == "uint" or (e.t.declared is not None and e.t.declared.unsigned) for e in (x, y))
+    t = types.UINT if is_unsigned else types.INT
     duck = types.duckdb_type(t)
     if x.t.integral and y.t.integral:
         if t.kind == "uint" or "int" not in (x.t.kind, y.t.kind):

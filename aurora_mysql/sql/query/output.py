@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import Column, Table
+from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.engine.letter_cases import OneCase
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.query.expression import Ex, as_shown, cast_to, collated, is_ci, number
-from aurora_mysql.sql.query.scope import Relation, RelationColumn
+from aurora_mysql.sql.query.extent import column_type
+from aurora_mysql.sql.query.scope import Relation, RelationColumn, any_chars
 from aurora_mysql.sql.query.types import T
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import BINARY, NOT_NULL, from_type, table_column
@@ -37,6 +38,13 @@ class OutputColumn:
     short: bool = False
     shown: ResultColumn | None = None
     one_case: OneCase | None = None
+    #: Tells how long its values can be, which few ask.
+    chars: Callable[[], int] = any_chars
+
+    @property
+    def stored_type(self) -> ColumnType:
+        """As a column of a table or a view."""
+        return column_type(self.t, self.chars())
 
     def definition(self) -> ResultColumn:
         """Its definition in the protocol."""
@@ -46,7 +54,11 @@ class OutputColumn:
         if self.t.kind == "null":
             return ResultColumn(self.name, _TYPE_NULL, 63, 0, BINARY)
         if self.column is None or self.table is None:
-            return from_type(self.name, types.result_type(self.t))
+            found = from_type(self.name, types.result_type(self.t))
+            found.flags |= (0 if self.nullable else NOT_NULL) | (
+                BINARY if self.t.numeric and not self.t.declared else 0
+            )
+            return found
         found = table_column(self.column, self.table, alias=self.alias, name=self.name)
         if self.nullable:
             found.flags &= ~NOT_NULL
@@ -67,7 +79,12 @@ class Query:
         """As a relation in a FROM clause, under `sql_alias` in the text."""
         columns = [
             RelationColumn(
-                names[i] if names else c.name, f"{sql_alias}.c{i + 1}", c.t, collated=c.collated, one_case=c.one_case
+                names[i] if names else c.name,
+                f"{sql_alias}.c{i + 1}",
+                c.t,
+                collated=c.collated,
+                one_case=c.one_case,
+                chars=c.chars,
             )
             for i, c in enumerate(self.columns)
         ]
@@ -138,4 +155,5 @@ def unified(name: str, sides: list[OutputColumn], operation: str = "UNION") -> O
     if all(s.t == sides[0].t for s in sides):
         t = sides[0].t
     ci = t.kind == "string" and is_ci(t.collation)
-    return OutputColumn(name, t, collated=ci, short=t.kind == "string" and not any(s.t.textual for s in sides))
+    short = t.kind == "string" and not any(s.t.textual for s in sides)
+    return OutputColumn(name, t, collated=ci, short=short, chars=lambda: max(s.chars() for s in sides))

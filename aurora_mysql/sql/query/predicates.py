@@ -134,7 +134,7 @@ def in_(tr: Translator, node: exp.In, scope: Scope) -> Ex:
     if not values:
         raise mysql_error(1064, ")", 1)
     check_mix(tr.b, [e, *values], " IN ")
-    simple = e.t.integral and all(v.t.kind == "int" and v.is_literal for v in values)
+    simple = e.t.integral and not e.t.is_year and all(v.t.kind == "int" and v.is_literal for v in values)
     if simple:
         return Ex(f"({number(e).sql} IN ({', '.join(v.sql for v in values)}))", types.BOOL)
     if listed.folds(e) and all(v.t.kind == "string" and v.is_literal for v in values):

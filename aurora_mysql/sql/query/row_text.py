@@ -49,6 +49,8 @@ def value_text(sql: str, column: ResultColumn, duckdb_type: str) -> ValueText | 
     kind = duckdb_type.upper()
     if kind in _INTEGERS:
         return _integer(sql, column)
+    if column.flags & ZEROFILL:
+        return None
     if kind == "BOOLEAN":
         return ValueText(f"CAST(CAST({sql} AS UTINYINT) AS VARCHAR)")
     decimal = _DECIMAL.fullmatch(kind)

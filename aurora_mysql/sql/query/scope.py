@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -20,6 +21,12 @@ if TYPE_CHECKING:
 
 #: In one FROM clause, as in MySQL.
 MOST_TABLES = 61
+#: Of the longest text that there is.
+ANY_CHARS = 2**32 - 1
+
+
+def any_chars() -> int:
+    return ANY_CHARS
 
 
 @dataclass(slots=True)
@@ -37,6 +44,8 @@ class RelationColumn:
     invisible: bool = False
     shown: ResultColumn | None = None
     one_case: OneCase | None = None
+    #: Tells how long an expression's values can be.
+    chars: Callable[[], int] = any_chars
 
 
 @dataclass(slots=True)
@@ -82,6 +91,8 @@ class Grouping:
     implicit: bool = False
     strict: bool = True
     rollup: bool = False
+    #: What DuckDB groups by for each of `nodes`.
+    keys: list[str] = field(default_factory=list)
 
     def has(self, column: RelationColumn) -> bool:
         """Whether this column is grouped by."""
@@ -105,6 +116,7 @@ class CommonTable:
     sql_name: str
     columns: list[tuple[str, T, bool]]
     level: bool = False
+    chars: Sequence[Callable[[], int]] = ()
 
 
 @dataclass
@@ -120,6 +132,8 @@ class Scope:
     ctes: dict[str, CommonTable] = field(default_factory=dict)
     clause: str = "field list"
     aliases: dict[str, Ex] = field(default_factory=dict)
+    #: The select items so far, by name.
+    items: dict[str, exp.Expression] = field(default_factory=dict)
     alias_first: bool = False
     group: Grouping | None = None
     aggregate_depth: int = 0

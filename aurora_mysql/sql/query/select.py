@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from functools import partial
 
 from sqlglot import exp
 
@@ -16,7 +17,8 @@ from aurora_mysql.sql.query import operators, types
 from aurora_mysql.sql.query.aggregates import contains_aggregate
 from aurora_mysql.sql.query.builder import Builder, SessionCall, VirtualUse
 from aurora_mysql.sql.query.common_tables import with_clause
-from aurora_mysql.sql.query.expression import Ex, group_key, has_key, is_long
+from aurora_mysql.sql.query.expression import WARN, Ex, group_key, has_key, is_long
+from aurora_mysql.sql.query.extent import chars_of
 from aurora_mysql.sql.query.from_clause import FromClause
 from aurora_mysql.sql.query.grouping import Item, group_by, only_full_group_by
 from aurora_mysql.sql.query.headings import Headings
@@ -26,7 +28,7 @@ from aurora_mysql.sql.query.output import OutputColumn, Query, converted, item_o
 from aurora_mysql.sql.query.own_group import OwnGroup, own_group
 from aurora_mysql.sql.query.parentheses import row_items, unwrap
 from aurora_mysql.sql.query.predicates import COMPARISONS
-from aurora_mysql.sql.query.scope import Grouping, RelationColumn, Scope, note_read
+from aurora_mysql.sql.query.scope import Grouping, RelationColumn, Scope, any_chars, note_read
 from aurora_mysql.sql.query.set_operations import SetOperations
 from aurora_mysql.sql.query.sources import Converted, ParamSource, limit_value
 from aurora_mysql.sql.query.stored_functions import RowCall
@@ -63,6 +65,8 @@ class SelectSql:
     narrowed: bool = False
     #: What it takes for granted of texts (see :mod:`aurora_mysql.engine.letter_cases`).
     assumed: frozenset[OneCase] = frozenset()
+    #: See :class:`Builder`.
+    reaches_out: bool = field(default=False, kw_only=True)
 
     @property
     def optimistic(self) -> bool:
@@ -89,6 +93,10 @@ class SelectTranslator:
     def query(self, node: exp.Expression, parent: Scope | None) -> Query:
         """Translate a query whose outer names are those of `parent`. Raises as MySQL would."""
         node = unwrap(node)
+        if (filled := node.meta.get("filled")) is not None:
+            name = self.b.alias("virtual")
+            self.b.relations.append(VirtualUse(name, filled))
+            return Query(f"SELECT * FROM {name}", filled.outputs)
         with_ = node.args.get("with_")
         prefix = ""
         if with_ is not None:
@@ -176,6 +184,8 @@ class SelectTranslator:
             rest += f" GROUP BY {'ROLLUP (' if rollup else ''}{', '.join(groups)}{')' if rollup else ''}"
         elif scope.group is not None and not any(_aggregates(t) for t in texts):
             rest += " GROUP BY ()"
+        if rollup:  # no rows have no total
+            having_sql = f"({having_sql or 'TRUE'}) AND count(*) > 0"
         if having_sql:
             rest += f" HAVING {having_sql}"
         sql = f"SELECT {word}{', '.join(texts)}{rest}"
@@ -308,8 +318,14 @@ class SelectTranslator:
             texts.append(f"{text} AS c{number}")
             columns.append(out)
             exes.append((e, name))
+            out.chars = partial(chars_of, e) if item is None else partial(tr.extents.chars, item)
+            if scope.group is not None and scope.group.rollup:
+                out.nullable = not isinstance(item, exp.Count)
+            elif item is not None and e.origin is None:
+                out.nullable = tr.extents.may_be_null(item, columns_may=scope.group is not None)
             if item is not None:
                 aliases.setdefault(name.lower(), e)
+                scope.items.setdefault(name.lower(), item)
         scope.item_number = 0
         scope.aliases = aliases
         return texts, columns, exes
@@ -344,6 +360,9 @@ class SelectTranslator:
         scope = Scope(parent=parent, database=self.database, clause="order clause")
         scope.add(relation)
         items = [(self.tr.column_ex(c), c.name) for c in relation.columns]
+        for column in order.find_all(exp.Column) if order and isinstance(node, exp.SetOperation) else ():
+            if column.table and column.find_ancestor(exp.Query) is node and parent is None:
+                raise mysql_error(1250, column.table, "global ORDER clause")
         terms = [] if order is None else order_terms(self.tr, order, scope, items)
         sql = f"SELECT * FROM ({query.sql}) AS {alias}"
         if terms:
@@ -384,6 +403,9 @@ class SelectTranslator:
         if len(query.columns) != 1:
             raise mysql_error(1241, 1)
         column = query.columns[0]
+        if unwrap(node).meta.get("ignore"):
+            alone = f"CASE WHEN my_is_one_row(count(*), {WARN}) THEN first(c1) END"
+            return Ex(f"(SELECT {alone} FROM ({query.sql}) AS {self.b.alias('v')})", column.t)
         return Ex(f"({query.sql})", column.t, collated=column.collated)
 
     def exists(self, node: exp.Expression, scope: Scope) -> Ex:
@@ -488,15 +510,24 @@ def translate_select(ast: exp.Expression, pc: PlanContext, *, raw: bool = False,
     return finished(selects, query)
 
 
+def described(ast: exp.Expression, pc: PlanContext) -> list[OutputColumn]:
+    """The columns of a query, which know how long their values can be. Raises as :func:`translate_select`."""
+    selects = new_translator(ast, pc)
+    selects.top = unwrap(ast)
+    return selects.query(ast, None).columns
+
+
 def finished(selects: SelectTranslator, query: Query) -> SelectSql:
     b = selects.b
     sql, sources = b.finish(query.sql)
     columns = [c.definition() for c in query.columns]
+    for column in query.columns:
+        column.chars = any_chars  # a plan must not keep the whole translation
     odd = b.pc.engine.odd_values.of_tables(b.tables)
     return SelectSql(
         sql, sources, b.tables, columns, b.relations, b.cacheable, sum(b.sleeps), query.columns, b.calls, b.stored,
-        b.recursive, odd, b.narrowed, frozenset(b.assumed),
+        b.recursive, odd, b.narrowed, frozenset(b.assumed), reaches_out=b.reaches_out,
     )  # fmt: skip
 
 
-__all__ = ["SelectSql", "SelectTranslator", "finished", "new_translator", "translate_select"]
+__all__ = ["SelectSql", "SelectTranslator", "described", "finished", "new_translator", "translate_select"]

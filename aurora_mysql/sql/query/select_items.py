@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.grammar.words import SELECT_MODIFIERS
 from aurora_mysql.sql.lexer import quoted_end
-from aurora_mysql.sql.parse import SELECT_MODIFIERS
 
 #: Words that end a select list at its own nesting level.
 _ENDS = ["FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "UNION", "EXCEPT", "INTERSECT", "INTO", "FOR", "LOCK"]

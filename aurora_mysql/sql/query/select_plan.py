@@ -66,6 +66,8 @@ class SelectPlan:
     latest: bool = False
     exact: SelectPlan | None = None
     disappointed: bool = False
+    #: It is ``SELECT SLEEP(n)``.
+    only_sleeps: bool = False
     #: Whether the last execution took long.
     long: bool = False
     #: Rows of the last execution, None before there was one.
@@ -181,8 +183,8 @@ class SelectPlan:
         if self.exact is not None and await self._rather_exactly(tx):
             return await self.exact.run(ctx, tx, params)
         try:
-            if self.select.sleep_s:
-                await _sleep(ctx, self.select.sleep_s)
+            if self.select.sleep_s and not await _sleep(ctx, self.select.sleep_s, alone=self.only_sleeps):
+                return ResultSet(self.columns or [], [(1,)])
             for call in self.select.calls:
                 await _call(call, ctx, tx, params, self.services)
             locking = self._locks(tx)
@@ -364,8 +366,8 @@ async def _call(
     ctx.call_results[call.number] = await call.run(services.engine, ctx, arguments)
 
 
-async def _sleep(ctx: SessionContext, seconds: float) -> None:
-    """SLEEP(): KILL ends it with 1317."""
+async def _sleep(ctx: SessionContext, seconds: float, *, alone: bool) -> bool:
+    """SLEEP(); whether to its end. KILL QUERY (1317) and time limits fail the statement, unless it sleeps `alone`."""
     killed = asyncio.Event()
     wake = killed.set
     ctx.on_kill.append(wake)
@@ -373,10 +375,16 @@ async def _sleep(ctx: SessionContext, seconds: float) -> None:
     try:
         await asyncio.wait_for(killed.wait(), seconds)
     except TimeoutError:
-        return
+        return True
+    except asyncio.CancelledError:
+        if not alone:
+            raise
     finally:
         ctx.on_kill.remove(wake)
-    raise mysql_error(1317)
+    if ctx.killed or not alone:
+        raise mysql_error(1317)
+    ctx.kill_query = False
+    return False
 
 
 async def _few_rows(

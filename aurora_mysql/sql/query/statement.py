@@ -9,6 +9,7 @@ from sqlglot import exp
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.parse import text_of
 from aurora_mysql.sql.plan import Plan, PlanContext
+from aurora_mysql.sql.query.aggregates import call_name
 from aurora_mysql.sql.query.assignments import AssigningPlan, Assignments, assigned_names
 from aurora_mysql.sql.query.locking import LockWish, lock_wish, rows_to_lock
 from aurora_mysql.sql.query.memory.named_lock_call import named_lock_call
@@ -88,7 +89,10 @@ def plan_select(ast: exp.Expression, pc: PlanContext, *, for_write: bool = False
         cacheable=select.cacheable,
         exact=None if exact is None else SelectPlan(pc.services, exact, columns),
     )
-    if not into:
+    if select.sleep_s and len(ast.expressions) == 1 and not (into or for_write or pc.ctx.programs or pc.stores):
+        plan.only_sleeps = not ast.args.get("from_") and call_name(ast.expressions[0].unalias()) == "sleep"
+
+    if not (into or select.reaches_out or any(hasattr(use.relation, "fill") for use in select.relations)):
         texts = pc.texts if simple and pc.texts else None
         general = plan if texts is None else _by_literals(original, pc, plan, frozenset(texts))
         in_memory = (

@@ -11,6 +11,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.charsets import collation_named
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.dialect import TYPED_LITERAL
+from aurora_mysql.sql.grammar.words import BARE_FUNCTIONS
 from aurora_mysql.sql.plan_cache import digits
 from aurora_mysql.sql.query import aggregates, listed, literals, long_conditions, operators, predicates, types
 from aurora_mysql.sql.query.builder import Builder, subtracts_signed
@@ -26,6 +27,7 @@ from aurora_mysql.sql.query.expression import (
     uncollated,
     unsigned,
 )
+from aurora_mysql.sql.query.extent import Extents
 from aurora_mysql.sql.query.function_table import FUNCTIONS, NODE_FUNCTIONS, RAW_FUNCTIONS, call
 from aurora_mysql.sql.query.grouping import as_column, first_of_group
 from aurora_mysql.sql.query.parentheses import unwrap
@@ -41,18 +43,6 @@ if TYPE_CHECKING:
 
 #: Types of texts that have 64 KB at most.
 _SHORT = frozenset(("char", "varchar", "binary", "varbinary", "enum", "set", "tinytext", "tinyblob"))
-#: Functions that may stand without parentheses.
-_BARE_FUNCTIONS = {
-    "current_timestamp",
-    "current_date",
-    "current_time",
-    "current_user",
-    "localtime",
-    "localtimestamp",
-    "utc_date",
-    "utc_time",
-    "utc_timestamp",
-}
 
 
 def _as_compared_by_case(subject: Ex, value: Ex) -> tuple[Ex, Ex]:
@@ -70,6 +60,8 @@ class Translator:
         self.b = builder
         self.selects = selects
         self.values = SharedValues()
+        self._translated: dict[int, tuple[exp.Expression, Ex]] = {}
+        self.extents = Extents(self._translated)
 
     # --- entry -----------------------------------------------------------------------------------------------
 
@@ -99,6 +91,7 @@ class Translator:
             e = handler(self, node, scope)
         finally:
             values.marking = marked
+        self._translated[id(node)] = node, e
         return values.finished(e, marked=marked)
 
     def condition(self, node: exp.Expression, scope: Scope) -> str:
@@ -119,7 +112,7 @@ class Translator:
             raise mysql_error(1064, "*", 1)
         name, table = node.name, node.table
         database = node.db
-        if not table and not node.this.args.get("quoted") and name.lower() in _BARE_FUNCTIONS:
+        if not table and not node.this.args.get("quoted") and name.upper() in BARE_FUNCTIONS:
             found = self._find(node, scope, quiet=True)
             if found is None:
                 return call(self, name.lower(), [], scope)
@@ -132,12 +125,37 @@ class Translator:
         if found is None:
             if not table and name.lower() in scope.aliases:
                 return scope.aliases[name.lower()]
+            if not table and (item := self._outer_item(name, scope)) is not None:
+                return item
             for relation in scope.relations:
                 if table.lower() in ("", relation.alias.lower()):
                     note_read(self.b.pc, relation, name, clause=scope.clause)  # who may not read all need not know
             raise mysql_error(1054, display_name(node), scope.clause)
         column, owner = found
         return self.checked(self.column_ex(column, database or table), owner, node)
+
+    def _outer_item(self, name: str, scope: Scope) -> Ex | None:
+        """What an alias stands for that a query around this one has given before. Raises 1247."""
+        outer = scope
+        while not outer.barrier and outer.parent is not None:
+            outer = outer.parent
+            item = outer.items.get(name.lower())
+            if item is not None:
+                if outer.clause == "field list" and aggregates.contains_aggregate(item):
+                    raise mysql_error(1247, name, "reference to group function")
+                self.b.reaches_out = True
+                return self.expr(item, outer)
+        return None
+
+    def owner_of(self, node: exp.Expression, scope: Scope) -> Scope:
+        """The innermost query whose columns `node` names; `scope` if it names none."""
+        if scope.parent is None or node.find(exp.Query):
+            return scope
+        found = [self._find(column, scope, quiet=True) for column in node.find_all(exp.Column)]
+        owners = [scope if one is None else one[1] for one in found] or [scope]
+        while not any(scope is owner for owner in owners) and scope.parent is not None:
+            scope = scope.parent
+        return scope
 
     def _find(self, node: exp.Column, scope: Scope, *, quiet: bool) -> tuple[RelationColumn, Scope] | None:
         current: Scope | None = scope
@@ -280,7 +298,10 @@ class Translator:
         inner = node.this
         if isinstance(inner, exp.Literal) and inner.this == "9223372036854775808":
             return Ex("CAST(-9223372036854775808 AS BIGINT)", types.INT)
-        return operators.negate(self.expr(inner, scope))
+        e = self.expr(inner, scope)
+        if e.is_literal and e.t.kind == "uint":
+            e = Ex(f"CAST({e.sql} AS DECIMAL(20,0))", types.decimal(20, 0))
+        return operators.negate(e)
 
     def case(self, node: exp.Case, scope: Scope) -> Ex:
         subject = None if node.this is None else self.expr(node.this, scope)

@@ -38,6 +38,8 @@ class T:
     zero: int = 0
     conflict: bool = False
     odd: bool = False
+    #: Of a literal: its bytes are those of a connection in latin1.
+    in_latin1: bool = False
 
     @property
     def decimals(self) -> int:
@@ -59,6 +61,10 @@ class T:
     @property
     def textual(self) -> bool:
         return self.kind in ("string", "binary", "json")
+
+    @property
+    def is_year(self) -> bool:
+        return self.declared is not None and self.declared.name == "year"
 
     def plain(self) -> T:
         """Without what only a bare column has."""

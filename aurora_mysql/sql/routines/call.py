@@ -9,8 +9,10 @@ from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.admin import privileges
 from aurora_mysql.sql.context import SessionContext
+from aurora_mysql.sql.grammar.statements import check_pieces
 from aurora_mysql.sql.instance_services import RunInner
-from aurora_mysql.sql.result import ResultSet, Value
+from aurora_mysql.sql.result import OutParameters, ResultSet
+from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.rights import Needs, need_of_definer
 from aurora_mysql.sql.routines.interpreter import Interpreter, Variable, variable_of
 from aurora_mysql.sql.routines.program import entered, program_of
@@ -32,25 +34,19 @@ def _unquoted(piece: str) -> str:
     return piece[1:-1].replace("``", "`") if piece.startswith("`") else piece
 
 
-def _arguments(statement: Statement) -> list[str]:
-    """Source of each argument."""
+def _arguments(statement: Statement) -> list[range]:
+    """The pieces of each argument. Raises 1064."""
     pieces = statement.pieces
-    if "(" not in pieces:
+    check_pieces(pieces, statement.text)
+    if "(" not in pieces or pieces[-2:] == ["(", ")"]:
         return []
-    start = pieces.index("(") + 1
-    if pieces[-1] != ")":
-        raise mysql_error(1064, "", 1)
-    found: list[list[str]] = [[]]
-    depth = 0
-    for piece in pieces[start:-1]:
-        depth += (piece == "(") - (piece == ")")
-        if piece == "," and depth == 0:
-            found.append([])
-        else:
-            found[-1].append(piece)
-    if found == [[]]:
-        return []
-    return [" ".join(part) for part in found]
+    found, start, depth = [], pieces.index("(") + 1, 0
+    for at in range(start, len(pieces)):
+        depth += (pieces[at] == "(") - (pieces[at] == ")")
+        if depth < 0 or (pieces[at] == "," and not depth):
+            found.append(range(start, at))
+            start = at + 1
+    return found
 
 
 async def call(
@@ -79,14 +75,16 @@ async def call(
     if routine is None:
         raise mysql_error(1305, "PROCEDURE", f"{database}.{name}")
     program = program_of(routine)
-    sources = _arguments(statement)
+    arguments = _arguments(statement)
+    sources = [" ".join(statement.pieces[one.start : one.stop]) for one in arguments]
+    asked = [len(one) == 1 and one.start in statement.asked for one in arguments]
     if len(sources) != len(program.parameters):
         raise mysql_error(1318, "PROCEDURE", f"{database}.{name}", len(program.parameters), len(sources))
     evaluator = caller or Interpreter(run_inner, ctx, tx, {})
     parameters: dict[str, Variable] = {}
     for number, (parameter, source) in enumerate(zip(program.parameters, sources, strict=True), start=1):
         variable = parameters[parameter.name] = variable_of(parameter.name, parameter.type, ctx)
-        if parameter.mode != "IN" and not _assignable(source, caller):
+        if parameter.mode != "IN" and not (asked[number - 1] or _assignable(source, caller)):
             raise mysql_error(1414, number, f"{database}.{name}")
         if parameter.mode != "OUT":
             value = await evaluator.value(source)
@@ -98,15 +96,15 @@ async def call(
             if tx is not None:
                 raise mysql_error(1415, "function" if ctx.programs[0][0] == "FUNCTION" else "trigger")
             yield result
-    for parameter, source in zip(program.parameters, sources, strict=True):
-        if parameter.mode != "IN":
-            evaluator.assign(
-                source if source.startswith("@") else source.strip("`").lower(), _out(parameters, parameter.name)
-            )
-
-
-def _out(parameters: dict[str, Variable], name: str) -> Value:
-    return parameters[name].value
+    given_back = []
+    for parameter, source, is_asked in zip(program.parameters, sources, asked, strict=True):
+        if parameter.mode != "IN" and is_asked:
+            given_back.append(parameter)
+        elif parameter.mode != "IN":
+            evaluator.assign(source.strip("`").lower(), parameters[parameter.name].value)
+    if given_back:
+        columns = [from_type(parameter.name, parameter.type) for parameter in given_back]
+        yield OutParameters(columns, [[parameters[parameter.name].value for parameter in given_back]])
 
 
 def _assignable(source: str, caller: Interpreter | None) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import Any, Protocol
 
@@ -128,7 +128,6 @@ class Interpreter:
     ) -> None:
         self._run_inner, self._ctx, self._tx, self._rows = run_inner, ctx, tx, rows
         self._scopes = [Scope(dict(parameters))]
-        self._limit: int | None = None
         self._escaped: tuple[MySQLError, int] | None = None
         #: The conditions whose handlers are running, each with its level.
         self._handling: list[tuple[MySQLError, str]] = []
@@ -241,8 +240,7 @@ class Interpreter:
                     raise
                 if jumped.jump.leave:
                     return
-                if loop.kind != "REPEAT":
-                    continue
+                continue
             if loop.kind == "REPEAT" and await self._true(loop.condition):
                 return
 
@@ -362,9 +360,16 @@ class Interpreter:
         if step.verb == "OPEN":
             if rows is not None:
                 raise mysql_error(1325)
-            result = await self._run_inner(self._ctx, self._bound(scope.queries[step.name]), self._tx)
+            before, self._scopes = self._scopes, self._scopes[: self._scopes.index(scope) + 1]
+            try:
+                query = self._bound(scope.queries[step.name])
+            finally:
+                self._scopes = before
+            result = await self._run_inner(self._ctx, query, self._tx)
             assert isinstance(result, ResultSet)
-            found = await _all_rows(result, _CURSOR_ROWS)
+            found = await _all_rows(result, _CURSOR_ROWS + 1)
+            if len(found) > _CURSOR_ROWS:
+                raise mysql_error(1114, f"cursor {step.name}")
             scope.open[step.name] = found[::-1]
             return
         if rows is None:
@@ -384,7 +389,7 @@ class Interpreter:
 
     def _find(self, error: MySQLError, level: str = "Error") -> tuple[int, Handler] | None:
         """The handler for `error`, or for a warning or note: of the innermost block that has one, the most specific."""
-        limit = len(self._scopes) if self._limit is None else min(self._limit, len(self._scopes))
+        limit = len(self._scopes)
         if self._escaped is not None and self._escaped[0] is error:
             limit = min(limit, self._escaped[1])
         for number in range(limit - 1, -1, -1):
@@ -405,7 +410,8 @@ class Interpreter:
             raise error
         number, handler = found
         scope = self._scopes[number]
-        before, self._limit = self._limit, number
+        # It sees what is declared where it is, and no handler beside it takes what it raises.
+        before, self._scopes = self._scopes, [*self._scopes[:number], replace(scope, handlers=[])]
         self._handling.append((error, level))
         self._ctx.warnings.clear()
         self._ctx.warn(level if not error.sqlstate.startswith(("01", "02")) else "Warning", error.errno, error.message)
@@ -417,7 +423,7 @@ class Interpreter:
             self._escaped = (raised, number)
             raise
         finally:
-            self._limit = before
+            self._scopes = before
             self._handling.pop()
         self._ctx.warnings[:] = [w for w in self._ctx.warnings if w is not handled]
         if handler.exits:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import lru_cache
 
+from aurora_mysql.sql.grammar.words import SELECT_MODIFIERS, words
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statement import Statement, bound
 
@@ -25,6 +26,8 @@ _OPERANDS = frozenset("`'\"@_$?.)")
 _NAMES_FIRST = frozenset(
     ("DELETE", "UPDATE", "INSERT", "REPLACE", "WITH", "CREATE", "ALTER", "DROP", "TRUNCATE", "RENAME")
 )
+_BEFORE_ITEMS = SELECT_MODIFIERS | {"SELECT", ","}
+_BEHIND_ITEMS = words("FROM WHERE GROUP HAVING ORDER LIMIT UNION EXCEPT INTERSECT INTO ON")
 #: A trigger's.
 ROWS = ("new", "old")
 _HEADED = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE", "INSERT", "REPLACE", "UPDATE", "DELETE"))
@@ -44,6 +47,7 @@ def with_values(statement: Statement, variable: Lookup, row_column: RowLookup | 
     texts = list(pieces)
     literals = dict(statement.literals)
     gone: set[int] = set()
+    named: set[int] = set()
     places = _value_places(statement.verb, tuple(pieces))
     for at, piece in enumerate(pieces):
         if at in statement.literals or not (piece[0].isalpha() or piece[0] in "`_"):
@@ -60,16 +64,38 @@ def with_values(statement: Statement, variable: Lookup, row_column: RowLookup | 
             found, value = variable(name)
             if not found:
                 continue
+            if at in _whole_items(tuple(pieces)):
+                named.add(at)
         kind, bound_value, texts[at] = bound(value)
         if kind:
             literals[at] = (kind, bound_value)
-    kept = [i for i in range(len(texts)) if i not in gone]
-    if gone:
-        literals = {new: literals[old] for new, old in enumerate(kept) if old in literals}
-        texts = [texts[i] for i in kept]
+    if gone or named:
+        given, texts, values, literals = texts, [], literals, {}
+        for at, piece in enumerate(given):
+            if at in values:
+                literals[len(texts)] = values[at]
+            if at not in gone:
+                texts += [piece, "AS", f"`{pieces[at].strip('`')}`"] if at in named else [piece]
     # Statements whose literals are lifted keep their text, for headings; the others are parsed from it.
     text = statement.text if statement.verb in _HEADED or texts == pieces else " ".join(texts)
     return Statement(text, texts, literals, statement.verb, statement.param_count)
+
+
+@lru_cache(maxsize=4096)
+def _whole_items(pieces: tuple[str, ...]) -> frozenset[int]:
+    """Pieces that are an item of a select list by themselves: a variable gives the column its name there."""
+    upper = [*(piece.upper() for piece in pieces), ""]
+    found, selects = set(), [False]
+    for at, piece in enumerate(upper[:-1]):
+        if piece == "(":
+            selects.append(False)
+        elif piece == ")" and len(selects) > 1:
+            selects.pop()
+        elif piece == "SELECT" or piece in _BEHIND_ITEMS:
+            selects[-1] = piece == "SELECT"
+        elif selects[-1] and upper[at - 1] in _BEFORE_ITEMS and upper[at + 1] in (*_BEHIND_ITEMS, ",", ")", ""):
+            found.add(at)
+    return frozenset(found)
 
 
 @lru_cache(maxsize=4096)

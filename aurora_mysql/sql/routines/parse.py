@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.ddl.parse_column import parse_type
 from aurora_mysql.sql.lexer import TokenCursor
+from aurora_mysql.sql.prepared_statement import can_be_prepared
 from aurora_mysql.sql.routines.tree import (
     Assign,
     Block,
@@ -26,7 +27,7 @@ from aurora_mysql.sql.routines.tree import (
     Sql,
     Variables,
 )
-from aurora_mysql.sql.statement import Statement, split
+from aurora_mysql.sql.statement import SHAPED, Statement, split
 
 _INFORMATION = {
     "CLASS_ORIGIN", "SUBCLASS_ORIGIN", "CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "CATALOG_NAME",
@@ -77,6 +78,8 @@ class BodyParser:
         self._cursors: list[set[str]] = []
         self._conditions: list[dict[str, Condition]] = []
         self.returns = False
+        #: The sources of its queries and changes of rows, and of its expressions as queries.
+        self.sources: list[str] = []
 
     def parse(self) -> Node:
         """The whole body, to the end of the source.
@@ -388,7 +391,7 @@ class BodyParser:
                 cur.expect_op("=", ":=")
                 found.append(Assign(name, self._expression(","), row))
             else:
-                (statement,) = split(f"SET {self._expression(',')}", ansi_quotes=self._ansi)
+                (statement,) = split(f"SET {self._source_up_to(',')}", ansi_quotes=self._ansi)
                 found.append(Sql(statement))
             if not cur.accept_op(","):
                 return found[0] if len(found) == 1 else Block(found)
@@ -396,6 +399,12 @@ class BodyParser:
     # --- source text -----------------------------------------------------------------------------------------
 
     def _expression(self, *ends: str) -> str:
+        source = self._source_up_to(*ends)
+        if source.upper() != "DEFAULT":
+            self.sources.append(f"SELECT ({source}\n)")
+        return source
+
+    def _source_up_to(self, *ends: str) -> str:
         """Source of an expression up to a keyword or operator of `ends`, or the semicolon, at its own level."""
         cur = self.cur
         start, depth, cases = cur.position, 0, 0
@@ -436,6 +445,10 @@ class BodyParser:
         if len(statements) != 1:
             raise self.cur.syntax_error()
         statement = statements[0]
+        if statement.verb in (*SHAPED, "CALL") and not {"OUTFILE", "DUMPFILE"} & set(map(str.upper, statement.pieces)):
+            self.sources.append(source)
+        elif not can_be_prepared(statement.verb) and statement.verb not in _DYNAMIC:
+            self.sources.append(source)  # which is no statement
         if statement.verb in _REFUSED:
             raise mysql_error(1314, statement.verb)
         if self._kind == "EVENT" and _is_event_definition(statement.pieces):

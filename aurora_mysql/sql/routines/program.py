@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
 from itertools import chain
 
@@ -14,9 +14,11 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.ddl.parse_column import parse_type
 from aurora_mysql.sql.ddl.plan import Run
+from aurora_mysql.sql.grammar.statements import check_text
 from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.routines.parse import BodyParser, parse_parameters
 from aurora_mysql.sql.routines.tree import Assign, Block, Node, Parameter
+from aurora_mysql.sql.sql_mode import plain_quotes
 
 #: Programs that may be nested: each level needs a good part of Python's stack.
 _DEPTH = 16
@@ -29,6 +31,12 @@ class Program:
     body: Node
     parameters: tuple[Parameter, ...] = ()
     returns: Parameter | None = None
+    sources: tuple[str, ...] = ()
+
+    def check_grammar(self) -> None:
+        """Raises 1064. For a program that is being made: one that is stored runs up to its wrong statement."""
+        for source in self.sources:
+            check_text(source)
 
     @cached_property
     def assignments(self) -> tuple[Assign, ...] | None:
@@ -50,24 +58,27 @@ def _assignments(node: Node) -> tuple[Assign, ...] | None:
 def program_of(routine: Routine) -> Program:
     """Raises what :class:`BodyParser` raises."""
     parameters = parse_parameters(routine.parameters, routine.kind)
-    ansi = "ANSI_QUOTES" in routine.creation.sql_mode
-    body = BodyParser(routine.body, routine.kind, [p.name for p in parameters], ansi_quotes=ansi).parse()
+    program = _parsed(routine.body, routine.kind, [p.name for p in parameters], routine.creation)
     returns = None
     if routine.kind == "FUNCTION":
         returns = Parameter("", parse_type(TokenCursor.of(routine.returns)))
-    return Program(body, tuple(parameters), returns)
+    return replace(program, parameters=tuple(parameters), returns=returns)
 
 
 @lru_cache(maxsize=1024)
 def trigger_program(trigger: Trigger) -> Program:
-    ansi = "ANSI_QUOTES" in trigger.creation.sql_mode
-    return Program(BodyParser(trigger.body, "TRIGGER", [], ansi_quotes=ansi).parse())
+    return _parsed(trigger.body, "TRIGGER", [], trigger.creation)
 
 
 @lru_cache(maxsize=1024)
 def event_program(event: Event) -> Program:
-    ansi = "ANSI_QUOTES" in event.creation.sql_mode
-    return Program(BodyParser(event.body, "EVENT", [], ansi_quotes=ansi).parse())
+    return _parsed(event.body, "EVENT", [], event.creation)
+
+
+def _parsed(source: str, kind: str, parameters: list[str], creation: Creation) -> Program:
+    ansi = "ANSI_QUOTES" in creation.sql_mode
+    parser = BodyParser(source, kind, parameters, ansi_quotes=ansi)
+    return Program(parser.parse(), sources=tuple(map(plain_quotes, parser.sources) if ansi else parser.sources))
 
 
 def creation_of(run: Run, definer: str, database: str) -> Creation:

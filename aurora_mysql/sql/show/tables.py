@@ -208,6 +208,8 @@ def columns_plan(pc: PlanContext, name: tuple[str, str], *, full: bool) -> ShowP
             if isinstance(found, View)
             else found
         )
+        if isinstance(found, View) and not columns:
+            raise mysql_error(1356, found.database, found.name)
         out: list[Row] = []
         seen = Visibility(services.engine.catalog, ctx)
         held = seen.columns(found.database, found.name) if isinstance(found, Table | View) and not own else _everything

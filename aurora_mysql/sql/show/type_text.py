@@ -7,7 +7,7 @@ import re
 from aurora_mysql.catalog.charsets import CHARSETS
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Check, Column, ColumnType, ForeignKey, Index, Table, View
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning
-from aurora_mysql.sql.ddl.expressions import in_parentheses, referenced
+from aurora_mysql.sql.ddl.expressions import referenced
 from aurora_mysql.sql.ddl.parse_column import quote_string
 
 
@@ -36,11 +36,20 @@ def type_text(t: ColumnType) -> str:
     return text + (" zerofill" if t.zerofill else "")
 
 
+def expression_text(expression: str) -> str:
+    """Of a generated column, a check, a default or a key, within the clause's own parentheses."""
+    from aurora_mysql.sql.show.definition_text import printed
+
+    return printed(expression)
+
+
 def default_text(column: Column) -> str | None:
     """COLUMN_DEFAULT of information_schema: the value without quotes; expressions as they are."""
     text = column.default
-    if text is None or column.default_is_expr:
+    if text is None or text.upper().startswith("CURRENT_TIMESTAMP"):
         return text
+    if column.default_is_expr:
+        return expression_text(text)
     if text.startswith("'") and text.endswith("'"):
         body = text[1:-1].replace("''", "'")
         return body.replace("\\n", "\n").replace("\\r", "\r").replace("\\0", "\0").replace("\\\\", "\\")
@@ -92,7 +101,7 @@ def column_line(column: Column, table: Table) -> str:
             text += f" COLLATE {t.collation}"
     if column.generated is not None:
         kind = "STORED" if column.generated_stored else "VIRTUAL"
-        text += f" GENERATED ALWAYS AS ({in_parentheses(column.generated)}) {kind}"
+        text += f" GENERATED ALWAYS AS ({expression_text(column.generated)}) {kind}"
     if not column.nullable:
         text += " NOT NULL"
     elif t.name == "timestamp":
@@ -104,7 +113,7 @@ def column_line(column: Column, table: Table) -> str:
         elif column.default.upper().startswith("CURRENT_TIMESTAMP"):
             text += f" DEFAULT {column.default}"
         else:
-            text += f" DEFAULT ({in_parentheses(column.default)})"
+            text += f" DEFAULT ({expression_text(column.default)})"
     elif column.nullable and t.name not in _NO_DEFAULT and column.generated is None:
         text += " DEFAULT NULL"
     if column.on_update:
@@ -131,7 +140,7 @@ def index_line(index: Index, table: Table) -> str:
         text = backtick(part.column)
         if part.column.startswith(FUNCTIONAL_PREFIX):
             column = table.column(part.column)
-            text = f"({in_parentheses(column.generated or '') if column is not None else ''})"
+            text = f"({expression_text(column.generated or '') if column is not None else ''})"
         if part.length is not None:
             text += f"({part.length})"
         parts.append(text + (" DESC" if part.descending else ""))
@@ -170,13 +179,13 @@ def create_table_text(table: Table, *, auto_increment: int = 1, for_mariadb: boo
     for column in table.user_columns:
         own = inside.get(column.name.lower())
         line = column_line(column, table)
-        lines.append(line if own is None else f"{line} /*M! CHECK ({in_parentheses(own.expression)}) */")
+        lines.append(line if own is None else f"{line} /*M! CHECK ({expression_text(own.expression)}) */")
     lines += [index_line(i, table) for i in table.indexes]
     lines += [foreign_key_line(f, table) for f in sorted(table.foreign_keys, key=lambda f: f.name)]
     only_mysql = ""
     for check in table.checks:
         enforced = "" if check.enforced else " /*!80016 NOT ENFORCED */"
-        line = f"CONSTRAINT {backtick(check.name)} CHECK ({in_parentheses(check.expression)}){enforced}"
+        line = f"CONSTRAINT {backtick(check.name)} CHECK ({expression_text(check.expression)}){enforced}"
         if check in inside.values():
             only_mysql += f"\n  /*!80016 , {line} */"
         else:
@@ -214,7 +223,7 @@ def _by(method: str, expression: str) -> str:
         # These are names, which MySQL leaves bare where it can.
         expression = ",".join(_bare(part.strip().strip("`")) for part in expression.split(",") if part.strip())
         return f"{method.replace(' COLUMNS', '  COLUMNS')}{'' if 'COLUMNS' in method else ' '}({expression})"
-    return f"{method} ({in_parentheses(expression)})"
+    return f"{method} ({expression_text(expression)})"
 
 
 def _partition_text(made: Partitioning, partition: Partition) -> str:

@@ -71,6 +71,8 @@ _NUMBERS = frozenset(("bool", "int", "uint", "decimal", "double"))
 
 def compared(c: RowCompiler, kind: type[Any], a: Part, b: Part) -> Part:
     """``a op b``: 1, 0 or NULL."""
+    if (a.t.is_year and b.literal) or (b.t.is_year and a.literal):
+        raise Beyond  # 98 is 1998 there
     if kind is exp.NullSafeEQ:
         return _same(c, a, b)
     if "null" in (a.t.kind, b.t.kind):
@@ -166,7 +168,11 @@ def as_compared(c: RowCompiler, part: Part, other: Part) -> Part:
 
 def is_in(c: RowCompiler, part: Part, items: Sequence[Part]) -> Part:
     """``part IN (items)``."""
-    if part.t.kind in ("int", "uint") and all(item.literal and item.t.kind == "int" for item in items):
+    if (
+        part.t.kind in ("int", "uint")
+        and not part.t.is_year
+        and all(item.literal and item.t.kind == "int" for item in items)
+    ):
         runs = [item.run for item in items]
         wanted = c.once(
             Part(types.INT, lambda row, params, ctx: frozenset([run((), params, ctx) for run in runs]), constant=True)

@@ -19,6 +19,7 @@ from aurora_mysql.catalog.zero_date import DateRules
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context import SessionContext
+from aurora_mysql.sql.grammar.words import words
 from aurora_mysql.sql.parse import LISTED
 from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.query import types
@@ -68,6 +69,8 @@ _CALLS = {
 }
 #: Functions of what stands in their parentheses.
 _SPECIAL = {**number_functions.SPECIAL, **moment_functions.SPECIAL}
+#: They take a literal's bytes for those of UTF-8.
+_OF_BYTES = words("length octet_length bit_length hex ascii ord md5 sha sha1 sha2 crc32 to_base64")
 #: Calls within calls that are computed on the event loop, for each of a thousand rows perhaps.
 _DEEPEST = 12
 #: Expressions within the conditions of a statement that are tested on the event loop, for each of as many rows.
@@ -363,7 +366,12 @@ def _in(c: RowCompiler, node: exp.In) -> Part:
         at, value = node.meta[LISTED], c.compile(node.this)
         among = Part(types.INT, lambda row, params, ctx: params[at], constant=True)
         if "param" in node.expressions[0].meta:  # the statement's own: there are many
-            if c.constants is None or value.t.kind not in ("int", "uint") or node.expressions[0].is_string:
+            if (
+                c.constants is None
+                or value.t.is_year
+                or value.t.kind not in ("int", "uint")
+                or node.expressions[0].is_string
+            ):
                 raise Beyond
             among = c.once(Part(types.INT, lambda row, params, ctx: frozenset(params[at]), constant=True))
         return combined((value, among), types.BOOL, lambda found, values: int(found in values))
@@ -532,6 +540,8 @@ def _call(c: RowCompiler, node: exp.Anonymous) -> Part:
     name = str(node.this).lower()
     special, make = _SPECIAL.get(name), _CALLS.get(name)
     if c.calls >= _DEEPEST or (special is None and make is None):
+        raise Beyond
+    if name in _OF_BYTES and c.pc.ctx.speaks_latin1:
         raise Beyond
     c.calls += 1
     try:

@@ -6,7 +6,6 @@ from aurora_mysql.sql.show.information_schema import aurora, constraints, empty,
 from aurora_mysql.sql.show.virtual import VirtualRelation, for_monitors
 
 _INFORMATION_SCHEMA = {
-    **empty.INFORMATION_SCHEMA,
     **objects.RELATIONS,
     **constraints.RELATIONS,
     **instance.RELATIONS,
@@ -16,9 +15,9 @@ _INFORMATION_SCHEMA = {
 RELATIONS: dict[str, dict[str, VirtualRelation]] = {
     "information_schema": {
         name: for_monitors(relation) if name.startswith("innodb_") else relation
-        for name, relation in _INFORMATION_SCHEMA.items()
+        for name, relation in empty.completed("information_schema", _INFORMATION_SCHEMA).items()
     },
-    "performance_schema": system.PERFORMANCE_SCHEMA,
+    "performance_schema": empty.completed("performance_schema", system.PERFORMANCE_SCHEMA),
     "mysql": system.MYSQL,
     "sys": system.SYS,
 }

@@ -7,9 +7,9 @@ from typing import Any
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX
 from aurora_mysql.sql.admin.visibility import Visibility
 from aurora_mysql.sql.context import SessionContext
-from aurora_mysql.sql.ddl.expressions import in_parentheses
 from aurora_mysql.sql.instance_services import InstanceServices
 from aurora_mysql.sql.show.information_schema.objects import visible_tables
+from aurora_mysql.sql.show.type_text import expression_text
 from aurora_mysql.sql.show.virtual import EVERYTHING, VirtualRelation, Wanted, big, columns_of, integer, longtext
 
 Row = tuple[Any, ...]
@@ -74,7 +74,7 @@ def _referential(ctx: SessionContext, services: InstanceServices, wanted: Wanted
 
 def _checks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
-        ("def", t.database, c.name, in_parentheses(c.expression))
+        ("def", t.database, c.name, expression_text(c.expression))
         for t in visible_tables(ctx, services)
         for c in t.checks
     ]

@@ -95,6 +95,5 @@ RELATIONS: dict[str, VirtualRelation] = {
     ),
     "innodb_trx": INNODB_TRX,
     "innodb_tables": empty(("TABLE_ID", big()), ("NAME", text(655)), ("FLAG", integer()), ("N_COLS", integer())),
-    "innodb_metrics": empty(("NAME", text(193)), ("SUBSYSTEM", text(193)), ("COUNT", big(False)), "STATUS"),
     "keywords": empty(("WORD", text(128)), ("RESERVED", integer())),
 }  # fmt: skip

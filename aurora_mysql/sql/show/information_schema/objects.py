@@ -13,11 +13,10 @@ from aurora_mysql.catalog.values import TEXT_BYTES
 from aurora_mysql.sql.admin.visibility import Visibility
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.ddl.build import storage_bytes
-from aurora_mysql.sql.ddl.expressions import in_parentheses
 from aurora_mysql.sql.instance_services import InstanceServices
 from aurora_mysql.sql.show.events import event_rows
 from aurora_mysql.sql.show.programs import information_trigger_rows, parameter_rows, routine_rows
-from aurora_mysql.sql.show.type_text import column_key, default_text, extra_text, type_text
+from aurora_mysql.sql.show.type_text import column_key, default_text, expression_text, extra_text, type_text
 from aurora_mysql.sql.show.virtual import (
     EVERYTHING,
     VirtualRelation,
@@ -170,7 +169,7 @@ def _column_row(database: str, table: str, position: int, c: Column, key: str, p
     return (
         "def", database, table, c.name, position, default_text(c), "YES" if c.nullable else "NO", c.type.name,
         *column_numbers(c.type), c.type.charset, c.type.collation, type_text(c.type), key, extra_text(c),
-        privileges, c.comment, "" if c.generated is None else in_parentheses(c.generated), None,
+        privileges, c.comment, "" if c.generated is None else expression_text(c.generated), None,
     )  # fmt: skip
 
 
@@ -224,7 +223,7 @@ def statistics_rows(table: Table) -> Iterator[Row]:
                 0 if index.unique else 1, index.name, number, None if functional else part.column, order,
                 part.length, "YES" if column is not None and column.nullable else "", index.kind, index.comment,
                 "YES" if index.visible else "NO",
-                in_parentheses(column.generated or "") if functional and column is not None else None,
+                expression_text(column.generated or "") if functional and column is not None else None,
             )  # fmt: skip
 
 

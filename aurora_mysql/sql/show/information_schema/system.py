@@ -118,7 +118,6 @@ PERFORMANCE_SCHEMA |= {
         columns_of(("THREAD_ID", big()), "VARIABLE_NAME", ("VARIABLE_VALUE", longtext())), _user_variables
     ),
     **locks.PERFORMANCE_SCHEMA,
-    **empty.PERFORMANCE_SCHEMA,
 }  # fmt: skip
 
 

@@ -1,7 +1,8 @@
-"""Derived tables that assign user variables: ``FROM t, (SELECT @n := 0) AS start``, ``FROM (SELECT @n := @n + 1 ...)``.
+"""Queries within a statement that do more than give rows: derived tables that assign user variables
+(``FROM t, (SELECT @n := 0) AS start``), and whatever has a locking clause of its own.
 
-MySQL fills them before the statement reads its first row. So each is a query of its own here (`assignments.py`), and
-the statement finds its rows as a virtual relation.
+MySQL fills them before the statement reads its first row. So each is a query of its own here, and the statement finds
+its rows as a virtual relation.
 """
 
 from __future__ import annotations
@@ -15,6 +16,8 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.values import converter
 from aurora_mysql.engine.transaction import Transaction
+from aurora_mysql.engine.waiting import Turn
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.instance_services import InstanceServices
 from aurora_mysql.sql.plan import Plan, PlanContext
@@ -22,6 +25,7 @@ from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.assignments import assigned_names
 from aurora_mysql.sql.query.headings import Headings
 from aurora_mysql.sql.query.output import OutputColumn
+from aurora_mysql.sql.query.parentheses import unwrap
 from aurora_mysql.sql.query.select import translate_select
 from aurora_mysql.sql.query.statement import plan_select
 from aurora_mysql.sql.result import Result, ResultSet, Value
@@ -59,13 +63,15 @@ class FilledTable:
         else:
             found += result.rows
         convert = [converter(Column(name, kind), strict=False) for name, kind in self.columns]
-        self.found = [
-            tuple([None if v is None else c(v, n, ctx.warn) for c, v in zip(convert, row, strict=True)])
-            for n, row in enumerate(found, 1)
-        ]
+        self.found, turn = [], Turn(ctx)
+        for n, row in enumerate(found, 1):
+            if turn.is_over():
+                await turn.pass_on()
+            values = [None if v is None else c(v, n, ctx.warn) for c, v in zip(convert, row, strict=True)]
+            self.found.append(tuple(values))
 
 
-class AfterAssignments:
+class AfterFilling:
     """See :class:`aurora_mysql.sql.plan.Plan`. `plan` finds the rows of `tables`."""
 
     def __init__(self, tables: list[FilledTable], plan: Plan) -> None:
@@ -80,43 +86,67 @@ class AfterAssignments:
         return await self.plan.run(ctx, tx, params)
 
 
-def fill_assigning_tables(tree: exp.Expression, pc: PlanContext) -> list[FilledTable]:
-    """Plan the derived tables of a statement that assign variables, the inner ones first; they are noted in the tree.
+def plan_filled_tables(tree: exp.Expression, pc: PlanContext) -> list[FilledTable]:
+    """Plan the queries of a statement that assign variables or lock, the inner ones first; they are noted in the tree.
 
     Raises:
         MySQLError: as :func:`aurora_mysql.sql.query.plan_select`.
     """
-    derived = [node.this for node in tree.find_all(exp.Subquery) if _is_assigning(node)]
-    if not derived:
+    own = [tree, unwrap(tree), tree.expression if isinstance(tree, exp.Insert) else None]
+    found = [
+        select
+        for select in tree.find_all(exp.Select)
+        if _is_assigning(select) or (select.args.get("locks") and not any(select is one for one in own))
+    ]
+    if not found:
         return []
     headings = Headings(tree, pc.sql_text)
     tables = []
-    for select in reversed(derived):
+    for select in reversed(found):
         for position, item in enumerate(select.expressions):
             if not isinstance(item, exp.Alias) and not item.is_star:
                 name = exp.to_identifier(headings.of(select, position, item), quoted=True)
                 item.replace(exp.Alias(this=item.copy(), alias=name))
-        outputs = [
-            OutputColumn(output.name, types.of_column(_kept_as(output.t)), collated=output.collated)
-            for output in translate_select(select.copy(), pc).outputs
-        ]
-        columns = [(f"c{i}", _kept_as(output.t)) for i, output in enumerate(outputs, 1)]
-        table = FilledTable(plan_select(select.copy(), pc), outputs, columns, select.args.get("from_") is None)
-        select.meta["filled"] = table
-        tables.append(table)
+        try:
+            tables.append(_filled(select, pc))
+        except MySQLError as error:
+            if error.errno not in (1054, 1146) or not select.args.get("locks"):
+                raise
+            tables += _filled_sources(select, pc)
     return tables
 
 
-def _is_assigning(node: exp.Subquery) -> bool:
-    return (
-        isinstance(node.parent, exp.From | exp.Join)
-        and isinstance(node.this, exp.Select)
-        and bool(assigned_names(node.this.expressions))
-    )
+def _filled(select: exp.Select, pc: PlanContext) -> FilledTable:
+    outputs = [
+        OutputColumn(output.name, types.of_column(_kept_as(output.t)))
+        for output in translate_select(select.copy(), pc).outputs
+    ]
+    columns = [(f"c{i}", _kept_as(output.t)) for i, output in enumerate(outputs, 1)]
+    table = FilledTable(plan_select(select.copy(), pc), outputs, columns, select.args.get("from_") is None)
+    select.meta["filled"] = table
+    return table
+
+
+def _filled_sources(select: exp.Select, pc: PlanContext) -> list[FilledTable]:
+    """Of a locking query that names something of the statement around it: all rows of its tables are locked."""
+    locks, tables = select.args.pop("locks"), []
+    for source in list(select.find_all(exp.Table)):
+        if source.parent_select is select and (source.db or pc.database, source.name) in pc.catalog.tables:
+            whole = exp.Select(expressions=[exp.Star()], from_=exp.From(this=source.copy()), locks=[locks[0].copy()])
+            source.replace(whole.subquery(exp.to_identifier(source.alias_or_name, quoted=True), copy=False))
+            tables.append(_filled(whole, pc))
+    return tables
+
+
+def _is_assigning(select: exp.Select) -> bool:
+    is_derived = isinstance(select.parent, exp.Subquery) and isinstance(select.parent.parent, exp.From | exp.Join)
+    return is_derived and bool(assigned_names(select.expressions))
 
 
 def _kept_as(t: types.T) -> ColumnType:
     """A column type that holds every value of an expression of type `t`, whatever the variables become."""
+    if t.declared is not None and t.declared.values:
+        return t.declared
     if t.kind in ("null", "string"):
         return ColumnType("longtext", charset="utf8mb4", collation=t.collation or "utf8mb4_0900_ai_ci")
     if t.kind == "binary":
@@ -124,4 +154,4 @@ def _kept_as(t: types.T) -> ColumnType:
     return t.declared if t.integral and t.declared is not None else types.result_type(t.plain())
 
 
-__all__ = ["AfterAssignments", "FilledTable", "fill_assigning_tables"]
+__all__ = ["AfterFilling", "FilledTable", "plan_filled_tables"]

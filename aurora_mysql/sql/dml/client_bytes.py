@@ -1,0 +1,63 @@
+"""Strings that a client in latin1 gives to binary columns: these get its bytes, not those that the characters have in
+UTF-8. Dumps of older servers have their BLOBs so."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.latin1 import LATIN1
+from aurora_mysql.catalog.model import Column
+from aurora_mysql.engine.transaction import Transaction
+from aurora_mysql.engine.waiting import Turn
+from aurora_mysql.sql.context import SessionContext
+from aurora_mysql.sql.dml.insert import InsertPlan
+from aurora_mysql.sql.plan import Plan, PlanContext
+from aurora_mysql.sql.query import types
+from aurora_mysql.sql.result import Result, Value
+
+
+def _is_binary(column: Column | None) -> bool:
+    return column is not None and types.of_column(column.type).kind == "binary"
+
+
+def assign_bytes(tree: exp.Expression, pc: PlanContext) -> None:
+    """Put hexadecimal literals for such strings in the assignments of an UPDATE, or behind ON DUPLICATE KEY."""
+    nodes = [node for node in tree.find_all(exp.Table) if node.parent_select is None]
+    tables = {node.alias_or_name: pc.catalog.table(node.db or pc.database, node.name) for node in nodes}
+    for assignment in (tree.args.get("conflict") or tree).expressions:
+        name, value = assignment.this, assignment.expression
+        owners = [table for alias, table in tables.items() if table and name.text("table") in ("", alias)]
+        if value.is_string and any(_is_binary(table.column(name.name)) for table in owners):
+            pc.bake(value)
+            value.replace(exp.HexString(this=value.this.encode(LATIN1, "replace").hex()))
+
+
+def inserting_bytes(plan: Plan) -> Plan:
+    """`plan`, with bytes for such strings among the rows of an INSERT."""
+    if not isinstance(plan, InsertPlan):
+        return plan
+    given = [pair for row in plan.rows for pair in zip(row, plan.targets, strict=True)]
+    places = [source for source, column in given if type(source) is int and _is_binary(column)]
+    return _BytesInsert(plan, places) if places else plan
+
+
+class _BytesInsert:
+    """See :class:`aurora_mysql.sql.plan.Plan`. `places`: of the literals for binary columns; of the first row where
+    all rows look alike."""
+
+    def __init__(self, plan: InsertPlan, places: Sequence[int]) -> None:
+        self._plan, self._places = plan, places
+        self.columns, self.writes, self.is_ddl, self.ignore = plan.columns, plan.writes, plan.is_ddl, plan.ignore
+        self.needs_transaction, self.cacheable = plan.needs_transaction, plan.cacheable
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        values, step, turn = list(params), self._plan.params_per_row, Turn(ctx)
+        for first in (0, *(range(step + self._plan.tail_params, len(values), step) if step else ())):
+            if turn.is_over():
+                await turn.pass_on()
+            for place in self._places:
+                if isinstance(text := values[first + place], str):
+                    values[first + place] = text.encode(LATIN1, "replace")
+        return await self._plan.run(ctx, tx, values)

@@ -1,0 +1,48 @@
+-- Tables, views and programs at the edges of the language.
+-- setup
+CREATE TABLE src (id INT PRIMARY KEY, body TEXT, a VARCHAR(10) NOT NULL, b VARCHAR(300), n INT, up TINYINT(1) DEFAULT 1, kind ENUM('x','yy'), bits BIT(8), big LONGBLOB, y YEAR);
+INSERT INTO src (id, body, a, n) VALUES (1, 'hi', 'a', 1), (2, 'ho', 'b', NULL);
+CREATE VIEW shape AS SELECT table_name COLLATE utf8mb3_general_ci AS t, ordinal_position AS p, CAST(CONCAT_WS(' ', column_name, column_type, is_nullable, column_default, NULLIF(generation_expression, '')) AS CHAR(200)) AS c FROM information_schema.columns WHERE table_schema = DATABASE();
+-- cases
+CREATE TABLE made AS SELECT CONCAT(body,'!') c1, CONCAT(a,b) c2, CONCAT(b,b) c3, UPPER(a) c4, LEFT(b,5) c5, MD5(a) c6, 1 c7, 'abc' c8, id + 1 c9, n + 1 c10, IFNULL(b, a) c11, REPEAT(a, 3) c12, CAST(n AS CHAR(7)) c13, 12345678901 c14, n IS NULL c15, CASE WHEN n THEN a ELSE b END c16 FROM src;
+SELECT CONCAT(c) FROM shape WHERE t = 'made' ORDER BY p;
+CREATE VIEW whole AS SELECT * FROM src;
+SELECT CONCAT(c) FROM shape WHERE t = 'whole' ORDER BY p;
+CREATE TABLE pk (PRIMARY KEY (n, a)) SELECT n, a FROM src WHERE id = 1;
+CREATE TEMPORARY TABLE pk2 (PRIMARY KEY (n)) SELECT n FROM src;
+CREATE VIEW tw AS SELECT 0, 0, 0;
+SELECT SUBSTRING_INDEX(c, ' ', 1) FROM shape WHERE t = 'tw' ORDER BY p;
+CREATE VIEW tw2 AS SELECT 0 a, 1 a;
+CREATE VIEW tw3 AS SELECT 0, FROM src;
+CREATE TABLE odd (t TEXT(4294967295), b LONG BYTE, v LONG CHAR VARYING, f FLOAT(8,3) DEFAULT 0, a INT, CHECK (odd.a < 5 OR `odd`.`a` > 7), g INT AS (odd.a + 1 * a), h INT DEFAULT (a * 2 + 1), KEY ((odd.a + 2)));
+SELECT CONCAT(c) FROM shape WHERE t = 'odd' ORDER BY p;
+SELECT CAST(check_clause AS CHAR(99)) AS c FROM information_schema.check_constraints WHERE constraint_schema = DATABASE();
+CREATE TABLE der (r INT, k INT AS (r*2) STORED, FOREIGN KEY (r) REFERENCES src(id) ON DELETE CASCADE);
+CREATE TABLE der (r INT, k INT AS (r*2) STORED, FOREIGN KEY (r) REFERENCES src(id));
+CREATE TABLE mood (m ENUM('good','bad'));
+INSERT IGNORE INTO mood VALUES ('none');
+ALTER TABLE mood MODIFY m ENUM('bad','good');
+SELECT CONCAT(m + 0) FROM mood;
+CREATE VIEW lost AS SELECT m FROM mood;
+DROP TABLE mood;
+SHOW COLUMNS FROM lost;
+DESCRIBE lost;
+CREATE PROCEDURE hp() BEGIN DECLARE state VARCHAR(9) DEFAULT 'start'; DECLARE CONTINUE HANDLER FOR NOT FOUND SET state = 'empty'; BEGIN DECLARE state VARCHAR(9) DEFAULT 'inner'; DECLARE x INT; SELECT n INTO x FROM src WHERE id = 77; END; SELECT state; END;
+CALL hp();
+CREATE PROCEDURE nested() BEGIN DECLARE seen VARCHAR(9); DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET seen = 'inner'; SIGNAL SQLSTATE '45001'; END; SIGNAL SQLSTATE '45000'; SELECT seen; END;
+CALL nested();
+CREATE PROCEDURE opened() BEGIN DECLARE k INT DEFAULT 1; DECLARE got VARCHAR(9); DECLARE c CURSOR FOR SELECT a FROM src WHERE id = k; BEGIN DECLARE k INT DEFAULT 2; OPEN c; FETCH c INTO got; END; SELECT got; END;
+CALL opened();
+CREATE PROCEDURE again() BEGIN DECLARE k INT DEFAULT 0; l: REPEAT SET k = k + 1; IF k < 3 THEN ITERATE l; END IF; UNTIL 1 END REPEAT; SELECT k; END;
+CALL again();
+CREATE PROCEDURE named(city VARCHAR(20), town VARCHAR(20)) SELECT CONCAT(d.city, d.town) AS c, city FROM (SELECT city, town) d;
+CALL named('Oslo', 'Oslo');
+CREATE PROCEDURE slip() DELETE FROM src WHERE id = 1 id;
+CREATE PROCEDURE sp (IN x INT, INOUT y INT, OUT z VARCHAR(9)) SET y = x + y, z = 'ok';
+PREPARE s FROM 'CALL sp(?,?,?)';
+SET @a = 2, @b = 5;
+EXECUTE s USING @a, @b, @c;
+SELECT @b, @c = 'ok';
+SET SESSION binlog_format = 'STATEMENT';
+SELECT COUNT(*) FROM information_schema.innodb_metrics WHERE type = 'none' AND comment = 'none';
+SELECT COUNT(*) FROM performance_schema.file_summary_by_event_name WHERE sum_number_of_bytes_read < 0;
