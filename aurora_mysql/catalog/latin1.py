@@ -17,7 +17,7 @@ def _encode(text: str, errors: str = "strict") -> tuple[bytes, int]:
 
 
 def _decode(data: Any, errors: str = "strict") -> tuple[str, int]:
-    return codecs.charmap_decode(data, errors, _CHARACTERS)  # type: ignore[arg-type]
+    return codecs.charmap_decode(data, errors, _CHARACTERS)
 
 
 class _Decoder(codecs.IncrementalDecoder):

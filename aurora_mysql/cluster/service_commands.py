@@ -14,7 +14,7 @@ from typing import Any
 
 from aurora_mysql.cluster.actions import add_action
 from aurora_mysql.cluster.cluster_key import unlock_cluster
-from aurora_mysql.cluster.config import ClusterConfig
+from aurora_mysql.cluster.config import ClusterConfig, reachable
 from aurora_mysql.cluster.control import ControlError
 from aurora_mysql.cluster.data_dir import DataDir, write_private
 from aurora_mysql.cluster.status_document import ask_instance
@@ -41,6 +41,8 @@ class ServiceCommands:
         client = command("client", self.client, "Open the mysql command line as the administrator.")
         client.add_argument("--reader", action="store_true", help="at the reader endpoint")
         client.add_argument("arguments", nargs="*", metavar="ARG", help="for mysql, after --: -- -e 'SELECT 1'")
+        verify = command("verify", self.verify, "Compare tables on all instances, and tell which keys differ.")
+        verify.add_argument("names", nargs="*", metavar="DATABASE[.TABLE]", help="default: all tables")
         password = command("password", None, "The administrator's password.")
         reset = add_action(
             password.add_subparsers(required=True, metavar="ACTION"),
@@ -65,6 +67,20 @@ class ServiceCommands:
         print("stopped")
         return 0
 
+    def verify(self, options: argparse.Namespace) -> int:
+        """1 when a table differs."""
+        from aurora_mysql.cluster.table_comparison import verified  # takes a second, which other commands are spared
+
+        config = self._load_config(options)
+        directory = DataDir(config.data_dir)
+        root = unlock_cluster(directory, directory.load(), key=config.encryption_key)
+        password = config.admin_password or directory.password(root)
+        differs = False
+        for table, findings in verified(directory, config.admin_user, password, options.names):
+            print(*(f"{table}: {line}" for line in findings or ["the same everywhere"]), sep="\n", flush=True)
+            differs = differs or bool(findings)
+        return int(differs)
+
     def client(self, options: argparse.Namespace) -> int:
         """Becomes the client, and does not return."""
         config = self._load_config(options)
@@ -76,7 +92,7 @@ class ServiceCommands:
         password = directory.password(unlock_cluster(directory, state, key=config.encryption_key))
         host, port = (config.reader_host, state.reader_port) if options.reader else (config.host, state.port)
         sys.stdout.flush()
-        address = [f"--host={_reachable(host)}", f"--port={port}", f"--user={config.admin_user}", "--protocol=TCP"]
+        address = [f"--host={reachable(host)}", f"--port={port}", f"--user={config.admin_user}", "--protocol=TCP"]
         certificate = directory.root / CERTIFICATE_FILE
         if config.tls and not config.tls_cert and certificate.exists():
             # The cluster made it itself, so the client must be told to trust it.
@@ -131,8 +147,3 @@ async def _stop_instances(directory: DataDir, members: Sequence[str], patience_s
     ]
     for group in ([name for name in running if name not in writers], writers):
         _end(directory, group, patience_s)
-
-
-def _reachable(host: str) -> str:
-    """An address at which a server that listens on `host` answers."""
-    return {"0.0.0.0": "127.0.0.1", "::": "::1", "": "127.0.0.1"}.get(host, host)

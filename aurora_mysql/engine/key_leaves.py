@@ -271,3 +271,7 @@ class KeyLeaves(TablePages[KeyLeaf, LeafLoad]):
         self.leaves = kept
         self._lows = [leaf.low for leaf in kept]
         return freed_bytes
+
+    def all(self) -> list[KeyLeaf]:
+        """Those that are in memory now."""
+        return list(self.leaves)

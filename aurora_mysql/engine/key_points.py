@@ -102,3 +102,6 @@ class KeyPoints(KeyLeaves):
         if not freed_bytes and self._by_key:
             freed_bytes = self._gone(self._by_key.pop(next(iter(self._by_key))))
         return freed_bytes
+
+    def all(self) -> list[KeyLeaf]:
+        return list(self._by_key.values())

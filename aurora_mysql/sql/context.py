@@ -109,11 +109,6 @@ class SessionContext:
     _shadowed: tuple[Catalog, int, Catalog] | None = None
 
     @property
-    def speaks_latin1(self) -> bool:
-        """Whether its literals are texts in latin1."""
-        return self.variables.get("character_set_connection") == "latin1"
-
-    @property
     def has_escapes(self) -> bool:
         """Whether a backslash in a text begins an escape."""
         return "NO_BACKSLASH_ESCAPES" not in str(self.variables.get("sql_mode", ""))

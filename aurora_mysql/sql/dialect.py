@@ -58,8 +58,9 @@ def _variable(parser: Any) -> Any:
 def _install() -> None:
     parser = MySQL.Parser
     parser.UNARY_PARSERS[TokenType.PARAMETER] = _variable
-    # For MySQL = binds as tightly as <.
-    parser.COMPARISON.update(parser.EQUALITY)
+    # For MySQL < binds no more tightly than =. The lower level must not know =: an assignment's target is read there.
+    parser.EQUALITY.update(parser.COMPARISON)
+    parser.COMPARISON.clear()
     for token in parser.TYPE_TOKENS - {TokenType.INTERVAL}:
         parser.UNARY_PARSERS.setdefault(token, _call_or_type)
     for name in list(parser.FUNCTIONS):
@@ -73,7 +74,7 @@ def _install() -> None:
     parser.FUNCTION_PARSERS["JSON_TABLE"] = parse_json_table  # type: ignore[assignment]
     parser.FUNCTION_PARSERS["MATCH"] = parse_match  # type: ignore[assignment]
     parser.FUNCTION_PARSERS["JSON_VALUE"] = parse_json_value  # type: ignore[assignment]
-    parser.FUNCTION_PARSERS["VALUES"] = lambda p: exp.Anonymous(this="VALUES", expressions=[p._parse_column()])
+    parser.FUNCTION_PARSERS["VALUES"] = lambda self: exp.Anonymous(this="VALUES", expressions=[self._parse_column()])
     for kind in (exp.DataType.Type.DATE, exp.DataType.Type.TIME, exp.DataType.Type.TIMESTAMPTZ):
         parser.TYPE_LITERAL_PARSERS[kind] = _typed_literal  # type: ignore[assignment]
     # What stands for || as concatenation (sql_mode.CONCATENATION) binds as tightly as MySQL's.

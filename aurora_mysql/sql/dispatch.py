@@ -17,7 +17,7 @@ from aurora_mysql.sql.lexer import syntax_error
 from aurora_mysql.sql.parse import parse_shape
 from aurora_mysql.sql.plan import Plan, PlanContext
 from aurora_mysql.sql.rights import Needs
-from aurora_mysql.sql.statement import SHAPED, Statement
+from aurora_mysql.sql.statement import SHAPED, STORED_VALUE, Statement
 
 _QUERIES = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE"))
 _SCHEMA_OBJECTS = frozenset(("DATABASE", "SCHEMA", "TABLE", "INDEX", "VIEW", "TABLES"))
@@ -43,8 +43,9 @@ def plan_shaped(shape: Shape, statement: Statement, pc: PlanContext) -> Plan:
     tree, fixed = parse_shape(shape, statement.text)
     pc.baked |= fixed
     pc.reordered = shape.tail_params > 0
+    pc.stores = statement.pieces[-1] == STORED_VALUE
     if tree.meta.get("ignore"):
-        for query in tree.find_all(exp.Select, exp.SetOperation):
+        for query in tree.find_all(exp.Query):
             query.meta["ignore"] = True
     if _FILLS.search(shape.key):
         from aurora_mysql.sql.query import AfterFilling, plan_filled_tables
@@ -75,11 +76,11 @@ def _plan_tree(tree: exp.Expression, statement: Statement, pc: PlanContext) -> P
         if name != "insert" and pc.ctx.variables.get("sql_safe_updates"):
             refuse_whole_table(tree, pc)
         planner = {"insert": plan_insert, "update": plan_update, "delete": plan_delete}[name]
-        if pc.ctx.speaks_latin1:
+        if pc.speaks_latin1:
             assign_bytes(tree, pc)
         plan = planner(tree, pc)
         plan = plan if write is None else write.finish(plan, pc)
-        return inserting_bytes(plan) if pc.ctx.speaks_latin1 else plan
+        return inserting_bytes(plan) if pc.speaks_latin1 else plan
     if statement.verb not in _QUERIES:
         raise mysql_error(1064, statement.text[:80], 1)
     from aurora_mysql.sql.query import plan_select

@@ -340,9 +340,11 @@ class Executor:
 
     @staticmethod
     def _limit_s(ctx: SessionContext, verb: str, text: str) -> float | None:
+        if verb not in ("SELECT", "WITH", "("):
+            return None
         hint = _TIME_HINT.match(text, 0, LONG_TEXT)
         limit_ms = (hint and int(hint[1])) or ctx.variables.get("max_execution_time", 0)
-        return int(limit_ms) / 1000 if limit_ms and verb in ("SELECT", "WITH", "(") else None
+        return int(limit_ms) / 1000 if limit_ms else None
 
     async def _plan(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
         if self.planning.is_heavy(statement):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
@@ -16,7 +16,7 @@ from typing import Any
 from aurora_mysql.catalog.conversion import BytesLiteral
 from aurora_mysql.catalog.wide_decimal import MOST_DIGITS
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.long_pieces import SLICE_CHARS, string_end
+from aurora_mysql.sql.long_pieces import SLICE_CHARS, string_end, string_slices
 
 #: What no column takes.
 _TOO_LARGE: int = 10**MOST_DIGITS
@@ -60,7 +60,9 @@ _ESCAPES = {
 def unescape(body: str, quote: str = "'", *, backslash: bool = True) -> str:
     """The value of a string literal's `body` (the text between its quotes)."""
     if len(body) > SLICE_CHARS:
-        return "".join([_unescaped(part, quote, backslash=backslash) for part in _slices(body, quote)])
+        return "".join(
+            [_unescaped(part, quote, backslash=backslash) for part in string_slices(body, quote, backslash=backslash)]
+        )
     return _unescaped(body, quote, backslash=backslash)
 
 
@@ -72,17 +74,6 @@ def _unescaped(body: str, quote: str, *, backslash: bool) -> str:
             return "\\".join([_without_escapes(part) for part in body.split("\\\\")])
         return _ESCAPE.sub(lambda m: _ESCAPES.get(m.group(1), m.group(1)), body)
     return body
-
-
-def _slices(body: str, quote: str) -> Iterator[str]:
-    """`body` in parts that end behind an ordinary character: no escape and no doubled quote is cut."""
-    at, length = 0, len(body)
-    while at < length:
-        end = at + SLICE_CHARS
-        while end < length and (body[end - 1] in ("\\", quote) or body[end - 2] == "\\"):
-            end += 1
-        yield body[at:end]
-        at = end
 
 
 def _without_escapes(part: str) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from aurora_mysql.errors import mysql_error
@@ -95,6 +95,16 @@ def string_end(sql: str, at: int, *, backslash: bool) -> int | None:
         if stop == length - 1 and not sql.startswith(quote, stop):
             return None  # a backslash with nothing behind it
     return None
+
+
+def string_slices(body: str, quote: str, *, backslash: bool) -> Iterator[str]:
+    """What stands between a string's quotes, in parts: no escape and no doubled quote is cut."""
+    at, run = 0, _RUNS[quote, backslash].match
+    while at < len(body):
+        found = run(body, at, at + SLICE_CHARS // 4)
+        end = max(at + 1, found.end() if found else 0)
+        yield body[at:end]
+        at = end
 
 
 def _digits_end(sql: str, at: int) -> int | None:

@@ -64,6 +64,16 @@ class PlanContext:
     reordered: bool = False
     stores: bool = False
 
+    @property
+    def uses_memory(self) -> bool:
+        """Whether rows may be found, and values computed, without DuckDB (aurora_memory_plans)."""
+        return bool(self.ctx.variables.get("aurora_memory_plans", True))
+
+    @property
+    def speaks_latin1(self) -> bool:
+        """Whether the statement's literals are texts in latin1."""
+        return self.ctx.variables.get("character_set_connection") == "latin1"
+
     def bake(self, node: exp.Expression) -> None:
         """Make the plan depend on the value of every lifted literal in `node`."""
         for child in node.walk():

@@ -28,6 +28,7 @@ from aurora_mysql.sql.statement import Statement, bind, split
 PLAN_SETTINGS = (
     "sql_mode", "time_zone", "character_set_connection", "collation_connection", "sql_select_limit", "sql_safe_updates",
     "cte_max_recursion_depth", "group_concat_max_len", "default_week_format", "block_encryption_mode",
+    "aurora_memory_plans",
 )  # fmt: skip
 
 #: A text of more characters is cut and planned beside the event loop (see :mod:`planning_threads`),

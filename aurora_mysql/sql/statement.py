@@ -399,6 +399,15 @@ def _time_text(value: dt.timedelta) -> str:
     return f"{text}.{fraction:06d}" if fraction else text
 
 
+#: The name of a query's only column, whose value goes into a variable: it has digits that a client would not see.
+STORED_VALUE = "`#stored`"
+
+
+def query_for_value(expression: str, *, ansi_quotes: bool) -> Statement:
+    """The query for what `expression` gives a variable."""
+    return split(f"SELECT {expression}\nAS {STORED_VALUE}", ansi_quotes=ansi_quotes)[0]
+
+
 #: Statements whose literals are lifted and whose plans are cached.
 SHAPED = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE", "INSERT", "REPLACE", "UPDATE", "DELETE"))
 

@@ -24,9 +24,9 @@ VERBS = frozenset(("BEGIN", "START", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE
 _IN_TRANS = 1
 _IN_TRANS_READONLY = _IN_TRANS | 8192
 
-#: Nobody changes it.
 #: A statement of more is read beside the event loop.
 _MANY_WORDS = 1000
+#: Nobody changes it.
 _OK = Ok()
 
 _LEVELS = ("READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE")

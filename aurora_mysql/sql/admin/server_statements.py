@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import Catalog, ColumnType
 from aurora_mysql.catalog.value_text import to_text
+from aurora_mysql.engine.memory_check import differing_keys
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql import table_locks
 from aurora_mysql.sql import transaction_verbs as verbs
@@ -175,7 +176,7 @@ def use_database(catalog: Catalog, ctx: SessionContext, name: str) -> None:
 
 def plan_maintenance(verb: str, cur: TokenCursor, pc: PlanContext) -> Plan:
     """ANALYZE, OPTIMIZE, CHECK, REPAIR TABLE: the storage needs none of it; the open transaction is committed and the
-    tables are looked up, as in MySQL."""
+    tables are looked up, as in MySQL. CHECK ... EXTENDED compares rows in memory with those of DuckDB."""
     cur.accept_any("LOCAL", "NO_WRITE_TO_BINLOG")
     if not cur.accept_any("TABLE", "TABLES"):
         raise cur.syntax_error()
@@ -187,6 +188,9 @@ def plan_maintenance(verb: str, cur: TokenCursor, pc: PlanContext) -> Plan:
             pc.need_of(privilege, database or pc.database, table)
     if verb == "ANALYZE" and cur.peek_any("UPDATE", "DROP"):
         raise unsupported("histograms")
+    compares = verb == "CHECK" and "EXTENDED" in cur.rest().upper()
+    for database, table in names if compares else ():
+        pc.need_of("SELECT", database or pc.database, table)  # it tells keys
     while cur.accept_any("QUICK", "FAST", "MEDIUM", "EXTENDED", "CHANGED", "USE_FRM") or cur.accept_word(
         "FOR", "UPGRADE"
     ):
@@ -209,6 +213,9 @@ def plan_maintenance(verb: str, cur: TokenCursor, pc: PlanContext) -> Plan:
                 rows.append((full, op, "status", "Operation failed"))
             elif found.id in pc.engine.crashed:
                 rows.append((full, op, "Error", mysql_error(1194, table).message))
+                rows.append((full, op, "error", "Corrupt"))
+            elif compares and (keys := await differing_keys(pc.engine, ctx, found)):
+                rows += [(full, op, "Error", f"Memory and DuckDB differ at key {key}") for key in keys]
                 rows.append((full, op, "error", "Corrupt"))
             elif verb == "REPAIR":
                 rows.append((full, op, "note", "The storage engine for the table doesn't support repair"))

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.charsets import charset_named, collation_named
@@ -14,10 +16,11 @@ from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.admin.variable_table import RESTRICTED
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.instance_services import InstanceServices
+from aurora_mysql.sql.known_statements import LONGEST_CHARS
 from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.plan import Plan, PlanContext, Told, Write
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
-from aurora_mysql.sql.statement import split
+from aurora_mysql.sql.statement import query_for_value, split
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.transaction import Transaction
@@ -246,14 +249,14 @@ async def evaluate(text: str, services: InstanceServices, ctx: SessionContext) -
     transaction or one that is committed, since stored functions may write."""
     from aurora_mysql.sql.routines.interpreter import value_of
 
-    literal = _literal(text)
-    if literal is not None:
-        return literal[0]
+    # (Not as a program's expression: what is made of those is kept, and clients send ever new ones of any size.)
+    read = partial(query_for_value, text, ansi_quotes="ANSI_QUOTES" in str(ctx.variables.get("sql_mode", "")))
+    query = await asyncio.to_thread(read) if len(text) > LONGEST_CHARS else read()
+    if len(query.pieces) == 4 and 1 in query.literals:
+        return query.literals[1][1]
     assert services.run_inner is not None
     packed, ctx.takes_packed = ctx.takes_packed, ""
     try:
-        # (Not as a program's expression: what is made of those is kept, and clients send ever new ones of any size.)
-        ansi_quotes = "ANSI_QUOTES" in str(ctx.variables.get("sql_mode", ""))
-        return await value_of(split(f"SELECT {text}", ansi_quotes=ansi_quotes)[0], services.run_inner, ctx, None)
+        return await value_of(query, services.run_inner, ctx, None)
     finally:
         ctx.takes_packed = packed

@@ -100,6 +100,7 @@ VARIABLES: dict[str, Variable] = {
     "automatic_sp_privileges": Variable(True, "global"),
     "mandatory_roles": Variable("", "global"),
     # sessions
+    "aurora_memory_plans": Variable(True),
     "aurora_offload_reads": Variable(False),
     "autocommit": Variable(True),
     "auto_increment_increment": _number(1, 1, 1),

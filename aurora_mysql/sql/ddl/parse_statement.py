@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from aurora_mysql.errors import unsupported
+from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.ddl import tables
 from aurora_mysql.sql.ddl.alter import alter_table
 from aurora_mysql.sql.ddl.parse_alter import AlterSpec, parse_alter_table
@@ -20,6 +20,9 @@ from aurora_mysql.sql.plan import Plan, PlanContext
 _ROUTINES = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "SERVER", "TABLESPACE", "LOGFILE", "UNDO", "SPATIAL",
              "RESOURCE", "INSTANCE", "AGGREGATE")  # fmt: skip
 
+#: No default of a row is longer, however it is written.
+_LONGEST_LITERAL = 1 << 18
+
 
 def plan_ddl(text: str, pc: PlanContext) -> Plan:
     """Plan CREATE, ALTER, DROP, TRUNCATE or RENAME of databases, tables, indexes and views.
@@ -29,6 +32,8 @@ def plan_ddl(text: str, pc: PlanContext) -> Plan:
     """
     modes = str(pc.ctx.variables.get("sql_mode", "")).upper()
     cur = TokenCursor.of(text, backslash_escapes="NO_BACKSLASH_ESCAPES" not in modes)
+    if any([token.end - token.start > _LONGEST_LITERAL for token in cur.tokens]):
+        raise mysql_error(3170, _LONGEST_LITERAL, "a literal of a definition", "Every instance keeps it in memory.")
     if "REAL_AS_FLOAT" in modes:
         cur.tokens = [replace(t, text="FLOAT", value="FLOAT") if t.upper == "REAL" else t for t in cur.tokens]
     verb = cur.accept_any("CREATE", "ALTER", "DROP", "TRUNCATE", "RENAME")

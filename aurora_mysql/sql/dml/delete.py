@@ -150,7 +150,7 @@ def plan_delete(ast: exp.Expression, pc: PlanContext) -> Plan:
         whole = order is None and limit is None and source.args.get("partition") is None
         reaches_others = _needs_code(table, pc) or (table.database, table.name) in pc.engine.catalog.referencing
         if where is not None and whole:
-            if table.key_index is not None:
+            if table.key_index is not None and pc.uses_memory:
                 plan.keys = key_sources(where.this, table, source.alias_or_name)
             if plan.keys is not None and not plan.ignore and not reaches_others:
                 plan.one_row = OneRowDelete(pc.engine, table, plan.keys)

@@ -93,7 +93,7 @@ def _refusal(
     accounts = accounts_of(catalog, ctx)
     if all(has_privilege(catalog, accounts, SOME_ON_TABLE, *table) for table in others):
         return mysql_error(errno, text)
-    return mysql_error({1451: 1217, 1452: 1216}[errno])
+    return mysql_error(1217) if errno == 1451 else mysql_error(1216)
 
 
 async def columns_have_parents(

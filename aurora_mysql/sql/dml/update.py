@@ -366,7 +366,7 @@ def plan_update(ast: exp.Expression, pc: PlanContext, *, certain: bool = False, 
         raise mysql_error(1221, "UPDATE", "LIMIT" if order is None else "ORDER BY")
     if single and not extras and where is not None and order is None and limit is None:
         table = next(iter(tables.values()))
-        if table.key_index is not None:
+        if table.key_index is not None and pc.uses_memory:
             plan.keys = key_sources(where.this, table, source.alias_or_name)
             if plan.keys is not None and not plan.ignore:
                 plan.one_row = _short_way(next(iter(targets.values())), plan.keys, pc)

@@ -127,6 +127,8 @@ def text(e: Ex) -> str:
     if declared is not None and declared.zerofill:
         digits = text(replace(e, t=replace(e.t, declared=replace(declared, zerofill=False))))
         return f"lpad({digits}, CAST(greatest({display_length(declared)}, strlen({digits})) AS INTEGER), '0')"
+    if declared is not None and declared.scale and e.t.kind in ("double", "float"):
+        return text(Ex(f"CAST({e.sql} AS DOUBLE)", types.fixed_double(declared.scale)))
     match e.t.kind:
         case "string" | "json":
             return e.sql

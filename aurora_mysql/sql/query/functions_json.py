@@ -10,7 +10,7 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.grammar.json_value import WITH_CLAUSES
 from aurora_mysql.sql.query import native, types
 from aurora_mysql.sql.query.casts import cast
-from aurora_mysql.sql.query.expression import Ex, document, once, text
+from aurora_mysql.sql.query.expression import WARN, Ex, document, once, text
 from aurora_mysql.sql.query.failures import failing
 from aurora_mysql.sql.query.function_table import RAW_FUNCTIONS, function
 from aurora_mysql.sql.query.long_text import fitting
@@ -60,13 +60,14 @@ def _json_value_with_clauses(tr: Any, nodes: list[Any], scope: Any) -> Ex:
     arguments = [tr.expr(node, scope) for node in given]
     found, plain = _json_extract(tr, arguments), _json_value(tr, arguments)
     value = returned(plain)
+    value.sql = value.sql.replace(WARN, "0")  # what doesn't convert is no warning here
     if value.t.kind == "json":
         value, wrong = found, "FALSE"
     elif value.t.textual:
         wrong = f"length({text(value)}) < length({plain.sql})"
     else:
         wrong = f"{plain.sql} IS NOT NULL AND TRY_CAST({plain.sql} AS {types.duckdb_type(value.t)}) IS NULL"
-    invalid = mysql_error(3156, "json_value")
+    invalid = mysql_error(1690, types.result_type(value.t).name.upper(), "json_value")
     return Ex(
         f"CASE WHEN {arguments[0].sql} IS NULL THEN NULL"
         f" WHEN {found.sql} IS NULL THEN {action(on_empty, mysql_error(3966, 'json_value'))}"

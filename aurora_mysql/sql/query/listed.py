@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 def folds(e: Ex) -> bool:
     """Whether texts are compared with `e` by what a collation that ignores case makes of them."""
     ignores = e.t.kind == "string" and not e.key_sql and is_ci(e.t.collation) and not pads_space(e.t.collation)
-    return ignores and not (e.is_literal or e.explicit or e.t.odd)
+    return ignores and not (e.is_literal or e.explicit or e.t.odd or operators.has_literals(e))
 
 
 def folded(tr: Translator, e: Ex) -> tuple[str, Callable[[Any], Any]]:

@@ -36,7 +36,9 @@ def literal(tr: Translator, node: exp.Literal, _: Scope) -> Ex:
     if tr.b.baking and index is not None:
         tr.b.pc.baked.add(index)
     if node.is_string:
-        t = T("string", in_latin1=True) if tr.b.pc.ctx.speaks_latin1 and index is not None else types.STRING
+        t = T("string", in_latin1=True) if tr.b.pc.speaks_latin1 and index is not None else types.STRING
+        if index is None and len(raw) > _LONGEST_WRITTEN_BYTES and not tr.b.baking:
+            return Ex(f"CAST({tr.b.param(lambda ctx, tx: raw)} AS VARCHAR)", t, value=raw)
         if index is None or tr.b.baking:
             return Ex(text_literal(raw), t, lit=index, value=raw)
         return Ex(f"CAST({tr.b.param(index)} AS VARCHAR)", t, lit=index, value=raw, bind=tr.b.param)
@@ -117,6 +119,8 @@ def true_false(tr: Translator, node: exp.Boolean, _: Scope) -> Ex:
 
 def typed_literal(kind: str, text: str) -> Ex:
     """DATE'...', TIME'...' or TIMESTAMP'...'. Raises 1525 when it is none."""
+    if len(text) > _LONGEST_WRITTEN_BYTES:
+        raise mysql_error(1525, kind, text[:128])
     digits = fraction_digits(text)
     if kind == "TIME":
         value, whole = read_time(text)

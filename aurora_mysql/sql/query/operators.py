@@ -120,8 +120,18 @@ def _pair_of_bytes(b: Builder, a: Ex, c: Ex, collation: str) -> tuple[str, str] 
     return None
 
 
+def has_literals(e: Ex) -> bool:
+    """Whether a text is computed of others than those of columns, of which it is known what letters they have."""
+    return not e.is_literal and (e.t.collation is None or "\x01 AS VARCHAR)" in e.sql or not e.sql.isascii())
+
+
 def _side(b: Builder, e: Ex, collation: str, by_key: bool) -> str:
     """The text of one side. A literal may have odd letters where columns have none: it is folded before."""
+    if not by_key and is_ci(collation) and has_literals(e):
+        folded = (
+            f"CASE WHEN strlen({{0}}) = length({{0}}) THEN {{0}} ELSE mysql_collation_key({{0}}, '{collation}') END"
+        )
+        return f"({once(e.sql, folded.format)} COLLATE {folding(collation)})"
     if by_key or not e.is_literal or not isinstance(e.value, str) or not is_ci(collation):
         return e.sql
     return converted_literal(b, e, partial(collation_key, collation=collation), "VARCHAR")

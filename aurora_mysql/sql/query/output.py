@@ -38,6 +38,8 @@ class OutputColumn:
     short: bool = False
     shown: ResultColumn | None = None
     one_case: OneCase | None = None
+    #: It is an expression of this query, no column of what the query reads.
+    computed: bool = False
     #: Tells how long its values can be, which few ask.
     chars: Callable[[], int] = any_chars
 
@@ -55,9 +57,7 @@ class OutputColumn:
             return ResultColumn(self.name, _TYPE_NULL, 63, 0, BINARY)
         if self.column is None or self.table is None:
             found = from_type(self.name, types.result_type(self.t))
-            found.flags |= (0 if self.nullable else NOT_NULL) | (
-                BINARY if self.t.numeric and not self.t.declared else 0
-            )
+            found.flags |= (0 if self.nullable else NOT_NULL) | (BINARY if self.computed and self.t.numeric else 0)
             return found
         found = table_column(self.column, self.table, alias=self.alias, name=self.name)
         if self.nullable:

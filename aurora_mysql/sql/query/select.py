@@ -319,6 +319,7 @@ class SelectTranslator:
             columns.append(out)
             exes.append((e, name))
             out.chars = partial(chars_of, e) if item is None else partial(tr.extents.chars, item)
+            out.computed = e.origin is None
             if scope.group is not None and scope.group.rollup:
                 out.nullable = not isinstance(item, exp.Count)
             elif item is not None and e.origin is None:

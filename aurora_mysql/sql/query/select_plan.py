@@ -376,7 +376,7 @@ async def _sleep(ctx: SessionContext, seconds: float, *, alone: bool) -> bool:
         await asyncio.wait_for(killed.wait(), seconds)
     except TimeoutError:
         return True
-    except asyncio.CancelledError:
+    except asyncio.CancelledError:  # which is how max_execution_time ends a statement
         if not alone:
             raise
     finally:

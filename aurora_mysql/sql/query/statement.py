@@ -44,7 +44,7 @@ def plan_select(ast: exp.Expression, pc: PlanContext, *, for_write: bool = False
         elif reads_lock(pc.services, pc.ctx):
             wish = LockWish("S")
     into = _into(ast)
-    if not into:
+    if not into and pc.uses_memory:
         point = point_select(ast, pc, wish)
         if point is not None:
             return point
@@ -92,7 +92,8 @@ def plan_select(ast: exp.Expression, pc: PlanContext, *, for_write: bool = False
     if select.sleep_s and len(ast.expressions) == 1 and not (into or for_write or pc.ctx.programs or pc.stores):
         plan.only_sleeps = not ast.args.get("from_") and call_name(ast.expressions[0].unalias()) == "sleep"
 
-    if not (into or select.reaches_out or any(hasattr(use.relation, "fill") for use in select.relations)):
+    is_filled = select.relations and any("filled" in query.meta for query in ast.find_all(exp.Select))
+    if pc.uses_memory and not (into or select.reaches_out or is_filled):
         texts = pc.texts if simple and pc.texts else None
         general = plan if texts is None else _by_literals(original, pc, plan, frozenset(texts))
         in_memory = (

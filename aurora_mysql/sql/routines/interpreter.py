@@ -38,7 +38,7 @@ from aurora_mysql.sql.routines.tree import (
     Signal,
     Sql,
 )
-from aurora_mysql.sql.statement import Statement, split
+from aurora_mysql.sql.statement import Statement, query_for_value
 
 #: Rows that a cursor may hold; a bound on what one session keeps in memory.
 _CURSOR_ROWS = 1_000_000
@@ -495,7 +495,7 @@ async def value_of(statement: Statement, run_inner: RunInner, ctx: SessionContex
 @lru_cache(maxsize=4096)
 def _asking(source: str, ansi_quotes: bool) -> Statement:
     """The statement that gives the value of an expression."""
-    return split(f"SELECT {source}", ansi_quotes=ansi_quotes)[0]
+    return query_for_value(source, ansi_quotes=ansi_quotes)
 
 
 def _rank(condition: Condition, error: MySQLError, level: str) -> int:

@@ -48,7 +48,8 @@ def with_values(statement: Statement, variable: Lookup, row_column: RowLookup | 
     literals = dict(statement.literals)
     gone: set[int] = set()
     named: set[int] = set()
-    places = _value_places(statement.verb, tuple(pieces))
+    key = tuple(pieces)
+    places, items = _value_places(statement.verb, key), _whole_items(key)
     for at, piece in enumerate(pieces):
         if at in statement.literals or not (piece[0].isalpha() or piece[0] in "`_"):
             continue
@@ -64,7 +65,7 @@ def with_values(statement: Statement, variable: Lookup, row_column: RowLookup | 
             found, value = variable(name)
             if not found:
                 continue
-            if at in _whole_items(tuple(pieces)):
+            if at in items:
                 named.add(at)
         kind, bound_value, texts[at] = bound(value)
         if kind:

@@ -51,12 +51,12 @@ def test_a_long_query_gives_what_a_short_one_does(monkeypatch: pytest.MonkeyPatc
     )
     values = [5, "it's $1", Decimal("-1.50"), None, dt.datetime(2024, 2, 3, 4, 5, 6, 7), 0.1, [6, 7], b"\0x"]
     with duckdb.connect(":memory:") as connection:
-        for params in (values, [*values[:7], "x"]):
+        for params in (values, [*values[:7], "x"], [*values[:7], "\0x"], [*values[:7], {"a": 1}]):
             short = connection.execute(*ready(connection, sql, params))
             names, rows = short.description, short.fetchall()
             with monkeypatch.context() as patch:
                 patch.setattr("aurora_mysql.engine.parsed._LONGEST", 10)
                 query, left = ready(connection, sql, params)
-                assert bool(left) is (b"\0x" in params)  # bytes are bound
+                assert bool(left) is ({"a": 1} in params)  # what has no literal is bound
                 long = connection.execute(query, left)
                 assert (long.description, long.fetchall()) == (names, rows)

@@ -122,7 +122,8 @@ SCRIPTS: dict[str, Script] = {
     "a view that is broken doesn't tell of what": [
         ("admin", "GRANT SELECT ON shop.named TO ann", None),
         ("admin", "DROP TABLE shop.item", None),
-        ("ann", "SHOW COLUMNS FROM shop.named", []),
+        ("ann", "SHOW COLUMNS FROM shop.named", 1356),
+        ("ann", "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_NAME = 'named'", []),
         ("ann", "SHOW WARNINGS",
          [("Warning", 1356, "View 'shop.named' references invalid table(s) or column(s) or function(s) or "
                             "definer/invoker of view lack rights to use them")]),

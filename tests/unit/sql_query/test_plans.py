@@ -200,9 +200,20 @@ def test_explain(tmp_path: Path) -> None:
     run(tmp_path, work)
 
 
-def test_sleep_ends_with_kill(tmp_path: Path) -> None:
+def test_sleep_alone_tells_of_a_kill_by_its_value(tmp_path: Path) -> None:
     async def work(q: QuerySession) -> None:
         running = asyncio.ensure_future(q.select("SELECT SLEEP(60)"))
+        while not q.ctx.on_kill:
+            await asyncio.sleep(0)
+        q.ctx.interrupt(whole_connection=False)
+        assert await running == [(1,)]
+
+    run(tmp_path, work)
+
+
+def test_sleep_ends_with_kill(tmp_path: Path) -> None:
+    async def work(q: QuerySession) -> None:
+        running = asyncio.ensure_future(q.select("SELECT 1 FROM DUAL WHERE SLEEP(60)"))
         while not q.ctx.on_kill:
             await asyncio.sleep(0)
         q.ctx.interrupt(whole_connection=False)

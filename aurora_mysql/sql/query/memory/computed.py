@@ -248,7 +248,9 @@ def text_of(part: Part) -> Part:
     t = part.t
     if t.kind == "string":
         return part
-    if t.declared is not None and (t.declared.zerofill or t.declared.name in ("year", "bit", "float")):
+    if t.declared is not None and (
+        t.declared.zerofill or (t.kind == "double" and t.declared.scale) or t.declared.name in ("year", "bit", "float")
+    ):
         raise Beyond
     texts: dict[str, Callable[[Any], str]] = {
         "null": str,

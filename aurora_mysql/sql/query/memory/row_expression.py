@@ -221,6 +221,8 @@ def compile_row_part(node: exp.Expression, table: Table, pc: PlanContext, *, cer
     """As :func:`compile_row_expression`, with what is known of the value."""
     if (literal := given_bytes(node)) is not None:
         return Part(types.BINARY, lambda row, params, ctx: literal, constant=True)
+    if not (pc.uses_memory or isinstance(node, exp.Literal | exp.Null | exp.Column)):
+        return None
     compiler = RowCompiler(NamedColumns([(table.name.lower(), table)], pc), pc, certain=certain)
     compiler.stores = True
     return compiler.part(node)
@@ -541,7 +543,7 @@ def _call(c: RowCompiler, node: exp.Anonymous) -> Part:
     special, make = _SPECIAL.get(name), _CALLS.get(name)
     if c.calls >= _DEEPEST or (special is None and make is None):
         raise Beyond
-    if name in _OF_BYTES and c.pc.ctx.speaks_latin1:
+    if name in _OF_BYTES and c.pc.speaks_latin1:
         raise Beyond
     c.calls += 1
     try:

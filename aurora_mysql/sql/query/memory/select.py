@@ -72,6 +72,10 @@ class MemoryFirst(ABC):
         return await self._from_memory(ctx, tx, params) or await self.general.run_packed(ctx, tx, params)
 
 
+#: With a longer literal, functions may take long for each row.
+_LONGEST_TEXT = 4096
+
+
 def through_duckdb(plan: Plan) -> Plan:
     """The plan behind all ways through memory."""
     while isinstance(plan, MemoryFirst):
@@ -126,6 +130,8 @@ class MemorySelect(MemoryFirst):
     ) -> ResultSet | None:
         assert tx is not None and self.columns is not None
         given = params
+        if self.steps > 1 and any([value.__class__ is str and len(value) > _LONGEST_TEXT for value in params]):
+            return None
         try:
             params = await self.constants.values(params, ctx, tx)
         except _UNSURE:

@@ -247,7 +247,7 @@ def _by_search(ast: exp.Select, c: RowCompiler, lock: LockWish | None) -> Access
 
 def written_rows_access(where: exp.Expression | None, node: exp.Table, table: Table, pc: PlanContext) -> Access | None:
     """How the rows that an UPDATE or DELETE of one table is about are found in memory; None when DuckDB must."""
-    if pads_char(pc.ctx) or table.temporary:
+    if pads_char(pc.ctx) or table.temporary or not pc.uses_memory:
         return None
     names = NamedColumns([((node.alias or node.name).lower(), table)], pc)
     c = RowCompiler(names, pc)

@@ -4,8 +4,10 @@ CREATE TABLE src (id INT PRIMARY KEY, body TEXT, a VARCHAR(10) NOT NULL, b VARCH
 INSERT INTO src (id, body, a, n) VALUES (1, 'hi', 'a', 1), (2, 'ho', 'b', NULL);
 CREATE VIEW shape AS SELECT table_name COLLATE utf8mb3_general_ci AS t, ordinal_position AS p, CAST(CONCAT_WS(' ', column_name, column_type, is_nullable, column_default, NULLIF(generation_expression, '')) AS CHAR(200)) AS c FROM information_schema.columns WHERE table_schema = DATABASE();
 -- cases
-CREATE TABLE made AS SELECT CONCAT(body,'!') c1, CONCAT(a,b) c2, CONCAT(b,b) c3, UPPER(a) c4, LEFT(b,5) c5, MD5(a) c6, 1 c7, 'abc' c8, id + 1 c9, n + 1 c10, IFNULL(b, a) c11, REPEAT(a, 3) c12, CAST(n AS CHAR(7)) c13, 12345678901 c14, n IS NULL c15, CASE WHEN n THEN a ELSE b END c16 FROM src;
+CREATE TABLE made AS SELECT CONCAT(big,'!') c1, CONCAT(a,b) c2, CONCAT(b,b) c3, UPPER(a) c4, LEFT(b,5) c5, MD5(a) c6, 1 c7, 'abc' c8, id + 1 c9, n + 1 c10, IFNULL(b, a) c11, REPEAT(a, 3) c12, CAST(n AS CHAR(7)) c13, 12345678901 c14, n IS NULL c15, CASE WHEN n THEN a ELSE b END c16 FROM src;
 SELECT CONCAT(c) FROM shape WHERE t = 'made' ORDER BY p;
+CREATE TABLE loud AS SELECT CONCAT(body,'!') b FROM src;
+INSERT INTO loud VALUES (REPEAT('x', 70000));
 CREATE VIEW whole AS SELECT * FROM src;
 SELECT CONCAT(c) FROM shape WHERE t = 'whole' ORDER BY p;
 CREATE TABLE pk (PRIMARY KEY (n, a)) SELECT n, a FROM src WHERE id = 1;

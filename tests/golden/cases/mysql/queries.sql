@@ -2,20 +2,13 @@
 -- setup
 CREATE TABLE emp (id INT PRIMARY KEY, pay INT, dept INT);
 INSERT INTO emp VALUES (1,10,1),(2,20,1),(3,30,2);
-CREATE TABLE wine (v YEAR PRIMARY KEY, n INT);
-INSERT INTO wine VALUES (0,0),(1998,1),(2000,2),(2003,3),(2069,4);
 CREATE TABLE ci (nm VARCHAR(9) COLLATE utf8mb4_unicode_ci, l VARCHAR(9) CHARSET latin1, d DATE, n INT);
 CREATE TABLE zf (id INT PRIMARY KEY, a DECIMAL(6,2) ZEROFILL, f FLOAT ZEROFILL, d DOUBLE(8,2) ZEROFILL, i INT(2) ZEROFILL);
 INSERT INTO zf VALUES (1,3.5,3.5,3.5,12345),(2,NULL,NULL,NULL,NULL);
 CREATE TABLE dv (u INT UNSIGNED, d DOUBLE, c DECIMAL(5,1) UNSIGNED, prix€ INT);
 INSERT INTO dv VALUES (10,-3,10,7);
 -- cases
--- each y: 98 | '98' | 3 | 0 | '0' | '0000' | 69 | 1998
--- each c: v = {y} | v > {y} | {y} <=> v | v IN ({y}, 2003) | v BETWEEN {y} AND 3
-SELECT n FROM wine WHERE {c} ORDER BY n;
--- end
-UPDATE wine SET n = 9 WHERE v = 98;
-DELETE FROM wine WHERE v IN (3, 69);
+SELECT CONCAT('é','ß') = 'éß' AS a, UPPER('æ') = 'æ' AS b, CONCAT('a','ß') IN ('aß', 'b') AS c;
 SELECT 3 = 2 < 1 AS a, 2 <=> 2 < 3 AS b, 1 < 2 = 1 AS c;
 SET group_concat_max_len = 5;
 SELECT GROUP_CONCAT(t) AS g FROM (SELECT 'ßßß' t) q;

@@ -1,0 +1,32 @@
+"""`aurora-mysql verify`."""
+
+import pytest
+
+from aurora_mysql.cluster.table_comparison import unmatched
+from tests.support.cluster import Cluster
+
+pytestmark = pytest.mark.cluster
+
+
+def test_rows_count_in_any_order_and_as_often_as_they_come():
+    assert unmatched([(1,), (2,)], [(2,), (1,)]) == []
+    assert sorted(unmatched([(1,), (1,), (2,)], [(2,), (3,), (1,), (4,)])) == [(1,), (3,), (4,)]
+
+
+def test_whole_tables_and_what_cant_be_compared(tmp_path):
+    cluster = Cluster(tmp_path, readers=1)
+    try:
+        cluster.start()
+        cluster.query("CREATE DATABASE d")
+        cluster.query("CREATE TABLE d.`a``b` (id INT PRIMARY KEY) SELECT 1 AS id, 'é' AS s")
+        cluster.query("CREATE TABLE d.keyless SELECT 1 AS n UNION ALL SELECT 1")
+        told = cluster.cli("verify")
+        assert (told.returncode, told.stdout) == (0, "d.a`b: the same everywhere\nd.keyless: the same everywhere\n")
+        told = cluster.cli("verify", "d.none")
+        assert told.returncode and "d.none is neither a table" in told.stderr
+        cluster.assert_clean_logs()
+        cluster.stop()
+        told = cluster.cli("verify")
+        assert told.returncode and "does not answer" in told.stderr and "Traceback" not in told.stderr
+    finally:
+        cluster.close()
