@@ -101,7 +101,7 @@ def string_slices(body: str, quote: str, *, backslash: bool) -> Iterator[str]:
     """What stands between a string's quotes, in parts: no escape and no doubled quote is cut."""
     at, run = 0, _RUNS[quote, backslash].match
     while at < len(body):
-        found = run(body, at, at + SLICE_CHARS // 4)
+        found = run(body, at, at + max(2, SLICE_CHARS // 4))  # an escape has two characters
         end = max(at + 1, found.end() if found else 0)
         yield body[at:end]
         at = end
