@@ -15,12 +15,15 @@ from aurora_mysql.errors import ConfigError
 #: Below those that systems give to outgoing connections: one of these could be taken before somebody listens there.
 _FREE_PORTS = range(10_240, 32_768)
 _PORTS_TRIED = 50
+#: Ports that are meant for somebody who may not listen yet.
+_promised: set[int] = set()
 
 
 def free_port(host: str) -> int:
-    """A TCP port that nobody listens on. Raises ConfigError when `host` is no address of this machine."""
+    """A TCP port that nobody listens on, another each time. Raises ConfigError when `host` is no address of this
+    machine."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    for wanted in (*random.sample(_FREE_PORTS, _PORTS_TRIED), 0):
+    for wanted in (*(port for port in random.sample(_FREE_PORTS, _PORTS_TRIED) if port not in _promised), 0):
         with socket.socket(family, socket.SOCK_STREAM) as sock:
             try:
                 sock.bind((host, wanted))
@@ -29,6 +32,7 @@ def free_port(host: str) -> int:
                     continue
                 raise ConfigError(f"cannot listen on {host}: {error.strerror}") from None
             port: int = sock.getsockname()[1]
+            _promised.add(port)
             return port
     raise AssertionError("port 0 is any that is free")
 
@@ -111,6 +115,8 @@ def _with_port(spec: InstanceSpec) -> InstanceSpec:
 def choose_ports(config: ClusterConfig, state: ClusterState) -> None:
     """Fix the endpoints' ports in `state`: the configured ones, or for 0 the one chosen before, or a free one. What was
     chosen for 0 also stays when no port is said at a later start."""
+    _promised.update((config.port, config.reader_port, state.port, state.reader_port))
+    _promised.update(port for spec in (*config.instances, *state.members) for port in (spec.port, spec.metrics_port))
     for name, host in (("port", config.host), ("reader_port", config.reader_host)):
         wanted: int = getattr(config, name)
         if name in state.chosen_ports and name not in config.said:

@@ -78,3 +78,8 @@ def test_instance_tables_tell_how_many_there_are(tmp_path: Path) -> None:
     path.write_text(path.read_text() + "[[instance]]\nid = 'd'\n")
     plan_members(load_config(path), new)
     assert [spec.id for spec in new.members] == ["a", "b", "d"]
+
+
+def test_no_port_is_chosen_twice() -> None:
+    """Nobody listens on one before all are chosen."""
+    assert len({free_port("127.0.0.1") for _ in range(1000)}) == 1000
