@@ -7,6 +7,7 @@ from typing import Any, Protocol
 
 from sqlglot import exp
 
+from aurora_mysql.sql.grammar.words import BARE_FUNCTIONS
 from aurora_mysql.sql.query.scope import FoundNames, RelationColumn
 from aurora_mysql.sql.show.type_text import backtick
 
@@ -68,8 +69,8 @@ def _column(p: Printer, node: exp.Column) -> str:
     owner = p.names.columns.get(id(node))
     if owner is not None:
         return p.owned(owner)
-    if node.name.lower() in _RENAMED and not node.table:
-        return f"{_RENAMED[node.name.lower()]}()"
+    if node.name.upper() in BARE_FUNCTIONS and not (node.table or node.this.args.get("quoted")):
+        return f"{_RENAMED.get(node.name.lower(), node.name.lower())}()"
     return backtick(node.name)
 
 
