@@ -8,6 +8,8 @@ what a client writes                     what the parser sees
 ``a = 1 OR a = 2 OR ...``                ``a IN (L)``
 ``(a = 1 AND b = 2) OR ...``             ``(a, b) IN ((L, L))``
 ``a <> 1 AND a <> 2 AND ...``            ``a NOT IN (L)``
+``a > 1 OR b = 2 OR a > 3 OR ...``       ``_SOME_OF_LIST(a > L) OR b IN (L)``
+``a > 1 AND b <> 2 AND a > 3 AND ...``   ``_ALL_OF_LIST(a > L) AND b NOT IN (L)``
 ``CASE a WHEN 1 THEN 2 ... ELSE x END``  ``_CASE_OF_LIST(a, L, L, x)``
 ``CASE WHEN a = 1 THEN 2 ... END``       the same
 ``UNION SELECT 1, 2 UNION SELECT 3, 4``  ``UNION SELECT _EACH(L), _EACH(L)``
@@ -33,11 +35,18 @@ CASE_OF_LIST = "_CASE_OF_LIST"
 #: The function that a select item becomes: a row for each value.
 EACH = "_EACH"
 
+#: The functions that comparisons of one column become, by what joins them: of one comparison, with the list.
+OF_LIST = {"OR": "_SOME_OF_LIST", "AND": "_ALL_OF_LIST"}
+
+_SIGNS = frozenset(("=", "<>", "!=", "<", "<=", ">", ">="))
 #: Pieces that the repeated part of a run may have.
 _LONGEST_UNIT = 60
+#: Of a run, so many are compared at once at most.
+_STEP_UNITS = 512
 #: What may stand before a condition that is whole, and behind one.
 _BEFORE = frozenset(("WHERE", "(", "ON", "HAVING"))
-_BEHIND = frozenset((")", "OR", "XOR", "GROUP", "ORDER", "LIMIT", "HAVING", "FOR", "LOCK", "UNION", "THEN"))
+_ENDS = ("", ")", "OR", "GROUP", "ORDER", "LIMIT", "HAVING", "FOR", "LOCK", "UNION", "THEN")
+_BEHIND = {"OR": frozenset(_ENDS), "AND": frozenset((*_ENDS, "XOR", "AND"))}
 
 Literals = dict[int, tuple[str, Any]]
 #: A piece, or a literal: its kind and value.
@@ -86,6 +95,8 @@ class _Gatherer:
         self._pieces: list[str] = []
         self._found: Literals = {}
         self._done = 0
+        #: Up to here there is no long run of unlike comparisons.
+        self._unlike_from = 0
 
     def run(self) -> tuple[list[str], Literals]:
         """Each way looks at one place and returns where to go on."""
@@ -121,7 +132,7 @@ class _Gatherer:
         stride = self._length(at, joint)
         unit = self._unit(at + 1, at + stride, ("=",) if joint == "OR" else ("<>", "!="))
         if unit is None or (joint == "AND" and len(unit.columns) > 1):
-            return at + 1
+            return self._unlike(at, joint) or at + 1
         count = self._count(at, stride, [slot + 1 for slot in unit.slots])
         end = at + count * stride
         start = at - stride + 1
@@ -129,8 +140,8 @@ class _Gatherer:
         is_whole = start > 0 and given[start - 1].upper() in _BEFORE
         is_whole = is_whole and self._is_alike(at + 1, start, stride - 1, unit.slots)
         if count + is_whole < MANY_LISTED:
-            return end
-        if end < len(given) and given[end].upper() not in _BEHIND and given[end].upper() != joint:
+            return self._unlike(at, joint) or end
+        if not self._ends_condition(end, joint):
             count, end = count - 1, end - stride
         if is_whole:
             count += 1
@@ -143,6 +154,39 @@ class _Gatherer:
         if len(unit.columns) > 1:
             row = ["(", *row, ")"]
         self._replace(start, end, [*lead, *row, *(["IN"] if joint == "OR" else ["NOT", "IN"]), "(", *lists, ")"])
+        return end
+
+    def _ends_condition(self, at: int, joint: str) -> bool:
+        return "".join(self._given[at : at + 1]).upper() in _BEHIND[joint]
+
+    def _unlike(self, at: int, joint: str) -> int:
+        """``OR a > 1 OR b = 2``: comparisons of any columns with integers, in any order. 0 where they are few."""
+        if at < self._unlike_from:
+            return 0
+        given, literals, end, start = self._given, self._literals, at, 0
+        values: dict[tuple[str, ...], list[int]] = {}
+        while end + 3 < len(given) and given[end].upper() == joint and end + 1 not in literals:
+            sign = end + 2
+            while sign + 3 < len(given) and given[sign] == ".":
+                sign += 2
+            kind, value = literals.get(sign + 1, ("", 0))
+            if given[sign] not in _SIGNS or kind != "i" or not self._ends_condition(sign + 2, joint):
+                break
+            if start:  # the first AND may be that of a BETWEEN
+                values.setdefault(tuple(given[end + 1 : sign + 1]), []).append(value)
+            end = sign + 2
+            start = start or end
+        self._unlike_from = end
+        if sum(map(len, values.values())) < max(MANY_LISTED, 2 * len(values)):
+            return 0
+        made: list[_Made] = []
+        for (*column, compared), found in values.items():
+            listed = ("*i", tuple(found))
+            if (joint, compared) in (("OR", "="), ("AND", "<>"), ("AND", "!=")):
+                made += [joint, *column, *(["IN"] if joint == "OR" else ["NOT", "IN"]), "(", listed, ")"]
+            else:
+                made += [joint, OF_LIST[joint], "(", *column, compared, listed, ")"]
+        self._replace(start, end, made)
         return end
 
     def _case(self, at: int) -> int:
@@ -241,6 +285,8 @@ class _Gatherer:
     def _count(self, at: int, stride: int, slots: Sequence[int], *, last: str = "") -> int:
         """How many units like the one at `at` follow each other, itself included. The last one may end with `last`."""
         count = 1
+        while self._is_alike(at, at + count * stride, stride, slots) and self._are_alike(at, count, stride, slots):
+            count += min(count, _STEP_UNITS)
         while self._is_alike(at, at + count * stride, stride, slots):
             count += 1
         if last:
@@ -249,6 +295,21 @@ class _Gatherer:
             if self._given[begin - 1 : begin] == [","] and self._is_alike(at, begin, stride - 1, slots):
                 count += self._given[begin + stride - 1 : begin + stride] == [last]
         return count
+
+    def _are_alike(self, at: int, count: int, stride: int, slots: Sequence[int]) -> bool:
+        """As :meth:`_is_alike`, of a step's units behind the first `count`, all at once."""
+        step = min(count, _STEP_UNITS)
+        begin, end, literals = at + count * stride, at + (count + step) * stride, self._literals
+        if end > len(self._given):
+            return False
+        for place in range(stride):
+            if place in slots:
+                kinds = {literals.get(one, ("",))[0] for one in range(begin + place, end, stride)}
+                if kinds != {literals[at + place][0]}:
+                    return False
+            elif self._given[begin + place : end : stride].count(self._given[at + place]) < step:
+                return False
+        return True
 
     def _is_alike(self, first: int, other: int, stride: int, slots: Sequence[int]) -> bool:
         """Whether the `stride` pieces at two places are the same but for the values of literals."""

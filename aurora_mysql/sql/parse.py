@@ -19,8 +19,8 @@ from aurora_mysql.sql.dialect import DEFAULT_OF  # importing it tells sqlglot to
 from aurora_mysql.sql.expression_depth import check_depth
 from aurora_mysql.sql.fingerprint import Shape, lift
 from aurora_mysql.sql.grammar.statements import check_pieces
-from aurora_mysql.sql.grammar.words import SELECT_MODIFIERS
-from aurora_mysql.sql.long_lists import CASE_OF_LIST, EACH
+from aurora_mysql.sql.grammar.words import RESERVED, SELECT_MODIFIERS
+from aurora_mysql.sql.long_lists import CASE_OF_LIST, EACH, OF_LIST
 from aurora_mysql.sql.long_pieces import SLICE_CHARS
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statement import MOST_PIECES, double_text, split, too_many_pieces
@@ -78,8 +78,7 @@ def parse_shape(shape: Shape, text: str) -> ParsedShape:
             pieces[at] = number if kind in "iI" else number + (".5" if kind in "dD" else "e0")
             sentinels[pieces[at]] = index
     long_bytes = _take_long_bytes(pieces) if max(map(len, pieces)) > _LONG_DIGITS else {}
-    _name_calls(pieces)
-    _order_options(pieces)
+    _reword(pieces)
     into = _take_into(pieces)
     tree = _parse(" ".join(pieces), text)
     fixed: set[int] = set()
@@ -139,6 +138,8 @@ def _takes_list(node: exp.Expr, index: int) -> bool:
         return True
     if isinstance(holder, exp.In):
         holder.meta[LISTED] = index
+    if isinstance(holder, exp.Binary):
+        return isinstance(holder.parent, exp.Anonymous) and holder.parent.this in OF_LIST.values()
     return isinstance(holder, exp.In) or (isinstance(holder, exp.Anonymous) and holder.this in (CASE_OF_LIST, EACH))
 
 
@@ -190,14 +191,27 @@ def _unlifted(shape: Shape) -> list[str]:
             pieces[at] = f"({quoted})" if at and pieces[at - 1].upper() == "INTERVAL" else quoted
         else:
             pieces[at] = text_of(value)
-    _name_calls(pieces)
-    _order_options(pieces)
+    _reword(pieces)
     return pieces
 
 
 def _written(value: str | int) -> str:
     """A text or an integer as a literal."""
     return "'" + value.replace("\\", "\\\\").replace("'", "''") + "'" if isinstance(value, str) else str(value)
+
+
+def _reword(pieces: list[str]) -> None:
+    """Put it so that the parser takes it as MySQL does."""
+    _quote_qualifiers(pieces)
+    _name_calls(pieces)
+    _order_options(pieces)
+
+
+def _quote_qualifiers(pieces: list[str]) -> None:
+    """Before a point no word is reserved: ``null.a`` is a column."""
+    for at, piece in enumerate(pieces):
+        if piece == "." and pieces[at - 1].upper() in RESERVED:
+            pieces[at - 1] = f"`{pieces[at - 1]}`"
 
 
 def _name_calls(pieces: list[str]) -> None:

@@ -42,6 +42,7 @@ class PlanContext:
             the plan runs has some of its own, which nobody looks at.
         inner_plans: counts how often a query within is planned for memory, which each way around it does again.
         plan_bytes: what a plan takes that may be kept.
+        once: the statement is too large for its plan to be kept, so that it need not serve other literals.
         reordered: `params` do not stand as they do in the text.
         stores: the query's values are stored, or computed with. A quotient has digits then that clients don't see.
     """
@@ -61,6 +62,7 @@ class PlanContext:
     texts: set[int] | None = None
     inner_plans: Iterator[int] = field(default_factory=count)
     plan_bytes: int = 0
+    once: bool = False
     reordered: bool = False
     stores: bool = False
 

@@ -35,6 +35,8 @@ PLAN_SETTINGS = (
 LONG_TEXT = 8_192
 #: and so is a statement of more pieces planned: each takes the parser and the planner some 50 us.
 MANY_PIECES = 400
+#: The plan of more would take the room of hundreds of others.
+_MOST_KEPT_PIECES = 50_000
 #: So often it is planned anew because others changed what it hangs on meanwhile.
 _REPLANS = 20
 
@@ -143,8 +145,8 @@ class Planning:
 
     def _planned(self, pc: PlanContext, plan: Plan, key: tuple[Any, ...] | None) -> CachedPlan:
         """`plan` as it is kept, under the `key` of a statement with a shape."""
-        if key is None:
-            return CachedPlan(plan, pc.needs.taken(), universal=True)
+        if key is None or pc.once:
+            return CachedPlan(plan, pc.needs.taken(), universal=not pc.once)
         pc.baked |= pc.texts or set()
         universal = not (pc.baked or pc.sized or pc.reordered)
         found = CachedPlan(plan, pc.needs.taken(), universal=universal, headings=pc.headings)
@@ -182,8 +184,9 @@ def _plan(shape: Shape | None, statement: Statement, pc: PlanContext) -> Plan:
     with privileges.told_to_the_allowed(pc.engine.catalog, pc.ctx, pc.needs):
         if shape is None:
             return plan_text(statement, pc)
-        pc.texts = set()
+        pc.once = len(shape.pieces) > _MOST_KEPT_PIECES
+        pc.texts = None if pc.once else set()
         plan = plan_shaped(shape, statement, pc)
-    if plan.cacheable:
-        pc.plan_bytes = settle(plan, pc.baked | pc.texts)
+    if plan.cacheable and not pc.once:
+        pc.plan_bytes = settle(plan, pc.baked | (pc.texts or set()))
     return plan

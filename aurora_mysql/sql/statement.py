@@ -18,6 +18,7 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.lexer import double, syntax_error, unescape, whole_number
 from aurora_mysql.sql.literal_runs import literal_run
 from aurora_mysql.sql.long_pieces import SLICE_CHARS, sliced
+from aurora_mysql.sql.plain_stretches import plain_stretch
 from aurora_mysql.sql.result import Value
 
 #: Version comments up to this server version are code.
@@ -59,6 +60,8 @@ FEW_DIGITS = 10
 #: so do the rows of an INSERT that look alike.
 MOST_PIECES = 3_000_000
 _PIECE_BYTES = 1000
+#: In a longer text plain stretches are sought, behind so many pieces of a statement.
+_LONG_CHARS, _FIRST_PIECES = 8_192, 50
 
 
 def too_many_pieces() -> MySQLError:
@@ -131,7 +134,13 @@ def split(
         reworded.clear()
         current, begin = Statement(""), end + 1
 
+    plain_from = 0 if length > _LONG_CHARS and starts is None else length
     while at < length:
+        if at >= plain_from and len(current.pieces) > _FIRST_PIECES and not _lists(current):
+            plain, plain_from = plain_stretch(sql, at)
+            if plain:
+                _add_plain(current, plain)
+                at = read = plain_from
         m = match(sql, at)
         assert m is not None
         kind = m.lastgroup
@@ -229,6 +238,12 @@ def split(
             pieces.append(text)
     finish(length)
     return found
+
+
+def _add_plain(statement: Statement, pieces: list[str]) -> None:
+    places = enumerate(pieces, len(statement.pieces))
+    statement.literals.update({at: ("i", int(piece)) for at, piece in places if piece.isdigit()})
+    statement.pieces += pieces
 
 
 def _lists(statement: Statement) -> bool:
@@ -431,7 +446,7 @@ def bind(statement: Statement, values: Sequence[Value]) -> Statement:
         if bound_kind:
             literals[at] = (bound_kind, bound_value)
     # Statements that are parsed by hand are parsed from their text.
-    text = statement.text if statement.verb in SHAPED else " ".join(pieces)
+    text = statement.text if statement.verb in SHAPED or not statement.param_count else " ".join(pieces)
     asked = frozenset(at for at, (kind, _) in statement.literals.items() if kind == "p")
     return Statement(text, pieces, literals, statement.verb, asked=asked)
 

@@ -13,15 +13,17 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collation import collation_key, pads_space
 from aurora_mysql.engine.letter_cases import key_in_case
-from aurora_mysql.sql.long_lists import CASE_OF_LIST, EACH
+from aurora_mysql.sql.long_lists import CASE_OF_LIST, EACH, OF_LIST
 from aurora_mysql.sql.parse import LISTED, LISTED_ROWS
-from aurora_mysql.sql.query import operators, types
+from aurora_mysql.sql.query import long_conditions, operators, types
 from aurora_mysql.sql.query.expression import CONNECTION_COLLATION, Ex, by_bytes, collated, is_ci, number
 from aurora_mysql.sql.query.scope import Scope
 from aurora_mysql.sql.query.sources import Converted
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.query.translator import Translator
+
+_BIGINT_DIGITS = 19
 
 
 def folds(e: Ex) -> bool:
@@ -60,7 +62,7 @@ def is_one_of(tr: Translator, node: exp.In, left: list[exp.Expression] | None, s
 def _compared(tr: Translator, e: Ex, literal: exp.Expression) -> tuple[str, str] | None:
     """`e` and the list that `literal` stands for, as they are compared."""
     convert: Callable[[Any], Any] = list
-    if e.t.integral and not e.t.is_year and not literal.is_string:
+    if (e.t.integral or _is_short_decimal(e.t)) and not e.t.is_year and not literal.is_string:
         subject, kind = number(e).sql, "BIGINT"
     elif folds(e) and literal.is_string:
         subject, fold = folded(tr, e)
@@ -68,6 +70,11 @@ def _compared(tr: Translator, e: Ex, literal: exp.Expression) -> tuple[str, str]
     else:
         return None
     return subject, f"CAST({tr.b.param(Converted(literal.meta['param'], convert))} AS {kind}[])"
+
+
+def _is_short_decimal(t: types.T) -> bool:
+    """DuckDB has a type for both it and any BIGINT."""
+    return t.kind == "decimal" and t.shown is None and t.scale <= types.MAX_DIGITS - _BIGINT_DIGITS
 
 
 def _each(convert: Callable[[Any], Any], values: Any) -> Any:
@@ -92,9 +99,9 @@ def _literals(tr: Translator, first: exp.Expression) -> list[exp.Expression]:
 
 def has_list(tr: Translator, node: exp.Expression) -> bool:
     """Whether `node` is a call that stands for many literals, and not a client's own of a function with its name."""
-    if not isinstance(node, exp.Anonymous) or node.this not in (CASE_OF_LIST, EACH):
+    if not isinstance(node, exp.Anonymous) or node.this not in (CASE_OF_LIST, EACH, *OF_LIST.values()):
         return False
-    indexes = [item.meta.get("param") for item in node.expressions]
+    indexes = [literal.meta.get("param") for literal in node.find_all(exp.Literal)]
     return any(index is not None and isinstance(tr.b.pc.params[index], tuple) for index in indexes)
 
 
@@ -102,8 +109,19 @@ def call(tr: Translator, node: exp.Anonymous, scope: Scope) -> Ex:
     """What :func:`has_list` found."""
     if node.this == CASE_OF_LIST:
         return _case(tr, node, scope)
+    if node.this != EACH:
+        return _comparisons(tr, node.expressions[0], "OR" if node.this == OF_LIST["OR"] else "AND", scope)
     t, values = _values(tr, node.expressions[0])
     return Ex(f"unnest({values})", t)
+
+
+def _comparisons(tr: Translator, first: exp.Expression, joint: str, scope: Scope) -> Ex:
+    """A column compared with each integer of a list. For a number the least and the greatest of them decide."""
+    t, literals = tr.expr(first.this, scope).t, _literals(tr, first.expression)
+    if t.numeric and not t.is_year:
+        literals = [pick(literals, key=lambda literal: int(literal.this)) for pick in (min, max)]
+    parts = [tr.condition(type(first)(this=first.this.copy(), expression=literal), scope) for literal in literals]
+    return Ex(long_conditions.joined(joint, parts), types.BOOL)
 
 
 def _values(tr: Translator, first: exp.Expression) -> tuple[types.T, str]:

@@ -276,7 +276,7 @@ class SelectTranslator:
                 found.append((item.this, item.alias, None))
             else:
                 heading = self.headings.of(node, position, item)
-                if not isinstance(item, exp.Column) and not node.meta.get(_NAMELESS):
+                if not (isinstance(item, exp.Column) or node.meta.get(_NAMELESS) or self.b.pc.once):
                     pattern = self.headings.pattern(node, position, item) if node is self.top else None
                     if pattern is None:
                         self.b.bake(item)
@@ -319,7 +319,7 @@ class SelectTranslator:
             columns.append(out)
             exes.append((e, name))
             out.chars = partial(chars_of, e) if item is None else partial(tr.extents.chars, item)
-            out.computed = e.origin is None
+            out.computed = e.origin is None and not isinstance(item, exp.Column | None)
             if scope.group is not None and scope.group.rollup:
                 out.nullable = not isinstance(item, exp.Count)
             elif item is not None and e.origin is None:

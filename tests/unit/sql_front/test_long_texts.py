@@ -11,7 +11,7 @@ import pytest
 
 from aurora_mysql.catalog import conversion
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql import executor, lexer, long_lists, long_pieces, parse, planning, statement
+from aurora_mysql.sql import executor, lexer, long_lists, long_pieces, parse, plain_stretches, planning, statement
 from aurora_mysql.sql.admin.variables import SystemVariables
 from aurora_mysql.sql.executor import Executor
 from aurora_mysql.sql.fingerprint import lift
@@ -63,7 +63,21 @@ def test_long_bytes_are_read_in_slices(monkeypatch: pytest.MonkeyPatch) -> None:
         assert lift(split(f"INSERT INTO t VALUES ('{text}')")[0]).params == [expected]
 
 
+def test_plain_stretches_change_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    words = ["a", "b1", "12", "0", "1e3", "0x1f", "1a", "1" * 19, ".", "x", "N", "'t'", "IN (1, 2)", "in(", "@", "é"]
+    words += [*"(),<>=+*/-?;", "/* c */", "/*! 7 */", *[" "] * 20, "\n"]
+    chosen = random.Random(2)
+    texts = ["SELECT " + "".join(chosen.choices(words, k=60)) for _ in range(3000)]
+    whole = [_read(text) for text in texts]
+    monkeypatch.setattr(statement, "_LONG_CHARS", 0)
+    monkeypatch.setattr(statement, "_FIRST_PIECES", 0)
+    monkeypatch.setattr(plain_stretches, "SHORTEST_CHARS", 2)
+    assert [_read(text) for text in texts] == whole
+
+
 def test_a_long_list_is_one_literal() -> None:
+    late = split(f"SELECT {'c, ' * 500} d FROM t WHERE a IN ({', '.join(map(str, range(5000)))})")[0]
+    assert len(late.literals) == 1
     sql = f"SELECT 7 FROM t WHERE a IN ({', '.join(map(str, range(5000)))}) AND b = 'x'"
     shape = lift(split(sql)[0])
     assert shape.params == [7, tuple(range(5000)), "x"]
@@ -82,6 +96,11 @@ _CONDITIONS = (
     "v <> 1 AND v <> 5 AND v <> 6 AND v <> 9", "id BETWEEN 0 AND v <> 7 AND v <> 3 AND v <> 1 AND v <> 2 AND v <> 0",
     "(id = 1 AND v = 5) OR (id = 3 AND v = 7) OR (id = 2 AND v = 7) OR (id = 4 AND v = 5)",
     "id = 1 AND s = 'a' OR id = 2 AND s = 'b' OR id = 3 AND s = 'c' OR id = 4 AND s = 'd' OR v IS NULL",
+    "id = 9 OR id = 3 OR id = 2 OR id = 7 OR id = 1 XOR id = 3",
+    "id = 9 OR v > 6 OR id = 8 OR v > 9 OR id = 2 OR v > 7 OR t.id < 0 OR t.id < 2 OR v > 1 AND 0",
+    "id BETWEEN 0 AND v <> 7 AND id <= 3 AND v <> 5 AND id <= 9 AND v <> 0 AND id <= 4 AND v > 1 AND v > 2",
+    "1 AND id > 0 AND id = 3 AND v > 1 AND id = 3 AND v > 2 AND id = 3 AND v > 0",
+    "NOT (0 OR id > 9 OR v <> 5 OR s > 3 OR v <> 5 OR s > 5 OR v <> 5 OR s > 9)",
     "NOT (v = 1 OR v = 5 OR v = 7 OR v = 8)", "CASE v WHEN 5 THEN 1 WHEN 6 THEN 0 WHEN 7 THEN 1 WHEN 5 THEN 0 END",
 )  # fmt: skip
 _UNIONS = (

@@ -101,8 +101,8 @@ def walk_access(
             continue
         if not (limited and order is not None) and not way.bounds and not way.is_key:
             continue
-        used = [*(said.node for said in way.prefix), *(bound.node for bound in way.bounds if bound.is_exact)]
-        rest = [part for part in parts if not any(part is node for node in used)]
+        used = {*(id(said.node) for said in way.prefix), *(id(bound.node) for bound in way.bounds if bound.is_exact)}
+        rest = [part for part in parts if id(part) not in used]
         tests = [test for part in rest if (test := c.test(part)) is not None]
         if len(tests) < len(rest):
             return None
