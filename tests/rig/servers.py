@@ -40,10 +40,17 @@ class Session:
 
     def prepare(self, database: str) -> None:
         """A new connection and an empty `database`, with the session variables on which answers hang."""
-        self.renew()
-        for sql in (
+        self.enter(
+            database,
             f"DROP DATABASE IF EXISTS {database}",
             f"CREATE DATABASE {database} CHARACTER SET utf8mb4 COLLATE utf8mb4_0900_ai_ci",
+        )
+
+    def enter(self, database: str, *before: str) -> None:
+        """As :meth:`prepare`, of a database that is there after the statements `before`."""
+        self.renew()
+        for sql in (
+            *before,
             f"USE {database}",
             "SET NAMES utf8mb4 COLLATE utf8mb4_0900_ai_ci",
             "SET time_zone = '+00:00'",

@@ -23,6 +23,11 @@ ROOT = Path(__file__).parents[2]
 #: Log lines at WARNING are told to the operator; ERROR and tracebacks in a test that doesn't expect them fail it.
 _BAD_LINE = re.compile(r"^\S+ ERROR |Traceback")
 
+# For every connection PyMySQL reads all of the system's authorities anew, which takes 35 ms, and then checks none.
+_tls_context = pymysql.connections.Connection._create_ssl_ctx
+_UNCHECKED_TLS = _tls_context(None, {})
+pymysql.connections.Connection._create_ssl_ctx = lambda own, wish: _tls_context(own, wish) if wish else _UNCHECKED_TLS
+
 
 class Cluster:
     """`start()` returns when the cluster is ready. Every process is ended by :meth:`close`. `limits` are those of
@@ -80,6 +85,9 @@ class Cluster:
             if line.strip() == "ready":
                 ready.set()
         ready.set()
+
+    def address(self, endpoint: str = "cluster") -> str:
+        return "{}:{}".format(*self.endpoints[endpoint])
 
     def connect(self, endpoint: str = "cluster", **options: Any) -> pymysql.connections.Connection:
         host, port = self.endpoints[endpoint]

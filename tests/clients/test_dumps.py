@@ -1,0 +1,54 @@
+"""What the tools of other servers have dumped loads unchanged, and then answers as it does on MySQL 8.0.
+
+`dumps/*.sql` are as the tools wrote them, with routines and events, of `dumps/shop.txt` on MySQL 8.0 or MariaDB.
+`dumps/answers.json` has MySQL's answers to some statements there.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.rig.servers import Session
+from tests.support.cluster import PASSWORD, Cluster
+
+pytestmark = [pytest.mark.client, pytest.mark.skipif(shutil.which("mysql") is None, reason="needs the mysql client")]
+
+DUMPS = Path(__file__).with_name("dumps")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with closing(Cluster(tmp_path_factory.mktemp("dumps"), readers=0)) as found:
+        found.start()
+        found.query("CREATE USER root@localhost ACCOUNT LOCK")  # the definer
+        found.query("GRANT ALL ON shop.* TO root@localhost")
+        yield found
+        found.assert_clean_logs()
+
+
+@pytest.mark.parametrize("charset", ["utf8mb4", "latin1"])
+@pytest.mark.parametrize("dump", sorted(DUMPS.glob("*.sql")), ids=lambda path: path.stem)
+def test_a_dump_loads(cluster: Cluster, dump: Path, charset: str) -> None:
+    cluster.query("DROP DATABASE IF EXISTS shop")
+    host, port = cluster.endpoints["cluster"]
+    command = ["mysql", "--no-defaults", "--comments", f"--default-character-set={charset}", "-uadmin"]
+    done = subprocess.run(
+        [*command, f"--host={host}", f"--port={port}"],
+        input=dump.read_bytes(),
+        capture_output=True,
+        env={**os.environ, "MYSQL_PWD": PASSWORD},
+    )
+    assert done.returncode == 0, done.stderr[-1000:].decode(errors="replace")
+    with closing(Session(cluster.address(), "admin", PASSWORD)) as session:
+        session.enter("shop")
+        for sql, expected in json.loads((DUMPS / "answers.json").read_text()):
+            found = session.run(sql)
+            assert (found.error or found.rows) == expected, sql
