@@ -442,6 +442,8 @@ ERRORS: dict[int, tuple[str, str]] = {
         "Foreign key constraint for table '%s', record '%s' would lead to a duplicate entry in table '%s', key '%s'",
     ),
     1792: ("25006", "Cannot execute statement in a READ ONLY transaction."),
+    1800: ("HY000", "Unknown ALGORITHM '%s'"),
+    1801: ("HY000", "Unknown LOCK type '%s'"),
     1815: ("HY000", "Internal error: %s"),
     1820: ("HY000", "You must reset your password using ALTER USER statement before executing this statement."),
     1822: (

@@ -35,20 +35,26 @@ UNSIGNED_PARAM = 0x8000
 def column_encoder(column: ResultColumn, codec: str) -> BinaryEncoder:
     """Encoder of the non-NULL values of one column in a binary row.
 
-    Raises (the encoder): ValueError or OverflowError when the value does not fit the announced column type.
+    Raises (the encoder): 1690 for a number, ValueError for another value that does not fit the announced type.
     """
     size = _INT_SIZES.get(column.type_code)
     if size is not None:
         return _integers(size, unsigned=bool(column.flags & c.FLAG_UNSIGNED) or column.type_code == c.TYPE_YEAR)
     if column.type_code == c.TYPE_FLOAT:
-        return lambda value: struct.pack("<f", float(value))
+        return lambda value: struct.pack("<f", _finite(value))
     if column.type_code == c.TYPE_DOUBLE:
-        return lambda value: struct.pack("<d", float(value))
+        return lambda value: struct.pack("<d", _finite(value))
     if column.type_code in _TEMPORAL:
         return lambda value: _datetime(value)
     if column.type_code == c.TYPE_TIME:
         return lambda value: _time(value)
     return text_encoding.column_encoder(column, codec)
+
+
+def _finite(value: Any) -> float:
+    if not math.isfinite(number := float(value)):
+        raise mysql_error(1690, "DOUBLE", "expression")
+    return number
 
 
 def _integers(size: int, *, unsigned: bool) -> BinaryEncoder:
@@ -59,16 +65,11 @@ def _integers(size: int, *, unsigned: bool) -> BinaryEncoder:
         if value.__class__ is int and least <= value < beyond:
             fits: bytes = value.to_bytes(size, "little", signed=not unsigned)
             return fits
-        # An undeclared sign must not lose values: MySQL's own expression columns are as lax.
-        return _integer(int(value), size, unsigned)
+        if not least <= (whole := int(value)) < beyond:  # the client would read another number
+            raise mysql_error(1690, "BIGINT UNSIGNED" if unsigned else "BIGINT", "expression")
+        return whole.to_bytes(size, "little", signed=not unsigned)
 
     return encode
-
-
-def _integer(value: int, size: int, unsigned: bool) -> bytes:
-    if value < 0:
-        return value.to_bytes(size, "little", signed=True)
-    return value.to_bytes(size, "little", signed=not unsigned and value < 1 << (8 * size - 1))
 
 
 def _datetime(value: Any) -> bytes:

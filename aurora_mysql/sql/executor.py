@@ -39,6 +39,7 @@ from aurora_mysql.sql.known_statements import (
     same_values,
     trustworthy,
 )
+from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.listed_rows import listed_rows
 from aurora_mysql.sql.moulded_rows import moulded_rows
 from aurora_mysql.sql.plan import Plan, PlanContext
@@ -386,7 +387,7 @@ class Executor:
         if len(statements) != 1:
             raise mysql_error(1065) if not statements else mysql_error(1064, statements[1].text[:80], 1)
         statement = statements[0]
-        if statement.verb in ("PREPARE", "EXECUTE", "DEALLOCATE", "USE", "LOAD", "LOCK"):
+        if statement.verb in ("PREPARE", "EXECUTE", "DEALLOCATE", "USE", "LOAD", "LOCK", "RESIGNAL", "GET"):
             raise mysql_error(1295)
         if not can_be_prepared(statement.verb):
             raise mysql_error(1064, statement.text[:80], 1)
@@ -454,8 +455,8 @@ class Executor:
         words = [piece.upper() for piece in pieces]
         if words[0] == "PREPARE" and len(words) == 4 and words[2] == "FROM":
             source = statement.literals[3][1] if 3 in statement.literals else _user_variable(ctx, pieces[3])
-            prepared = await self.prepare(ctx, str(source))
-            ctx.prepared_sql[pieces[1].strip("`").lower()] = prepared.sql
+            name = TokenCursor.of(pieces[1]).expect_ident().lower()
+            ctx.prepared_sql[name] = (await self.prepare(ctx, str(source))).sql
             return Ok(info="Statement prepared")
         if words[0] == "EXECUTE" and len(words) >= 2:
             return await self._run(ctx, self._executed(ctx, statement))

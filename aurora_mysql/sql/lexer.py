@@ -16,6 +16,7 @@ from typing import Any
 from aurora_mysql.catalog.conversion import BytesLiteral
 from aurora_mysql.catalog.wide_decimal import MOST_DIGITS
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.grammar.words import RESERVED
 from aurora_mysql.sql.long_pieces import SLICE_CHARS, string_end, string_slices
 
 #: What no column takes.
@@ -102,6 +103,7 @@ class Token:
         text: as written. start, end: where, in the source.
         value: word: as written; ident: the name; string: str (bytes after _binary); number: int, Decimal or float;
             hex: bytes; bit: int; uservar: the name; sysvar: lower-case name with its scope, as 'global.x'.
+        joined: it is several strings that follow each other, which only an expression takes for one.
     """
 
     kind: str
@@ -109,6 +111,7 @@ class Token:
     start: int
     end: int
     value: Any
+    joined: bool = False
 
     @property
     def upper(self) -> str:
@@ -229,7 +232,8 @@ def _append(tokens: list[Token], token: Token, sql: str) -> None:
     if tokens and token.kind in ("string", "hex", "bit"):
         last = tokens[-1]
         if last.kind == "string" and token.kind == "string" and isinstance(last.value, str):
-            tokens[-1] = Token("string", sql[last.start : token.end], last.start, token.end, last.value + token.value)
+            value = last.value + token.value
+            tokens[-1] = Token("string", sql[last.start : token.end], last.start, token.end, value, joined=True)
             return
         if last.kind == "word" and last.text[0] == "_" and len(last.text) > 3:
             # A character set introducer: the text is Unicode already, only _binary changes what it is.
@@ -250,6 +254,8 @@ class TokenCursor:
         self.tokens = tokens
         self.sql = sql
         self.position = 0
+        #: Words that are no names without quotes.
+        self.reserved = RESERVED
 
     @classmethod
     def of(cls, sql: str, *, ansi_quotes: bool = False, backslash_escapes: bool = True) -> TokenCursor:
@@ -329,9 +335,12 @@ class TokenCursor:
         return found
 
     def accept_ident(self) -> str | None:
-        """Take an identifier (bare word or quoted); its name, or None."""
+        """Take an identifier (bare word or quoted); its name, or None. Beside a point no word is reserved."""
         token = self.peek()
         if token is None or token.kind not in ("word", "ident"):
+            return None
+        beside = (self.peek(-1), self.peek(1))
+        if token.upper in self.reserved and not any(other is not None and other.text == "." for other in beside):
             return None
         self.position += 1
         return str(token.value)
@@ -342,6 +351,11 @@ class TokenCursor:
             raise self.syntax_error()
         return found
 
+    def expect_term(self) -> str:
+        """As :meth:`expect_ident`, where a reserved word may stand, too: BINARY for a character set, DEFAULT."""
+        token = self.peek()
+        return self.next().text if token is not None and token.kind == "word" else self.expect_ident()
+
     def expect_name(self) -> tuple[str, str]:
         """``[database.]name`` as (database or '', name)."""
         first = self.expect_ident()
@@ -351,7 +365,7 @@ class TokenCursor:
 
     def accept_string(self) -> str | None:
         token = self.peek()
-        if token is None or token.kind != "string":
+        if token is None or token.kind != "string" or token.joined:
             return None
         self.position += 1
         return token.value if isinstance(token.value, str) else token.value.decode("utf-8", "replace")
@@ -361,6 +375,14 @@ class TokenCursor:
         if found is None:
             raise self.syntax_error()
         return found
+
+    def expect_option(self) -> str:
+        """The value of a table's option: a name, a text, a number or DEFAULT."""
+        token = self.peek()
+        if token is not None and (token.kind == "number" or token.upper == "DEFAULT"):
+            return str(self.next().value)
+        text = self.accept_string()
+        return self.expect_ident() if text is None else text
 
     def expect_integer(self) -> int:
         token = self.peek()

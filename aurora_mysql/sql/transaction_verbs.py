@@ -12,6 +12,7 @@ from aurora_mysql.sql import table_locks
 from aurora_mysql.sql.admin import privileges
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.instance_services import InstanceServices
+from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.plan import LATER, Later, Told, Write
 from aurora_mysql.sql.result import Ok, Value
 from aurora_mysql.sql.statement import Statement
@@ -29,6 +30,9 @@ _MANY_WORDS = 1000
 #: Nobody changes it.
 _OK = Ok()
 
+_BEFORE_SAVEPOINTS = frozenset(
+    ("ROLLBACK TO", "ROLLBACK TO SAVEPOINT", "ROLLBACK WORK TO", "ROLLBACK WORK TO SAVEPOINT", "RELEASE SAVEPOINT")
+)
 _LEVELS = ("READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE")
 
 
@@ -91,15 +95,18 @@ async def run_verb(services: InstanceServices, ctx: SessionContext, statement: S
     if verb == "SET":
         _set_transaction(services, ctx, statement, words)
     elif verb == "BEGIN" or (verb == "START" and words[1:2] == ["TRANSACTION"]):
-        await _start(services, ctx, statement, words[1:] if verb == "BEGIN" else words[2:])
+        if verb == "BEGIN" and words[1:] not in ([], ["WORK"]):
+            raise mysql_error(1064, statement.text[:80], 1)
+        await _start(services, ctx, statement, words[2:])
     elif verb == "COMMIT" or (verb == "ROLLBACK" and "TO" not in words):
         await _end(services, ctx, statement, words)
     elif verb == "SAVEPOINT" and len(words) == 2:
+        name = _name(statement)
         if ctx.transaction is None and not ctx.autocommit:
             begin(services, ctx)
         if ctx.transaction is not None:
-            ctx.transaction.savepoint(_name(statement))
-    elif verb == "ROLLBACK" or (verb == "RELEASE" and words[1:2] == ["SAVEPOINT"]):
+            ctx.transaction.savepoint(name)
+    elif " ".join(words[:-1]) in _BEFORE_SAVEPOINTS:
         if ctx.transaction is None:
             raise mysql_error(1305, "SAVEPOINT", _name(statement))
         if verb == "ROLLBACK":
@@ -186,12 +193,9 @@ async def _roll_back_to(services: InstanceServices, ctx: SessionContext, transac
 
 
 async def _start(services: InstanceServices, ctx: SessionContext, statement: Statement, words: list[str]) -> None:
-    if words == ["WORK"]:
-        words = []
-    text = " ".join(words)
     read_only: bool | None = None
     snapshot = False
-    for part in filter(None, (p.strip() for p in text.split(","))):
+    for part in " ".join(words).split(" , ") if words else ():
         if part in ("READ ONLY", "READ WRITE") and read_only is not None:
             raise mysql_error(1064, statement.text[:80], 1)
         if part == "READ ONLY":
@@ -218,8 +222,7 @@ _ENDINGS = frozenset(
 
 
 async def _end(services: InstanceServices, ctx: SessionContext, statement: Statement, words: list[str]) -> None:
-    rest = [w for w in words[1:] if w != "WORK"]
-    text = " ".join(rest)
+    text = " ".join(words[2:] if words[1:2] == ["WORK"] else words[1:])
     chain = text.startswith("AND CHAIN")
     if text not in _ENDINGS:
         raise mysql_error(1064, statement.text[:80], 1)
@@ -237,7 +240,8 @@ async def _end(services: InstanceServices, ctx: SessionContext, statement: State
 
 
 def _name(statement: Statement) -> str:
-    return statement.pieces[-1].strip("`").replace("``", "`").lower()
+    """Of the savepoint that it ends with. Raises 1064."""
+    return TokenCursor.of(statement.pieces[-1]).expect_ident().lower()
 
 
 _SCOPES = ("SESSION", "LOCAL", "GLOBAL")

@@ -35,6 +35,14 @@ class Difference:
     def __str__(self) -> str:
         return f"{self.what}{' of ' + self.place if self.place else ''}: {self.ours!r}, reference {self.reference!r}"
 
+    def short(self) -> str:
+        """Of rows, only the first that differs."""
+        if self.what == "rows":
+            for a, b in zip(self.ours, self.reference, strict=False):
+                if a != b:
+                    return f"row {a}, reference {b}"
+        return str(self)
+
 
 @dataclass(frozen=True, slots=True)
 class Rule:

@@ -9,6 +9,8 @@ import pymysql
 
 #: The column flags that come from the server (NUM, 32768, is the client library's own).
 SERVER_FLAGS = 0x7FFF
+#: What a client says when the server has gone.
+LOST = (2006, 2013)
 
 
 @dataclass(slots=True)
@@ -57,28 +59,34 @@ def observe(connection: Any, sql: str) -> Observation:
             raise LostConnection(sql) from error
         except pymysql.MySQLError as error:
             number = error.args[0]
-            if number in (2006, 2013):
+            if number in LOST:
                 raise LostConnection(sql) from error
             return Observation(error=number)
         result = cursor._result
         found = Observation()
         if result is not None and cursor.description is not None:
-            found.columns = [
-                [f.name, f.type_code, f.length, f.flags & SERVER_FLAGS, f.scale, f.charsetnr, f.org_table]
-                for f in result.fields
-            ]
-            found.rows = [[_text(v) for v in row] for row in cursor.fetchall()]
+            found.columns = [described(field) for field in result.fields]
+            found.rows = [[shown(v) for v in row] for row in cursor.fetchall()]
         else:
             found.affected, found.insert_id = cursor.rowcount, cursor.lastrowid or 0
-        if result is not None and result.warning_count:
-            cursor.execute("SHOW WARNINGS")
-            shown = cursor.fetchall()
-            found.warnings = [[level, int(number)] for level, number, _ in shown]
-            found.messages = [message for _, _, message in shown]
-        return found
+    if result is not None and result.warning_count:
+        note_warnings(connection, found)
+    return found
 
 
-def _text(value: Any) -> str | None:
+def described(f: Any) -> list[Any]:
+    """A column's definition as an observation has it."""
+    return [f.name, f.type_code, f.length, f.flags & SERVER_FLAGS, f.scale, f.charsetnr, f.org_table]
+
+
+def note_warnings(connection: Any, found: Observation) -> None:
+    warnings = connection.show_warnings()
+    found.warnings = [[level, int(number)] for level, number, _ in warnings]
+    found.messages = [message for _, _, message in warnings]
+
+
+def shown(value: Any) -> str | None:
+    """A value as an observation has it."""
     if not isinstance(value, bytes):
         return None if value is None else str(value)
     try:

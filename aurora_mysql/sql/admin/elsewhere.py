@@ -32,7 +32,7 @@ def _nothing(columns: Sequence[tuple[str, ColumnType]]) -> Plan:
 def _help(cur: TokenCursor, pc: PlanContext) -> Plan:
     """As MySQL whose help tables are empty: clients then say that nothing was found."""
     if cur.accept_string() is None:
-        cur.expect_ident()
+        cur.expect_term()
     cur.expect_end()
     return _nothing([("name", _NAME), ("is_it_category", ColumnType("varchar", 1))])
 

@@ -44,7 +44,7 @@ def _privileges(cur: TokenCursor) -> Wanted:
                     listed.append(cur.expect_ident())
                 cur.expect_op(")")
                 break
-            words.append(cur.expect_ident().upper())
+            words.append(cur.expect_term().upper())
         name = " ".join(words)
         if name == "ALL" or name == ALL:
             name = ALL

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from aurora_mysql.catalog.model import Catalog, ColumnType
 from aurora_mysql.catalog.value_text import to_text
 from aurora_mysql.engine.memory_check import differing_keys
@@ -75,6 +77,8 @@ def plan_flush(cur: TokenCursor, pc: PlanContext) -> Plan:
                 named.append(cur.expect_name())
                 while cur.accept_op(","):
                     named.append(cur.expect_name())
+                if twice := [name for name, count in Counter(named).items() if count > 1]:
+                    raise mysql_error(1066, twice[0][1])
             if cur.accept_word("WITH"):
                 cur.expect_word("READ", "LOCK")
                 frozen = True

@@ -189,11 +189,15 @@ def _system(cur: TokenCursor, pc: PlanContext, scope: str, name: str) -> tuple[s
 
 def _names(cur: TokenCursor) -> tuple[str, str, str]:
     quoted = cur.accept_string()
-    charset = "'" + quoted.replace("'", "''") + "'" if quoted else cur.expect_ident()
+    charset = "'" + quoted.replace("'", "''") + "'" if quoted else _charset_word(cur)
     collation = ""
     if cur.accept_word("COLLATE"):
-        collation = cur.accept_string() or cur.expect_ident()
+        collation = cur.accept_string() or _charset_word(cur)
     return "names", collation.lower(), charset
+
+
+def _charset_word(cur: TokenCursor) -> str:
+    return cur.accept_any("BINARY", "DEFAULT") or cur.expect_ident()
 
 
 def _set_names(ctx: SessionContext, collation: str, charset: str) -> None:

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from aurora_mysql.errors import unsupported
+from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.ddl.parse_column import charset_name, parse_column, parse_default_literal
 from aurora_mysql.sql.ddl.parse_partitions import PartitionAction, parse_partition_action
 from aurora_mysql.sql.ddl.parse_table import parse_key_or_constraint, parse_table_options
 from aurora_mysql.sql.ddl.spec import CheckSpec, ColumnSpec, ForeignKeySpec, KeySpec
 from aurora_mysql.sql.grammar.statements import enclosed_expression
 from aurora_mysql.sql.lexer import TokenCursor
+
+#: NOCOPY is MariaDB's.
+_MANNERS = {"ALGORITHM": ("INSTANT", "INPLACE", "COPY", "NOCOPY"), "LOCK": ("NONE", "SHARED", "EXCLUSIVE")}
 
 
 @dataclass
@@ -105,9 +108,8 @@ def _action(cur: TokenCursor, spec: AlterSpec) -> None:
         spec.keys_switched = True
     elif cur.accept_word("FORCE"):
         spec.copies = True
-    elif cur.accept_any("ALGORITHM", "LOCK"):
-        cur.accept_op("=")
-        cur.expect_ident()
+    elif cur.peek_any("ALGORITHM", "LOCK"):
+        parse_algorithm_or_lock(cur)
     elif cur.accept_any("WITH", "WITHOUT"):
         cur.expect_word("VALIDATION")
     elif cur.peek_any("DISCARD", "IMPORT", "SECONDARY_LOAD", "SECONDARY_UNLOAD"):
@@ -131,7 +133,7 @@ def _add(cur: TokenCursor, spec: AlterSpec) -> None:
     cur.accept_word("COLUMN")
     if cur.accept_op("("):
         while True:
-            spec.add("add column", column=parse_column(cur, cur.expect_ident()))
+            spec.add("add column", column=parse_column(cur, cur.expect_ident(), placed=False))
             if not cur.accept_op(","):
                 break
         cur.expect_op(")")
@@ -198,3 +200,11 @@ def _alter(cur: TokenCursor, spec: AlterSpec) -> None:
             action.default, action.default_kind = enclosed_expression(cur), "expression"
         else:
             action.default, action.default_kind = parse_default_literal(cur), "literal"
+
+
+def parse_algorithm_or_lock(cur: TokenCursor) -> None:
+    """Take one, which changes nothing here. Raises 1800 and 1801 for what is none."""
+    word = cur.expect_any(*_MANNERS)
+    cur.accept_op("=")
+    if not cur.accept_word("DEFAULT") and (name := cur.expect_ident()).upper() not in _MANNERS[word]:
+        raise mysql_error(1801, name) if word == "LOCK" else mysql_error(1800, name)

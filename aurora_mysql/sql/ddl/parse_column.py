@@ -8,7 +8,7 @@ from aurora_mysql.catalog.charsets import charset_named
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.ddl.spec import CheckSpec, ColumnSpec
-from aurora_mysql.sql.grammar.statements import enclosed_expression
+from aurora_mysql.sql.grammar.statements import check_expression, enclosed_expression
 from aurora_mysql.sql.lexer import TokenCursor
 
 _SYNONYMS = {
@@ -33,13 +33,13 @@ _TEMPORAL = {"datetime", "timestamp", "time"}
 _NOW = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
 
 
-def parse_column(cur: TokenCursor, name: str) -> ColumnSpec:
-    """A column definition after its name, with FIRST/AFTER."""
+def parse_column(cur: TokenCursor, name: str, *, placed: bool = True) -> ColumnSpec:
+    """A column definition after its name. `placed`: FIRST or AFTER may follow."""
     spec = _type(cur, name)
     _attributes(cur, spec)
-    if cur.accept_word("FIRST"):
+    if placed and cur.accept_word("FIRST"):
         spec.first = True
-    elif cur.accept_word("AFTER"):
+    elif placed and cur.accept_word("AFTER"):
         spec.after = cur.expect_ident()
     return spec
 
@@ -204,7 +204,7 @@ def _charset_clause(cur: TokenCursor) -> str | None:
 
 def charset_name(cur: TokenCursor) -> str:
     """A character set's or collation's name, bare or quoted."""
-    return cur.accept_string() or cur.expect_ident()
+    return cur.accept_string() or cur.expect_term()
 
 
 def _attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
@@ -243,7 +243,7 @@ def _attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
         elif cur.accept_word("COMMENT"):
             spec.comment = cur.expect_string()
         elif cur.accept_any("COLUMN_FORMAT", "STORAGE"):
-            cur.expect_ident()
+            cur.expect_any("FIXED", "DYNAMIC", "DISK", "MEMORY", "DEFAULT")
         elif cur.accept_word("VISIBLE"):
             spec.invisible = False
         elif cur.accept_word("INVISIBLE"):
@@ -284,7 +284,7 @@ def _ignore_references(cur: TokenCursor) -> None:
         if cur.accept_any("DELETE", "UPDATE"):
             reference_action(cur)
         else:
-            cur.expect_ident()
+            cur.expect_any("FULL", "PARTIAL", "SIMPLE")
 
 
 def reference_action(cur: TokenCursor) -> str:
@@ -325,7 +325,9 @@ def _call(cur: TokenCursor) -> str:
     start = cur.position
     cur.next()
     cur.skip_parentheses()
-    return cur.text_between(start, cur.position)
+    call = cur.text_between(start, cur.position)
+    check_expression(call)
+    return call
 
 
 def parse_default_literal(cur: TokenCursor) -> str:

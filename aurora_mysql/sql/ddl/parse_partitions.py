@@ -6,6 +6,8 @@ from dataclasses import dataclass
 
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, split_values
 from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.ddl.expressions import canonical
+from aurora_mysql.sql.grammar.statements import check_expression, enclosed_expression
 from aurora_mysql.sql.lexer import TokenCursor
 
 _OPTIONS = {"ENGINE", "MAX_ROWS", "MIN_ROWS", "TABLESPACE", "NODEGROUP"}
@@ -60,7 +62,26 @@ def _method(cur: TokenCursor) -> tuple[str, str]:
         cur.expect_op("=")
         cur.expect_integer()
     columns = " COLUMNS" if word in ("RANGE", "LIST") and cur.accept_word("COLUMNS") else ""
-    return f"{linear}{word}{columns}", cur.skip_parentheses()
+    if word != "KEY" and not columns:
+        return f"{linear}{word}", enclosed_expression(cur)
+    cur.expect_op("(")
+    start = cur.position
+    if columns or not cur.peek_op(")"):
+        cur.expect_ident()
+        while cur.accept_op(","):
+            cur.expect_ident()
+    cur.expect_op(")")
+    return f"{linear}{word}{columns}", cur.text_between(start, cur.position - 1)
+
+
+def _values(cur: TokenCursor) -> str:
+    """Take constants in parentheses; their source. Raises 1064, 1054 for a name among them."""
+    start = cur.position
+    source = cur.skip_parentheses()
+    constants = " ".join("0" if token.upper == MAXVALUE else token.text for token in cur.tokens[start : cur.position])
+    check_expression(constants)
+    canonical(constants, {}, lambda name: mysql_error(1054, name, "partition function"))
+    return source
 
 
 def refuse_values(method: str, values: str) -> None:
@@ -97,9 +118,9 @@ def _definition(cur: TokenCursor) -> tuple[Partition, str]:
     cur.expect_word("PARTITION")
     name, kind, values, comment = cur.expect_ident(), "", "", ""
     if cur.accept_word("VALUES", "LESS", "THAN"):
-        kind, values = "LESS THAN", MAXVALUE if cur.accept_word(MAXVALUE) else _limits(cur.skip_parentheses())
+        kind, values = "LESS THAN", MAXVALUE if cur.accept_word(MAXVALUE) else _limits(_values(cur))
     elif cur.accept_word("VALUES", "IN"):
-        kind, values = "IN", cur.skip_parentheses()
+        kind, values = "IN", _values(cur)
     while True:
         cur.accept_word("STORAGE")
         if cur.accept_word("COMMENT"):
@@ -109,7 +130,7 @@ def _definition(cur: TokenCursor) -> tuple[Partition, str]:
             raise unsupported("DATA DIRECTORY")
         elif cur.accept_any(*_OPTIONS):
             cur.accept_op("=")
-            cur.next()
+            cur.expect_option()
         elif cur.peek_op("("):
             raise unsupported("named subpartitions")
         else:

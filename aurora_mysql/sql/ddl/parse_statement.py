@@ -7,7 +7,7 @@ from dataclasses import replace
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.ddl import tables
 from aurora_mysql.sql.ddl.alter import alter_table
-from aurora_mysql.sql.ddl.parse_alter import AlterSpec, parse_alter_table
+from aurora_mysql.sql.ddl.parse_alter import AlterSpec, parse_algorithm_or_lock, parse_alter_table
 from aurora_mysql.sql.ddl.parse_column import charset_name
 from aurora_mysql.sql.ddl.parse_table import key_parts_and_options, parse_create_table
 from aurora_mysql.sql.ddl.plan import Action, DdlPlan
@@ -107,7 +107,7 @@ def _create(cur: TokenCursor, pc: PlanContext) -> Plan:
         cur.expect_word("INDEX")
         name = cur.expect_ident()
         if cur.accept_any("USING", "TYPE"):
-            cur.expect_ident()
+            cur.expect_any("BTREE", "HASH", "RTREE")
         cur.expect_word("ON")
         target = cur.expect_name()
         index = key_parts_and_options(cur, kind or "KEY", name)
@@ -122,9 +122,8 @@ def _create(cur: TokenCursor, pc: PlanContext) -> Plan:
 
 
 def _algorithm_and_lock(cur: TokenCursor) -> None:
-    while cur.accept_any("ALGORITHM", "LOCK"):
-        cur.accept_op("=")
-        cur.expect_ident()
+    while cur.peek_any("ALGORITHM", "LOCK"):
+        parse_algorithm_or_lock(cur)
     cur.expect_end()
 
 

@@ -24,6 +24,7 @@ def parse_create_table(cur: TokenCursor) -> TableSpec:
     spec = TableSpec(database, name, if_not_exists)
     if cur.accept_word("LIKE"):
         spec.like = cur.expect_name()
+        cur.expect_end()
         return spec
     if cur.peek_op("(") and cur.peek(1) is not None:
         following = cur.peek(1)
@@ -33,6 +34,7 @@ def parse_create_table(cur: TokenCursor) -> TableSpec:
             cur.expect_word("LIKE")
             spec.like = cur.expect_name()
             cur.expect_op(")")
+            cur.expect_end()
             return spec
         if not (following.kind == "word" and following.upper in ("SELECT", "WITH")):
             _definitions(cur, spec)
@@ -41,9 +43,10 @@ def parse_create_table(cur: TokenCursor) -> TableSpec:
         spec.partitioning = parse_partition_by(cur)
     duplicates = cur.accept_any("IGNORE", "REPLACE")
     spec.ignore_rows, spec.replace_rows = duplicates == "IGNORE", duplicates == "REPLACE"
-    cur.accept_word("AS")
-    if cur.peek_any("SELECT", "WITH", "TABLE", "VALUES") or cur.peek_op("("):
+    if cur.accept_word("AS") or duplicates or cur.peek_any("SELECT", "WITH", "TABLE", "VALUES") or cur.peek_op("("):
         spec.select = cur.rest()
+        if not spec.select:
+            raise cur.syntax_error()
     else:
         cur.expect_end()
     return spec
@@ -57,7 +60,7 @@ def _definitions(cur: TokenCursor, spec: TableSpec) -> None:
     cur.expect_op("(")
     while True:
         if not parse_key_or_constraint(cur, spec.keys, spec.foreign_keys, spec.checks):
-            column = parse_column(cur, cur.expect_ident())
+            column = parse_column(cur, cur.expect_ident(), placed=False)
             spec.columns.append(column)
             if len(spec.columns) > _MOST_COLUMNS:
                 raise mysql_error(1117)
@@ -164,7 +167,7 @@ def _foreign_key(cur: TokenCursor, name: str) -> ForeignKeySpec:
     database, table = cur.expect_name()
     spec = ForeignKeySpec(name, index_name, columns, database, table, _names(cur) if cur.peek_op("(") else [])
     if cur.accept_word("MATCH"):
-        cur.expect_ident()
+        cur.expect_any("FULL", "PARTIAL", "SIMPLE")
     while cur.accept_word("ON"):
         if cur.accept_word("DELETE"):
             spec.on_delete = reference_action(cur)
@@ -197,7 +200,7 @@ def parse_table_options(cur: TokenCursor, options: dict[str, str]) -> bool:
             if word == "AUTO_INCREMENT":
                 options[word] = str(min(cur.expect_whole_part(), 2**64 - 1))
             else:
-                options["ENGINE" if word == "TYPE" else word] = str(cur.next().value)
+                options["ENGINE" if word == "TYPE" else word] = cur.expect_option()
         else:
             cur.position = start
             return taken

@@ -15,7 +15,7 @@ def parse_charset(cursor: TokenCursor) -> str | None:
     """``CHARACTER SET name`` if it is next: the Python codec. Raises 1115."""
     if not (cursor.accept_word("CHARACTER", "SET") or cursor.accept_word("CHARSET")):
         return None
-    charset = charset_named(cursor.accept_string() or cursor.expect_ident())
+    charset = charset_named(cursor.accept_string() or cursor.expect_term())
     return {"binary": _BINARY_CODEC, "utf8mb3": "utf-8", "utf8": "utf-8"}.get(charset.codec, charset.codec)
 
 

@@ -164,7 +164,7 @@ async def _create(run: Run, database: str, name: str, spec: EventSpec, definer: 
     creation = creation_of(run, definer, schema)
     schedule = await _schedule(run, spec, creation.created_us)
     event = Event(schema, name, **spec.changes, **schedule, creation=creation)
-    event_program(event).check_grammar()
+    event_program(event, is_new=True)
     if event.status == "ENABLED" and is_over(event, creation.created_us):
         if not event.preserve:
             return await note(run, 1588)
@@ -193,7 +193,7 @@ async def _alter(run: Run, database: str, name: str, spec: EventSpec, definer: s
     creation = dataclasses.replace(made, created_us=event.creation.created_us, changed_us=now_us)
     schedule = await _schedule(run, spec, now_us) if spec.scheduled else {}
     changed = dataclasses.replace(event, database=key[0], name=key[1], **spec.changes, **schedule, creation=creation)
-    event_program(changed).check_grammar()
+    event_program(changed, is_new="body" in spec.changes)
     if spec.scheduled and changed.status == "ENABLED" and is_over(changed, now_us):
         if not changed.preserve:
             raise mysql_error(1589)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from aurora_mysql.sql.grammar.expressions import Expressions
-from aurora_mysql.sql.grammar.reading import INTEGER, NUMBER, PARAMETER, TEXT
+from aurora_mysql.sql.grammar.reading import BYTES, INTEGER, NUMBER, PARAMETER, TEXT
 from aurora_mysql.sql.grammar.words import BARE_FUNCTIONS, UNITS, words
 
 _RESERVED_FUNCTIONS = BARE_FUNCTIONS | words("IF INSERT LEFT MOD REPEAT REPLACE RIGHT ROW_NUMBER")
@@ -170,8 +170,7 @@ class Calls(Expressions):
         self.listed(self.expression)
         self.order()
         if self.takes("SEPARATOR"):
-            self.insist(not self.is_name)
-            self._operand()
+            self.need_any((TEXT, BYTES, PARAMETER))
 
     def _json_value(self) -> None:
         self.listed(self.expression)

@@ -112,6 +112,7 @@ class Expressions(Reading, ABC):
         while True:
             while self.symbol in _SIGNS:
                 self.step()
+                self.insist(self.symbol != "INTERVAL" or self.ahead() == "(")
             self._operand()
             while self.symbol in ("COLLATE", "->", "->>"):
                 if self.takes("COLLATE"):

@@ -32,6 +32,8 @@ def _column(parser: Any) -> exp.JSONColumnDef:
     if parser._match_pair(TokenType.FOR, TokenType.ORDINALITY) or parser._match_text_seq("FOR", "ORDINALITY"):
         return exp.JSONColumnDef(this=name, ordinality=True)
     column = exp.JSONColumnDef(this=name, kind=parser._parse_types(allow_identifiers=False))
+    if column.args["kind"] is None:
+        parser.raise_error("Expecting a type")
     if parser._match(TokenType.EXISTS):
         column.set("exists", True)
     if not parser._match_text_seq("PATH"):

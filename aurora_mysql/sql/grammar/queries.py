@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.sql.grammar.calls import Calls
-from aurora_mysql.sql.grammar.reading import END, INTEGER, PARAMETER, TEXT, VARIABLE
+from aurora_mysql.sql.grammar.reading import INTEGER, PARAMETER, TEXT, VARIABLE, is_word
 from aurora_mysql.sql.grammar.words import SELECT_MODIFIERS, words
 
 _SET_OPERATIONS = words("UNION EXCEPT INTERSECT")
@@ -192,16 +192,37 @@ class Queries(Calls):
         return is_query
 
     def _json_table(self) -> None:
-        """Its columns have a parser of their own, which knows nothing but MySQL's."""
         self.need("(")
         self.expression()
         self.need(",")
-        depth = 1
-        while depth:
-            self.insist(self.symbol != END)
-            depth += (self.symbol == "(") - (self.symbol == ")")
-            self.step()
+        self._json_columns()
+        self.need(")")
         self.alias()
+
+    def _json_columns(self) -> None:
+        self.need(TEXT, "COLUMNS")
+        self.enclosed(self._json_column)
+
+    def _json_column(self) -> None:
+        if self.ahead() in ("PATH", TEXT) and self.takes("NESTED"):
+            self.takes("PATH")
+            self._json_columns()
+            return
+        self.name()
+        if self.takes("FOR", "ORDINALITY"):
+            return
+        self.insist(is_word(self.symbol) and self.symbol not in ("EXISTS", "PATH"))
+        while self.symbol not in ("EXISTS", "PATH"):  # a type, which the parser must know
+            self.insist(self.symbol == "(" or is_word(self.symbol))
+            if self.symbol == "(":
+                self.enclosed(lambda: self.need(INTEGER))
+            else:
+                self.step()
+        self.takes("EXISTS")
+        self.need("PATH", TEXT)
+        while self.takes("DEFAULT", TEXT) or self.takes_any(("NULL", "ERROR")):
+            self.need("ON")
+            self.need_any(("EMPTY", "ERROR"))
 
     def partitions(self) -> None:
         if self.takes("PARTITION"):

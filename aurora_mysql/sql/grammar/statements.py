@@ -6,9 +6,13 @@ from collections.abc import Callable, Sequence
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.grammar.queries import Queries
-from aurora_mysql.sql.grammar.reading import END, MisplacedError
+from aurora_mysql.sql.grammar.reading import END, VARIABLE, MisplacedError
 from aurora_mysql.sql.lexer import TokenCursor, syntax_error
 from aurora_mysql.sql.statement import Statement, split
+
+_UNASSIGNED = frozenset(
+    ("NAMES", "CHARACTER", "CHARSET", "TRANSACTION", "PASSWORD", "ROLE", "DEFAULT", "RESOURCE", "ISOLATION", "READ")
+)
 
 
 class _Statements(Queries):
@@ -21,6 +25,9 @@ class _Statements(Queries):
             if self.symbol == "(":
                 self.enclosed(self.expression, or_none=True)
             return
+        if self.takes("DO"):
+            self.listed(self._item)
+            return
         self.common_tables()
         if self.takes("UPDATE"):
             self._update()
@@ -29,6 +36,21 @@ class _Statements(Queries):
         else:
             self.insist(self.symbol != "WITH")
             self.query()
+
+    def setting(self) -> None:
+        """One assignment of a SET; what assigns nothing (NAMES, TRANSACTION) is left to its parser."""
+        self.takes_any(("GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY"))
+        if self.symbol in _UNASSIGNED:
+            while self.symbol != END:
+                self.step()
+            return
+        if self.symbol in (VARIABLE, "@"):
+            self.variable()
+        else:
+            self.path(2)
+        self.need_any(("=", ":="))
+        if self.ahead() != END or not self.takes_any(("ON", "ALL", "BINARY")):
+            self.value()
 
     def _insert(self) -> None:
         replaces = self.symbol == "REPLACE"
@@ -117,6 +139,11 @@ def check_text(text: str) -> None:
 def check_expression(text: str) -> None:
     """Raises 1064 unless it is one."""
     _check(text, _Statements.expression)
+
+
+def check_setting(text: str) -> None:
+    """Raises 1064 unless it may stand behind SET."""
+    _check(text, _Statements.setting)
 
 
 def enclosed_expression(cursor: TokenCursor) -> str:

@@ -87,8 +87,10 @@ def _distinct_key(tr: Translator, node: exp.Expression, scope: Scope, items: lis
     ]
 
     def selected(part: exp.Expression) -> exp.Expression:
-        if not isinstance(part, exp.Column) or (not part.table and part.name.lower() in names):
+        if not isinstance(part, exp.Column):
             return part
+        if not part.table and part.name.lower() in names and scope.find(part.name, "", "") is None:
+            return part  # within an expression a table's column comes before an item of its name
         text = tr.expr(part, scope).sql
         place = next((i for i, (e, _) in enumerate(items, 1) if e.sql == text), 0)
         return exp.column(exp.to_identifier(f"#{place}", quoted=True))

@@ -42,7 +42,8 @@ def _field(sql: str, column: ResultColumn, kind: str) -> str | None:
         # Eight bytes take any number as it is.
         return f"CAST({sql} AS BIGINT)" if kind in _INTEGERS else sql if kind == "UBIGINT" else None
     if code in (_FLOAT, _DOUBLE):
-        return f"CAST({sql} AS DOUBLE)" if kind in ("FLOAT", "DOUBLE") else None
+        finite = f"CASE WHEN NOT isfinite({sql}) THEN error('AURORA:1690:DOUBLE') ELSE CAST({sql} AS DOUBLE) END"
+        return finite if kind in ("FLOAT", "DOUBLE") else None
     if code in _DATES:
         return f"CAST({sql} AS TIMESTAMP)" if kind in ("DATE", "TIMESTAMP") else None
     text = None if code == _TIME else value_text(sql, column, kind)

@@ -170,6 +170,8 @@ class Scope:
         if not table:
             merged = self.merged.get(lowered)
             if merged is not None:
+                if sum(column.name.lower() == lowered for column in self.star) > 1:  # a table beside those of USING
+                    raise mysql_error(1052, name, self.clause)
                 return merged
         found = []
         for relation in self.relations:

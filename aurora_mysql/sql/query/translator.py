@@ -53,6 +53,9 @@ def _as_compared_by_case(subject: Ex, value: Ex) -> tuple[Ex, Ex]:
     return tuple(Ex(e.sql, plain) if e.t.kind == "json" else e for e in (subject, value))  # type: ignore[return-value]
 
 
+_LEAST_BIGINT = "CAST(-9223372036854775808 AS BIGINT)"
+
+
 class Translator:
     """Translates expressions of one statement; scopes are passed along."""
 
@@ -297,9 +300,9 @@ class Translator:
     def negate(self, node: exp.Neg, scope: Scope) -> Ex:
         inner = node.this
         if isinstance(inner, exp.Literal) and inner.this == "9223372036854775808":
-            return Ex("CAST(-9223372036854775808 AS BIGINT)", types.INT)
+            return Ex(_LEAST_BIGINT, types.INT)
         e = self.expr(inner, scope)
-        if e.is_literal and e.t.kind == "uint":
+        if (e.is_literal and e.t.kind == "uint") or e.sql == _LEAST_BIGINT:
             e = Ex(f"CAST({e.sql} AS DECIMAL(20,0))", types.decimal(20, 0))
         return operators.negate(e)
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.ddl.parse_column import parse_type
+from aurora_mysql.sql.grammar.statements import check_expression, check_setting, check_text
 from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.prepared_statement import can_be_prepared
 from aurora_mysql.sql.routines.tree import (
@@ -27,6 +28,7 @@ from aurora_mysql.sql.routines.tree import (
     Sql,
     Variables,
 )
+from aurora_mysql.sql.sql_mode import plain_quotes
 from aurora_mysql.sql.statement import SHAPED, Statement, split
 
 _INFORMATION = {
@@ -45,9 +47,16 @@ _COMMITS = {
 _RESULTS = {"SELECT", "WITH", "(", "TABLE", "VALUES", "SHOW", "DESCRIBE", "DESC", "EXPLAIN", "CHECK"}
 
 
-def parse_parameters(source: str, kind: str) -> list[Parameter]:
+def _cursor(source: str, *, is_new: bool, ansi_quotes: bool = False) -> TokenCursor:
+    cur = TokenCursor.of(source, ansi_quotes=ansi_quotes)
+    if not is_new:
+        cur.reserved = frozenset()  # earlier releases have stored such names
+    return cur
+
+
+def parse_parameters(source: str, kind: str, *, is_new: bool = False) -> list[Parameter]:
     """The text between the parentheses of a procedure's or function's definition. Raises 1064, 1331."""
-    cur = TokenCursor.of(source)
+    cur = _cursor(source, is_new=is_new)
     found: list[Parameter] = []
     while not cur.at_end:
         mode = (cur.accept_any("IN", "OUT", "INOUT") or "IN") if kind == "PROCEDURE" else "IN"
@@ -57,6 +66,8 @@ def parse_parameters(source: str, kind: str) -> list[Parameter]:
         found.append(Parameter(name, parse_type(cur), mode))
         if not cur.accept_op(","):
             cur.expect_end()
+        elif is_new and cur.at_end:
+            raise cur.syntax_error()
     return found
 
 
@@ -67,19 +78,22 @@ def _is_event_definition(pieces: Sequence[str]) -> bool:
 
 
 class BodyParser:
-    """One use per body. `kind`: PROCEDURE, FUNCTION, TRIGGER or EVENT; what of other kinds it contains is an error."""
+    """One use per body. `kind`: PROCEDURE, FUNCTION, TRIGGER or EVENT; what of other kinds it contains is an error.
+    `is_new`: the program is being made, and all of it must follow the grammar; one that is stored runs up to its wrong
+    statement."""
 
-    def __init__(self, source: str, kind: str, parameters: list[str], *, ansi_quotes: bool = False) -> None:
+    def __init__(
+        self, source: str, kind: str, parameters: list[str], *, ansi_quotes: bool = False, is_new: bool = False
+    ) -> None:
+        self._is_new = is_new
         self._kind = kind
         self._ansi = ansi_quotes
-        self.cur = TokenCursor.of(source, ansi_quotes=ansi_quotes)
+        self.cur = _cursor(source, is_new=is_new, ansi_quotes=ansi_quotes)
         self._labels: list[tuple[str, bool]] = []
         self._names: list[set[str]] = [set(parameters)]
         self._cursors: list[set[str]] = []
         self._conditions: list[dict[str, Condition]] = []
         self.returns = False
-        #: The sources of its queries and changes of rows, and of its expressions as queries.
-        self.sources: list[str] = []
 
     def parse(self) -> Node:
         """The whole body, to the end of the source.
@@ -137,8 +151,8 @@ class BodyParser:
         token, following = self.cur.peek(), self.cur.peek(1)
         if token is None or following is None or token.kind not in ("word", "ident") or following.text != ":":
             return ""
-        self.cur.position += 2
-        name = str(token.value).lower()
+        name = self.cur.expect_ident().lower()
+        self.cur.expect_op(":")
         if any(name == known for known, _ in self._labels):
             raise mysql_error(1309, name)
         return name
@@ -391,7 +405,9 @@ class BodyParser:
                 cur.expect_op("=", ":=")
                 found.append(Assign(name, self._expression(","), row))
             else:
-                (statement,) = split(f"SET {self._source_up_to(',')}", ansi_quotes=self._ansi)
+                source = self._source_up_to(",")
+                self._check(check_setting, source)
+                (statement,) = split(f"SET {source}", ansi_quotes=self._ansi)
                 found.append(Sql(statement))
             if not cur.accept_op(","):
                 return found[0] if len(found) == 1 else Block(found)
@@ -401,8 +417,12 @@ class BodyParser:
     def _expression(self, *ends: str) -> str:
         source = self._source_up_to(*ends)
         if source.upper() != "DEFAULT":
-            self.sources.append(f"SELECT ({source}\n)")
+            self._check(check_expression, source)
         return source
+
+    def _check(self, check: Callable[[str], None], source: str) -> None:
+        if self._is_new:
+            check(plain_quotes(source) if self._ansi else source)
 
     def _source_up_to(self, *ends: str) -> str:
         """Source of an expression up to a keyword or operator of `ends`, or the semicolon, at its own level."""
@@ -445,12 +465,14 @@ class BodyParser:
         if len(statements) != 1:
             raise self.cur.syntax_error()
         statement = statements[0]
-        if statement.verb in (*SHAPED, "CALL") and not {"OUTFILE", "DUMPFILE"} & set(map(str.upper, statement.pieces)):
-            self.sources.append(source)
-        elif not can_be_prepared(statement.verb) and statement.verb not in _DYNAMIC:
-            self.sources.append(source)  # which is no statement
         if statement.verb in _REFUSED:
             raise mysql_error(1314, statement.verb)
+        if statement.verb in (*SHAPED, "CALL", "DO") and not {"OUTFILE", "DUMPFILE"} & set(
+            map(str.upper, statement.pieces)
+        ):
+            self._check(check_text, source)
+        elif not can_be_prepared(statement.verb) and statement.verb not in _DYNAMIC:
+            self._check(check_text, source)  # which is no statement
         if self._kind == "EVENT" and _is_event_definition(statement.pieces):
             raise mysql_error(1576)
         if self._kind in ("FUNCTION", "TRIGGER"):

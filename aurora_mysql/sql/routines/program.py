@@ -14,11 +14,9 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.ddl.parse_column import parse_type
 from aurora_mysql.sql.ddl.plan import Run
-from aurora_mysql.sql.grammar.statements import check_text
 from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.routines.parse import BodyParser, parse_parameters
 from aurora_mysql.sql.routines.tree import Assign, Block, Node, Parameter
-from aurora_mysql.sql.sql_mode import plain_quotes
 
 #: Programs that may be nested: each level needs a good part of Python's stack.
 _DEPTH = 16
@@ -31,12 +29,6 @@ class Program:
     body: Node
     parameters: tuple[Parameter, ...] = ()
     returns: Parameter | None = None
-    sources: tuple[str, ...] = ()
-
-    def check_grammar(self) -> None:
-        """Raises 1064. For a program that is being made: one that is stored runs up to its wrong statement."""
-        for source in self.sources:
-            check_text(source)
 
     @cached_property
     def assignments(self) -> tuple[Assign, ...] | None:
@@ -55,10 +47,10 @@ def _assignments(node: Node) -> tuple[Assign, ...] | None:
 
 
 @lru_cache(maxsize=1024)
-def program_of(routine: Routine) -> Program:
-    """Raises what :class:`BodyParser` raises."""
-    parameters = parse_parameters(routine.parameters, routine.kind)
-    program = _parsed(routine.body, routine.kind, [p.name for p in parameters], routine.creation)
+def program_of(routine: Routine, *, is_new: bool = False) -> Program:
+    """Raises what :class:`BodyParser` raises, which tells of `is_new`, too."""
+    parameters = parse_parameters(routine.parameters, routine.kind, is_new=is_new)
+    program = _parsed(routine.body, routine.kind, [p.name for p in parameters], routine.creation, is_new)
     returns = None
     if routine.kind == "FUNCTION":
         returns = Parameter("", parse_type(TokenCursor.of(routine.returns)))
@@ -66,19 +58,18 @@ def program_of(routine: Routine) -> Program:
 
 
 @lru_cache(maxsize=1024)
-def trigger_program(trigger: Trigger) -> Program:
-    return _parsed(trigger.body, "TRIGGER", [], trigger.creation)
+def trigger_program(trigger: Trigger, *, is_new: bool = False) -> Program:
+    return _parsed(trigger.body, "TRIGGER", [], trigger.creation, is_new)
 
 
 @lru_cache(maxsize=1024)
-def event_program(event: Event) -> Program:
-    return _parsed(event.body, "EVENT", [], event.creation)
+def event_program(event: Event, *, is_new: bool = False) -> Program:
+    return _parsed(event.body, "EVENT", [], event.creation, is_new)
 
 
-def _parsed(source: str, kind: str, parameters: list[str], creation: Creation) -> Program:
+def _parsed(source: str, kind: str, parameters: list[str], creation: Creation, is_new: bool) -> Program:
     ansi = "ANSI_QUOTES" in creation.sql_mode
-    parser = BodyParser(source, kind, parameters, ansi_quotes=ansi)
-    return Program(parser.parse(), sources=tuple(map(plain_quotes, parser.sources) if ansi else parser.sources))
+    return Program(BodyParser(source, kind, parameters, ansi_quotes=ansi, is_new=is_new).parse())
 
 
 def creation_of(run: Run, definer: str, database: str) -> Creation:

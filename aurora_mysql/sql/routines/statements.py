@@ -106,7 +106,7 @@ def _create_routine(cur: TokenCursor, pc: PlanContext, kind: str, definer: str) 
         creation = creation_of(run, definer, schema)
         routine = Routine(schema, name, kind, parameters, body, returns, **options, creation=creation)  # type: ignore[arg-type]
         try:
-            program_of(routine).check_grammar()
+            program_of(routine, is_new=True)
         except MySQLError as error:
             raise mysql_error(1320, name) if error.errno == 1320 else error from None
         await run.commit(CatalogDelta(routines={key: routine}, grants=_automatic(run, schema, kind, name)))
@@ -183,7 +183,7 @@ def _create_trigger(cur: TokenCursor, pc: PlanContext, definer: str) -> Plan:
             raise mysql_error(3011, other)
         place = len(same) if not other else names.index(other) + (order == "FOLLOWS")
         trigger = Trigger(schema, name, table.name, timing, event, body, 1, creation_of(run, definer, schema))
-        trigger_program(trigger).check_grammar()
+        trigger_program(trigger, is_new=True)
         check_rows(trigger, table)
         ordered = [*same[:place], trigger, *same[place:]]
         delta = {(t.database, t.name): dataclasses.replace(t, position=n) for n, t in enumerate(ordered, start=1)}

@@ -33,6 +33,9 @@ from aurora_mysql.sql.show.virtual import (
 )
 
 _BIG = big(False)
+#: What may follow GLOBAL or SESSION, and what FULL or EXTENDED.
+_SCOPED = ("VARIABLES", "STATUS")
+_WIDENED = ("TABLES", "COLUMNS", "FIELDS", "INDEX", "INDEXES", "KEYS", "PROCESSLIST", "TRIGGERS")
 
 
 def plan_show(source: str, pc: PlanContext) -> Plan:
@@ -43,9 +46,11 @@ def plan_show(source: str, pc: PlanContext) -> Plan:
     cur.expect_word("SHOW")
     full = cur.accept_word("FULL")
     extended = cur.accept_word("EXTENDED")
-    full = cur.accept_word("FULL") or full
-    scope = cur.accept_any("GLOBAL", "SESSION", "LOCAL") or "SESSION"
-    scope = "GLOBAL" if scope == "GLOBAL" else "SESSION"
+    full = full or cur.accept_word("FULL")
+    scoped = None if full or extended else cur.accept_any("GLOBAL", "SESSION", "LOCAL")
+    scope = "GLOBAL" if scoped == "GLOBAL" else "SESSION"
+    if (full or extended or scoped) and not cur.peek_any(*(_SCOPED if scoped else _WIDENED)):
+        raise cur.syntax_error()
     if cur.accept_word("CREATE"):
         return tables.plan_show_create(cur, pc)
     if cur.accept_word("COUNT"):
@@ -71,8 +76,6 @@ def plan_show(source: str, pc: PlanContext) -> Plan:
         return tables.plan_index(cur, pc)
     if cur.accept_word("PROCESSLIST"):
         return _processlist(cur, pc, full)
-    if extended:
-        raise cur.syntax_error()
     raise cur.syntax_error()
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random
 from typing import Any
 
@@ -9,7 +10,9 @@ import duckdb
 import pytest
 
 from aurora_mysql.engine.fetched import fetched
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.session import constants as c
+from aurora_mysql.session.binary_encoding import column_encoder
 from aurora_mysql.session.results import ColumnsPlan
 from aurora_mysql.sql.functions import registry
 from aurora_mysql.sql.query.packed_binary import pack_structs, row_struct
@@ -51,10 +54,10 @@ MOMENTS += ["9999-12-31 23:59:59.999999", "2000-03-01 00:00:00.000001", "1900-01
 DAYS = [-720162, -720162 + 2 * 32 + 3, 2932896 + 100_000 + 2024 * 13 * 32 + 15]
 ZERO = [f"date_add(DATE '1970-01-01', INTERVAL ({day}) DAY)" for day in DAYS]
 CASES: list[tuple[str, int, list[str], dict[str, int]]] = [
-    ("BIGINT", c.TYPE_TINY, INTEGERS, {}),
+    ("BIGINT", c.TYPE_TINY, ["0", "-1", "127", "-128"], {}),
     ("BIGINT", c.TYPE_TINY, ["0", "255"], {"flags": c.FLAG_UNSIGNED}),
-    ("BIGINT", c.TYPE_SHORT, [*INTEGERS, "32767", "-32768", "65535"], {}),
-    ("BIGINT", c.TYPE_LONG, [*INTEGERS, "2147483647", "-2147483648", "4294967295"], {}),
+    ("BIGINT", c.TYPE_SHORT, [*INTEGERS, "32767", "-32768"], {}),
+    ("BIGINT", c.TYPE_LONG, [*INTEGERS, "2147483647", "-2147483648"], {}),
     ("BIGINT", c.TYPE_LONGLONG, [*INTEGERS, "9223372036854775807", "-9223372036854775808"], {}),
     ("UBIGINT", c.TYPE_LONGLONG, ["0", "18446744073709551615"], {"flags": c.FLAG_UNSIGNED}),
     ("BOOLEAN", c.TYPE_LONGLONG, ["true", "false"], {}),
@@ -105,3 +108,9 @@ def test_what_it_does_not_know(duck: Any) -> None:
         assert row_struct([ResultColumn("v", code)], [kind]) is None
     with pytest.raises(OverflowError):
         both_ways(duck, "SELECT 256::BIGINT AS c1", [ResultColumn("v", c.TYPE_TINY)])
+
+
+@pytest.mark.parametrize(("code", "value"), [(c.TYPE_LONGLONG, 2**63), (c.TYPE_TINY, 200), (c.TYPE_DOUBLE, math.inf)])
+def test_no_number_is_sent_as_another(code: int, value: float) -> None:
+    with pytest.raises(MySQLError, match="1690"):
+        column_encoder(ResultColumn("a", code, 63, 0, 0), "utf-8")(value)

@@ -1,0 +1,84 @@
+"""The golden cases answer as recorded on every way that they can go; random statements and histories answer alike."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+
+from tests.rig import golden
+from tests.rig.observation import Observation
+from tests.rig.ways.comparison import KINDS, differing_history, differing_statements, history_of, unlike
+from tests.rig.ways.sessions import WAYS, Way, open_ways, with_parameters
+from tests.support.cluster import Cluster
+
+#: As first texts they run in test_cases.
+FURTHER = list(WAYS)[1:]
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with closing(Cluster(tmp_path_factory.mktemp("ways"), readers=1)) as found:
+        found.start()
+        found.wait_all_available()
+        yield found
+        found.assert_clean_logs()
+
+
+@pytest.fixture
+def ways(cluster: Cluster) -> Iterator[dict[str, Way]]:
+    with ExitStack() as stack:
+        yield open_ways(cluster, stack)
+
+
+@pytest.mark.parametrize("path", golden.themes(), ids=golden.theme_name)
+@pytest.mark.parametrize("name", FURTHER)
+def test_as_recorded(cluster: Cluster, name: str, path: Path) -> None:
+    with closing(WAYS[name](cluster)) as way:
+        cases = [case for case in golden.cases(path) if not way.is_like_text(case.statement.sql)]
+        answers = golden.answers(way, path, [case.statement for case in cases])
+        way.renew()
+        way.run(f"DROP DATABASE {golden.database_name(path)}")
+    wrong = [
+        f"{case.statement.sql}\n    {found[0].short()}"
+        for case, answer in zip(cases, answers, strict=True)
+        if case.statement.case and not case.known and (found := golden.wrong(case, answer))
+    ]
+    assert not wrong, "\n".join(wrong)
+
+
+def test_random_statements(ways: dict[str, Way]) -> None:
+    assert not [found for seed in range(3) for found in differing_statements(ways, seed, 50)]
+    assert all(way.taken > 100 for way in ways.values())
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_random_histories(cluster: Cluster, ways: dict[str, Way], kind: str) -> None:
+    assert not list(differing_history(cluster, ways, history_of(1, 30, kind)))
+    assert all(way.taken for way in ways.values())
+
+
+def test_a_difference_is_noticed() -> None:
+    def answer(value: str) -> Observation:
+        return Observation(columns=[["a", 3, 11, 0, 0, 63, ""]], rows=[[value]])
+
+    assert not unlike(answer("1"), answer("1"), "SELECT a FROM t")
+    assert unlike(answer("1"), answer("2"), "SELECT a FROM t")
+    assert unlike(Observation(error=1815), Observation(error=1815), "SELECT a FROM t")
+
+
+@pytest.mark.parametrize(
+    ("sql", "marked", "values"),
+    [
+        (
+            "SELECT 1 = 1 FROM t WHERE a IN (2, 'x') LIMIT 3",
+            "SELECT 1 = 1 FROM t WHERE a IN (?, ?) LIMIT ?",
+            [2, "x", 3],
+        ),
+        ("INSERT INTO t VALUES (1, f(2)), (3, 4 + 5)", "INSERT INTO t VALUES (?, f(2)), (?, 4 + 5)", [1, 3]),
+    ],
+)
+def test_where_parameters_stand(sql: str, marked: str, values: list[object]) -> None:
+    assert with_parameters(sql) == (marked, values)

@@ -1,0 +1,121 @@
+"""Good statements with a slip each: a word is dropped, doubled, swapped with the next or taken from another statement.
+
+What the reference refuses must not run here, and what both run must come to the same.
+"""
+
+from __future__ import annotations
+
+import json
+import random
+import re
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from tests.rig.case_file import read
+from tests.rig.differences import unexplained
+from tests.rig.observation import Observation
+from tests.rig.servers import Session
+
+ROOT = Path(__file__).parents[1] / "golden" / "mutations"
+#: The reference's answers to the first slips of seed 1.
+RECORDED = ROOT / "answers.jsonl"
+
+_WORD = re.compile(r"[xb]?'[^']*'(?:@'[^']*')?|`[^`]*`|@@\w+\.\w+|\d+\.\d+(?:e\d)?|[\w@]+\(?|<=>|[<>:]=|<>|<<|\S")
+_QUERIES = ("SELECT", "(", "WITH")
+#: Statements that change nothing but rows and the session.
+_OF_ROWS = (*_QUERIES, "INSERT", "REPLACE", "UPDATE", "DELETE")
+_OF_SESSION = (
+    "DO", "CALL", "SET", "START", "BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "LOCK", "UNLOCK", "PREPARE", "SHOW",
+    "DESCRIBE", "EXPLAIN", "ANALYZE", "CHECK", "FLUSH",
+)  # fmt: skip
+_INTERNAL = (1105, 1815)
+
+
+def slips(seed: int) -> Iterator[str]:
+    """The good statements, then ever new ones with a slip."""
+    dice = random.Random(seed)
+    seen = [statement.sql for statement in read(ROOT / "statements.sql") if statement.case]
+    yield from seen
+    good = [_WORD.findall(sql) for sql in seen]
+    # A parenthesis that touches its function's name is a word of its own, but stays there.
+    good = [
+        [part for word in words for part in ((word[:-1], "\b(") if word[1:].endswith("(") else (word,))]
+        for words in good
+    ]
+    every = [word for words in good for word in words]
+    said = set(seen)
+    while True:
+        words = list(dice.choices(good, [len(words) for words in good])[0])
+        at, slip = dice.randrange(len(words)), dice.randrange(4)
+        other = dice.choice(every)
+        words[at : at + 2] = (
+            words[at + 1 : at + 2],
+            [words[at], *words[at : at + 2]],
+            words[at : at + 2][::-1],
+            [other, *words[at + dice.randrange(2) : at + 2]],
+        )[slip]
+        sql = " ".join(words).replace(" \b", "").replace("\b", "").replace(" . ", ".")
+        if sql not in said:
+            said.add(sql)
+            yield sql
+
+
+class Trials:
+    """Runs every statement on the same tables, in the same kind of session."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._accounts = self._account_names()
+        self._make()
+
+    def _account_names(self) -> set[tuple[str, ...]]:
+        return {tuple(row) for row in self._session.run("SELECT user, host FROM mysql.user").rows}
+
+    def _make(self) -> None:
+        self._session.prepare("slips")
+        for user, host in self._account_names() - self._accounts:
+            is_role = self._session.mariadb and not host
+            self._session.run(f"DROP ROLE `{user}`" if is_role else f"DROP USER `{user}`@`{host}`")
+        for statement in read(ROOT / "statements.sql"):
+            if not statement.case and (error := self._session.run(statement.sql).error):
+                raise RuntimeError(f"{statement.sql}: error {error}")
+
+    def answer(self, sql: str) -> Observation:
+        """Without what only describes it; of other statements than those about rows, only whether it ran."""
+        session = self._session
+        if sql.startswith(_OF_ROWS):
+            session.run("BEGIN")
+            found = session.run(sql)
+            if not (found.error or sql.startswith(_QUERIES)):
+                found.rows = session.run("SELECT * FROM pets ORDER BY id").rows
+                found.columns = []
+            session.run("ROLLBACK")
+            if "@" in sql:
+                session.enter("slips")
+            return found
+        found = session.run(sql)
+        if not found.error:
+            session.enter("slips") if sql.startswith(_OF_SESSION) else self._make()
+        return Observation(error=found.error)
+
+
+@cache
+def _explained() -> list[dict[str, Any]]:
+    return list(json.loads((ROOT / "explained.json").read_text()))
+
+
+def fault(sql: str, ours: Observation, theirs: Observation) -> str:
+    """What is wrong with our answer, '' if nothing."""
+    if ours.error:
+        return f"error {ours.error}" if ours.error in _INTERNAL else ""
+    if any(rule["error"] == theirs.error and re.search(rule["statement"], sql) for rule in _explained()):
+        return ""
+    if theirs.error:
+        return f"runs, but the reference gives {theirs.error}"
+    if ours.columns == [] and ours.rows != theirs.rows:
+        return f"leaves {ours.rows}, the reference {theirs.rows}"
+    if ours.columns:
+        return "; ".join(str(d) for d in unexplained(ours, theirs, sql) if d.what in ("rows", "column count"))
+    return ""

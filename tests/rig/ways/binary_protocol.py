@@ -1,0 +1,110 @@
+"""A statement that is prepared and executed in the protocol, with its rows written as the text protocol has them."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from decimal import Decimal
+from typing import Any
+
+import pymysql
+from pymysql.constants import COMMAND, FIELD_TYPE, FLAG
+from pymysql.protocol import EOFPacketWrapper, FieldDescriptorPacket, OKPacketWrapper
+
+from tests.rig.observation import LOST, LostConnection, Observation, described, note_warnings, shown
+
+Parameter = int | Decimal | str
+
+_INTEGER_BYTES = {
+    FIELD_TYPE.TINY: 1, FIELD_TYPE.SHORT: 2, FIELD_TYPE.YEAR: 2, FIELD_TYPE.INT24: 4, FIELD_TYPE.LONG: 4,
+    FIELD_TYPE.LONGLONG: 8,
+}  # fmt: skip
+_FLOATS = {FIELD_TYPE.FLOAT: ("<f", ".6g"), FIELD_TYPE.DOUBLE: ("<d", "")}
+#: A column's decimals where there is no fixed number of them.
+_ANY_DECIMALS = 31
+
+
+def observe_prepared(connection: Any, sql: str, parameters: Sequence[Parameter], *, times: int = 1) -> Observation:
+    """The last answer of so many executions; of a CALL, its first result. Raises LostConnection."""
+    try:
+        number = _prepare(connection, sql)
+        try:
+            for _ in range(times):
+                found, has_warnings = _execute(connection, number, parameters)
+        finally:
+            connection._execute_command(COMMAND.COM_STMT_CLOSE, number)
+    except pymysql.MySQLError as error:
+        if error.args[0] in LOST:
+            raise LostConnection(sql) from error
+        return Observation(error=error.args[0])
+    if has_warnings:
+        note_warnings(connection, found)
+    return found
+
+
+def _prepare(connection: Any, sql: str) -> bytes:
+    connection._execute_command(COMMAND.COM_STMT_PREPARE, sql)
+    _, number, *counts = connection._read_packet().read_struct("<B4sHH")
+    for _ in range(sum(count + 1 for count in counts if count)):
+        connection._read_packet()
+    return number
+
+
+def _execute(connection: Any, number: bytes, parameters: Sequence[Parameter]) -> tuple[Observation, bool]:
+    payload = number + struct.pack("<BI", 0, 1)
+    if parameters:
+        kinds, values = zip(*map(_bound, parameters), strict=True)
+        payload += bytes((len(parameters) + 7) // 8) + b"\1" + struct.pack(f"<{len(kinds)}H", *kinds) + b"".join(values)
+    connection._execute_command(COMMAND.COM_STMT_EXECUTE, payload)
+    found, end = _result(connection)
+    has_warnings = end.warning_count > 0
+    while end.has_next:
+        _, end = _result(connection)
+    connection.server_status = end.server_status
+    return found, has_warnings
+
+
+def _bound(value: Parameter) -> tuple[int, bytes]:
+    if isinstance(value, int):
+        return FIELD_TYPE.LONGLONG, struct.pack("<q", value)
+    kind, text = (FIELD_TYPE.VAR_STRING, value) if isinstance(value, str) else (FIELD_TYPE.NEWDECIMAL, f"{value:f}")
+    return kind, pymysql.connections._lenenc_int(len(text.encode())) + text.encode()
+
+
+def _result(connection: Any) -> tuple[Observation, Any]:
+    first = connection._read_packet()
+    if first.is_ok_packet():
+        end = OKPacketWrapper(first)
+        return Observation(affected=end.affected_rows, insert_id=end.insert_id), end
+    fields = [connection._read_packet(FieldDescriptorPacket) for _ in range(first.read_length_encoded_integer())]
+    connection._read_packet()
+    found = Observation(columns=[described(field) for field in fields])
+    while not (packet := connection._read_packet()).is_eof_packet():
+        packet.advance(1)
+        nulls = int.from_bytes(packet.read((len(fields) + 9) // 8), "little") >> 2
+        found.rows.append([None if nulls >> at & 1 else _value(packet, field) for at, field in enumerate(fields)])
+    return found, EOFPacketWrapper(packet)
+
+
+def _value(packet: Any, field: Any) -> str | None:
+    kind, width = field.type_code, field.length if field.flags & FLAG.ZEROFILL else 0
+    if kind in _INTEGER_BYTES:
+        whole = int.from_bytes(packet.read(_INTEGER_BYTES[kind]), "little", signed=not field.flags & FLAG.UNSIGNED)
+        return str(whole).zfill(width)
+    if kind in _FLOATS:
+        layout, digits = _FLOATS[kind]
+        (number,) = packet.read_struct(layout)
+        return format(number, f".{field.scale}f" if field.scale < _ANY_DECIMALS else digits).zfill(width)
+    data = packet.read_length_coded_string()
+    if kind == FIELD_TYPE.TIME:
+        negative, days, hours, *rest = struct.unpack("<BIBBBI", data.ljust(12, b"\0"))
+        return "-" * negative + _clock(days * 24 + hours, *rest, field.scale)
+    if kind in (FIELD_TYPE.DATE, FIELD_TYPE.DATETIME, FIELD_TYPE.TIMESTAMP):
+        year, month, day, *rest = struct.unpack("<HBBBBBI", data.ljust(11, b"\0"))
+        date = f"{year:04}-{month:02}-{day:02}"
+        return date if kind == FIELD_TYPE.DATE else f"{date} {_clock(*rest, field.scale)}"
+    return shown(data)
+
+
+def _clock(hours: int, minutes: int, seconds: int, microseconds: int, decimals: int) -> str:
+    return f"{hours:02}:{minutes:02}:{seconds:02}" + (f".{microseconds:06}"[: decimals + 1] if decimals else "")

@@ -1,0 +1,99 @@
+"""Random statements and histories through every way, each way beside the first: no other server is needed."""
+
+from __future__ import annotations
+
+import random
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from aurora_mysql.cluster.data_dir import DataDir
+from aurora_mysql.cluster.table_comparison import verified
+from tests.rig.differences import Difference, differences
+from tests.rig.generator import Generator
+from tests.rig.histories import History
+from tests.rig.observation import Observation
+from tests.rig.partition_histories import PartitionHistory
+from tests.rig.program_histories import ProgramHistory
+from tests.rig.view_histories import ViewHistory
+from tests.rig.ways.sessions import Way
+from tests.support.cluster import PASSWORD, Cluster
+
+KINDS = {"tables": History, "views": ViewHistory, "programs": ProgramHistory, "partitions": PartitionHistory}
+_INTERNAL = (1105, 1815)
+#: Which of texts that a collation has for equal stands for them all is open.
+_CHOOSES = re.compile(r"\b(MIN|MAX|DISTINCT|GROUP BY|UNION(?! ALL))\b")
+#: How often a history says an earlier change again, which then is a known text.
+_AGAIN = 0.25
+#: Its tables are read after so many statements.
+_READ_EVERY = 10
+
+
+def unlike(found: Observation, first: Observation, sql: str) -> list[Difference]:
+    """In what a way's answer is not that of the first way."""
+    if found.error in _INTERNAL:
+        return [Difference("error", found.error, first.error)]
+    if found.error and first.error:
+        return []  # of several faults, either may be told
+    if _CHOOSES.search(sql):
+        found, first = _folded(found), _folded(first)
+    return [d for d in differences(found, first, sql) if d.what != "warning"]
+
+
+def _folded(answer: Observation) -> Observation:
+    return replace(answer, rows=[[value and value.lower().rstrip() for value in row] for row in answer.rows])
+
+
+def differing_statements(ways: Mapping[str, Way], seed: int, count: int, *, focus: str = "") -> Iterator[str]:
+    """What differs among `count` queries over the tables of a seed."""
+    generator = Generator(seed, focus=focus)
+    setup = generator.setup()
+    first, *others = ways.values()
+    for way in others:
+        way.renew()  # a transaction would hold up what is dropped
+    first.prepare("ways")
+    for way in others:
+        way.enter("ways")
+    for sql in setup:
+        for way in ways.values() if sql.startswith("SET") else (first,):
+            assert not way.run(sql).error, sql
+    for _ in range(count):
+        sql = generator.statement().text()
+        answers = {name: way.run(sql) for name, way in ways.items()}
+        expected = next(iter(answers.values()))
+        for name, answer in answers.items():
+            if found := unlike(answer, expected, sql):
+                yield f"seed {seed}, {name}: {sql}\n    {found[0].short()}"
+                break
+
+
+def history_of(seed: int, length: int, kind: str = "") -> list[str]:
+    """Its statements, with reads of all that there is between them and at the end."""
+    history, dice = KINDS[kind or list(KINDS)[seed % len(KINDS)]](seed), random.Random(seed)
+    steps: list[str] = []
+    changes: list[str] = []
+    for number, sql in enumerate(history.statements(length), 1):
+        steps.append(sql)
+        if re.match("INSERT|REPLACE|UPDATE|DELETE", sql):
+            changes += [sql, sql]
+        if changes and dice.random() < _AGAIN:
+            steps += [dice.choice(changes[-6:])] * 2
+        if changes and not number % _READ_EVERY:
+            steps += history.reads()
+    return [*steps, *history.reads()]
+
+
+def differing_history(cluster: Cluster, ways: Mapping[str, Way], steps: Sequence[str]) -> Iterator[str]:
+    """For each way, the first of `steps` that differs; and what `aurora-mysql verify` finds at its end."""
+    expected: list[Observation] = []
+    for name, way in ways.items():
+        way.prepare("ways")
+        answers = [way.run(sql) for sql in steps]
+        way.renew()
+        expected = expected or answers
+        for number, (sql, answer, first) in enumerate(zip(steps, answers, expected, strict=True)):
+            if found := unlike(answer, first, sql):
+                yield f"{name}, statement {number}: {sql}\n    {found[0].short()}"
+                break
+        for table, findings in verified(DataDir(cluster.data_dir), "admin", PASSWORD, ["ways"]):
+            yield from (f"{name}, {table}: {finding}" for finding in findings)

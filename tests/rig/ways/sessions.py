@@ -1,0 +1,282 @@
+"""Sessions that send their statements one way each, as far as a statement can go that way."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from decimal import Decimal
+
+from pymysql.constants import SERVER_STATUS
+
+from aurora_mysql.cluster.data_dir import DataDir
+from aurora_mysql.cluster.status_document import ask_instance
+from tests.rig.observation import Observation
+from tests.rig.servers import Session
+from tests.rig.ways.binary_protocol import Parameter, observe_prepared
+from tests.rig.ways.effects import Effects, looks_back, words_of
+from tests.support.cluster import PASSWORD, Cluster, wait_for
+
+#: A text is known the second time, and has a shortcut the third.
+_TIMES = 3
+_NOT_PREPARABLE = 1295
+#: A query of literals and MySQL's own functions, which are written in capitals.
+_WITHOUT_ROWS = re.compile(r"SELECT (?!.*(\bFROM\b|\b[a-z]\w*\())", re.DOTALL)
+
+
+@dataclass(frozen=True, slots=True)
+class _Table:
+    """`columns` can be written; `numbered` is the one with AUTO_INCREMENT, or ''."""
+
+    columns: str
+    key: str
+    numbered: str
+    has_triggers: bool
+
+
+class Way(Session):
+    """Texts as they are: memory answers wherever it can, DuckDB the rest. `taken` counts the statements that went the
+    class's own way."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster.address(), "admin", PASSWORD)
+        self.taken = 0
+        self._begin()
+
+    def renew(self) -> None:
+        super().renew()
+        self._begin()
+
+    def _begin(self) -> None:
+        """The connection is new."""
+        self._effects = Effects()
+        self._tables: dict[str, _Table] | None = None
+
+    def run(self, sql: str) -> Observation:
+        found = self._send(sql)
+        self._effects.note(sql)
+        if re.match(r"\s*(CREATE|ALTER|DROP|RENAME|USE)\b", sql, re.IGNORECASE):
+            self._tables = None
+        return found
+
+    def is_like_text(self, sql: str) -> bool:
+        """Whether it changes nothing, and this way is none of its own for it."""
+        return False
+
+    def _send(self, sql: str) -> Observation:
+        self.taken += 1
+        return self._plainly(sql)
+
+    def _plainly(self, sql: str) -> Observation:
+        return super().run(sql)
+
+    @property
+    def _commits_each(self) -> bool:
+        status = self.connection.server_status
+        return bool(
+            status & SERVER_STATUS.SERVER_STATUS_AUTOCOMMIT and not status & SERVER_STATUS.SERVER_STATUS_IN_TRANS
+        )
+
+    def _all_tables(self) -> dict[str, _Table]:
+        """Those of the current database that are stored, by name."""
+        if self._tables is None:
+            triggered = {row[2] for row in self._plainly("SHOW TRIGGERS").rows}
+            self._tables = {}
+            for name, kind in self._plainly("SHOW FULL TABLES").rows:
+                if kind == "BASE TABLE":
+                    rows = self._plainly(f"SHOW COLUMNS FROM `{name}`").rows
+                    self._tables[name] = _Table(
+                        ", ".join(f"`{row[0]}`" for row in rows if not row[5].endswith(" GENERATED")),
+                        ", ".join(f"`{row[0]}`" for row in rows if row[3] == "PRI"),
+                        next((row[0] for row in rows if "auto_increment" in row[5]), ""),
+                        name in triggered,
+                    )
+        return self._tables
+
+
+class Known(Way):
+    """Reads are said several times. Writes are rehearsed and rolled back first, where that uses up no numbers."""
+
+    def _send(self, sql: str) -> Observation:
+        if self._effects.only_reads(sql):
+            self.taken += 1
+            for _ in range(_TIMES - 1):
+                self._plainly(sql)
+        elif self._effects.only_writes_rows(sql) and self._commits_each and self._leaves_no_trace(sql):
+            self.taken += 1
+            for _ in range(_TIMES - 1):
+                for step in ("BEGIN", sql, "ROLLBACK"):
+                    self._plainly(step)
+        return self._plainly(sql)
+
+    def _leaves_no_trace(self, sql: str) -> bool:
+        tables, words = self._all_tables(), words_of(sql)
+        if self._effects.temporary & words or any(table.has_triggers for table in tables.values()):
+            return False
+        named = [table for name, table in tables.items() if name.lower() in words]
+        if words & {"insert", "replace"}:
+            return bool(named) and not any(table.numbered for table in named)
+        return not any(table.numbered.lower() in words_of(sql.upper().partition("WHERE")[0]) for table in named)
+
+
+_PIECE = re.compile(r"'(?:[^'\\]|\\.|'')*'|\"(?:[^\"\\]|\\.)*\"|`[^`]*`|/\*.*?\*/|[\w.@$]+|[<>=!]+|\S", re.DOTALL)
+_LITERAL = re.compile(r"(\d{1,18})|(\d+\.\d+)|'([ -&(-\[\]-~]*)'")
+_COMPARISONS = frozenset(("=", "<", ">", "<=", ">=", "<>", "!=", "<=>", "LIKE", "BETWEEN", "LIMIT"))
+_BEHIND_VALUES = frozenset(("", ",", ")", "AND", "OR", "WHERE", "ORDER", "LIMIT", "FOR"))
+
+
+def with_parameters(sql: str) -> tuple[str, list[Parameter]]:
+    """`sql` with marks where applications have them: for what is compared, assigned, listed behind IN and inserted.
+    Select lists stay, since their texts head the columns, and so does all that is grouped."""
+    pieces = list(_PIECE.finditer(sql))
+    words = ["", *(piece[0].upper() for piece in pieces), ""]
+    parts, values, done, is_open = [], list[Parameter](), 0, False
+    lists: list[bool] = []
+    for piece, before, word, behind in zip(pieces, words, words[1:], words[2:], strict=False):
+        if word == "(":
+            lists.append(before in ("IN", "VALUES") or (before == "," and not lists and "VALUES" in words))
+        elif word == ")" and lists:
+            lists.pop()
+        elif word in ("SELECT", "GROUP", "ORDER", "WHERE", "SET", "VALUES", "LIMIT") and not lists:
+            is_open = word not in ("SELECT", "GROUP", "ORDER") and words[1] not in ("VALUES", "WITH")
+        literal = _LITERAL.fullmatch(piece[0])
+        is_value = before in _COMPARISONS or (before in ("(", ",") and lists[-1:] == [True])
+        if literal and is_open and is_value and behind in _BEHIND_VALUES:
+            values.append(int(literal[1]) if literal[1] else Decimal(literal[2]) if literal[2] else literal[3])
+            parts += [sql[done : piece.start()], "?"]
+            done = piece.end()
+    return "".join((*parts, sql[done:])), values
+
+
+class Prepared(Way):
+    """In the binary protocol, with parameters; reads are executed twice."""
+
+    def _send(self, sql: str) -> Observation:
+        if looks_back(sql):
+            return self._plainly(sql)
+        reads = self._effects.only_reads(sql)
+        text, values = with_parameters(sql) if reads or self._effects.only_writes_rows(sql) else (sql, [])
+        found = observe_prepared(self.connection, text, values, times=2 if reads else 1)
+        if found.error == _NOT_PREPARABLE:
+            return self._plainly(sql)
+        self.taken += 1
+        return found
+
+
+class _OfRows(Way):
+    """A way that is about where rows are."""
+
+    def is_like_text(self, sql: str) -> bool:
+        return self._effects.only_reads(sql) and _WITHOUT_ROWS.match(sql) is not None
+
+
+class AmongOwnRows(_OfRows):
+    """In a transaction that has written every other row of the statement's tables anew, as it was."""
+
+    def _begin(self) -> None:
+        super()._begin()
+        #: The tables that were written in the transaction; None without one of ours.
+        self._written: set[str] | None = None
+
+    def _send(self, sql: str) -> Observation:
+        if self._effects.only_reads(sql) or self._effects.only_writes_rows(sql):
+            if self._written is None and self._commits_each:
+                self._plainly("BEGIN")
+                self._written = set()
+            if self._written is not None:
+                self.taken += self._write_tables_of(sql)
+        elif self._written is not None and not looks_back(sql):
+            self._plainly("COMMIT")
+            self._written = None
+        return self._plainly(sql)
+
+    def _write_tables_of(self, sql: str) -> bool:
+        """Whether it names one that is written."""
+        assert self._written is not None
+        words = words_of(sql) - self._effects.temporary
+        named = {
+            name: table
+            for name, table in self._all_tables().items()
+            if name.lower() in words and table.key and not table.has_triggers
+        }
+        for name in sorted(named.keys() - self._written):
+            table = named[name]
+            self._written.add(name)
+            rows = f"SELECT {table.columns}, ROW_NUMBER() OVER (ORDER BY {table.key}) AS place_ FROM `{name}`"
+            ((checks, mode),) = self._plainly("SELECT @@foreign_key_checks, @@sql_mode").rows
+            self._plainly("SET foreign_key_checks = 0, sql_mode = 'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO'")
+            again = f"REPLACE INTO `{name}` ({table.columns}) SELECT {table.columns} FROM ({rows}) q WHERE place_ % 2"
+            self._plainly(again)  # refused where the session may only read, or a CHECK came after the rows
+            self._plainly(f"SET foreign_key_checks = {checks}, sql_mode = '{mode}'")
+        return bool(named)
+
+
+_OF_THIS_SESSION = re.compile(r"@|\b(FOR (UPDATE|SHARE)|LOCK IN|CONNECTION_ID|\w+_schema\.)", re.IGNORECASE)
+_SETTING = re.compile(r"\s*(USE\b|SET\b(?!.*\b(GLOBAL|PERSIST|PASSWORD|autocommit|DEFAULT ROLE)\b))", re.IGNORECASE)
+
+
+class OnReader(_OfRows):
+    """Reads of what is committed go to a reader that has it, and has the session's settings."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._reader = Session(cluster.address("reader"), "admin", PASSWORD)
+        self._directory = DataDir(cluster.data_dir)
+        self._instances = [name for name in cluster.endpoints if name.startswith("instance")]
+        super().__init__(cluster)
+
+    def _begin(self) -> None:
+        super()._begin()
+        self._reader.renew()
+        self._is_level = self._was_there = self._holds_tables = False
+
+    def _send(self, sql: str) -> Observation:
+        if looks_back(sql) and self._was_there and self._effects.only_reads(re.sub(r"(?i)\w+_(count|rows)\b", "", sql)):
+            return self._reader.run(sql)
+        if looks_back(sql) and self._was_there and sql.upper().startswith("SHOW"):
+            return self._reader.run(sql)
+        only_here = _OF_THIS_SESSION.search(sql) or self._effects.temporary & words_of(sql) or self._holds_tables
+        self._was_there = self._effects.only_reads(sql) and self._commits_each and not only_here
+        if self._was_there:
+            self.taken += 1
+            return self._there(sql)
+        if verb := re.match(r"\s*(UN)?LOCK\b", sql, re.IGNORECASE):
+            self._holds_tables = not verb[1]
+        found = self._plainly(sql)
+        self._is_level = False
+        if _SETTING.match(sql) and not found.error:
+            self._there(sql)
+        return found
+
+    def _there(self, sql: str) -> Observation:
+        if not self._is_level:
+            wait_for(lambda: len(set(map(self._visible_lsn, self._instances))) == 1, 60, "the reader", every_s=0.001)
+            self._is_level = True
+        return self._reader.run(sql)
+
+    def _visible_lsn(self, instance: str) -> int:
+        return int(asyncio.run(ask_instance(self._directory, instance, "status"))["visible_lsn"])
+
+    def close(self) -> None:
+        self._reader.close()
+        super().close()
+
+
+class ThroughDuckDb(Way):
+    """With the plans of memory switched off."""
+
+    def _begin(self) -> None:
+        super()._begin()
+        assert not self._plainly("SET aurora_memory_plans = OFF").error
+
+
+#: The first one is what the others are compared with.
+WAYS: dict[str, type[Way]] = {
+    "text": Way, "known": Known, "prepared": Prepared, "own_rows": AmongOwnRows, "reader": OnReader,
+    "duckdb": ThroughDuckDb,
+}  # fmt: skip
+
+
+def open_ways(cluster: Cluster, stack: ExitStack) -> dict[str, Way]:
+    """A session of each way, on a cluster with a reader."""
+    return {name: stack.enter_context(closing(way(cluster))) for name, way in WAYS.items()}
