@@ -106,11 +106,14 @@ class Generator:
             out += before + "\0"
         return Node(kind, out + rest, children)
 
+    def value(self) -> Node:
+        """One expression over a row of t."""
+        return self.fill(*self.random.choice(self.focus), 1) if self.focus else self.expression("any", 2)
+
     def statement(self) -> Node:
         """One statement; its children are the expressions in it."""
         if self.focus:
-            child = self.fill(*self.random.choice(self.focus), 1)
-            return Node("select", "SELECT id, \0 FROM t ORDER BY id", [child])
+            return Node("select", "SELECT id, \0 FROM t ORDER BY id", [self.value()])
         form = self.random.random()
         if form < 0.42:
             return self._select(self.random.randint(1, 3))

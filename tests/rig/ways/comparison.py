@@ -97,3 +97,39 @@ def differing_history(cluster: Cluster, ways: Mapping[str, Way], steps: Sequence
                 break
         for table, findings in verified(DataDir(cluster.data_dir), "admin", PASSWORD, ["ways"]):
             yield from (f"{name}, {table}: {finding}" for finding in findings)
+
+
+#: Ways of an expression into the column `o` of rows 3 and 8: with all rows, by key, of an upsert, beside another table.
+_WRITES = (
+    ("UPDATE t SET o = {e}",),
+    ("UPDATE t SET o = {e} WHERE id = 3", "UPDATE t SET o = {e} WHERE id = 8"),
+    ("UPDATE t SET o = NULL, o = IFNULL(o, 0), o = {e} WHERE id IN (3, 8)",),
+    ("INSERT INTO t (id) VALUES (3), (8) ON DUPLICATE KEY UPDATE o = {e}",),
+    ("UPDATE t, (SELECT 1 AS one) other SET o = {e}",),
+)
+
+
+def differing_values(way: Way, seed: int, count: int, *, focus: str = "") -> Iterator[str]:
+    """What differs among `count` expressions as they are written to rows, beside what INSERT ... SELECT stores."""
+    generator = Generator(seed, focus=focus)
+    way.prepare("ways")
+    more = ("DELETE FROM t WHERE id NOT IN (3, 8)", "ALTER TABLE t ADD o TEXT", "CREATE TABLE v (id INT, o TEXT)")
+    for sql in (*generator.setup(), *more, "SET sql_mode = ''"):
+        assert not way.run(sql).error, sql
+
+    def stored(table: str, *statements: str) -> Observation:
+        way.run("BEGIN")
+        failed = [answer for sql in statements if (answer := way.run(sql)).error]
+        found = way.run(f"SELECT o FROM {table} ORDER BY id")
+        way.run("ROLLBACK")
+        return failed[0] if failed else found
+
+    for _ in range(count):
+        expression = generator.value().text()
+        first = stored("v", f"INSERT INTO v SELECT id, {expression} FROM t")
+        for writes in _WRITES:
+            statements = [sql.replace("{e}", expression) for sql in writes]
+            answer = stored("t", *statements)
+            if found := [d for d in unlike(answer, first, "") if d.what in ("rows", "error")]:
+                yield f"seed {seed}: {statements[0]}\n    {found[0].short()}"
+                break
