@@ -9,7 +9,7 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.dml.client_bytes import assign_bytes, inserting_bytes
+from aurora_mysql.sql.dml.client_bytes import inserting_bytes, mark_latin1
 from aurora_mysql.sql.dml.export import is_export, plan_export
 from aurora_mysql.sql.dml.read_target import refuse_read_target
 from aurora_mysql.sql.fingerprint import Shape
@@ -42,6 +42,8 @@ def plan_shaped(shape: Shape, statement: Statement, pc: PlanContext) -> Plan:
         return plan_export(statement, pc)
     tree, fixed = parse_shape(shape, statement.text)
     pc.baked |= fixed
+    if pc.speaks_latin1:
+        mark_latin1(tree)
     pc.reordered = shape.tail_params > 0
     pc.stores = statement.pieces[-1] == STORED_VALUE
     if tree.meta.get("ignore"):
@@ -76,8 +78,6 @@ def _plan_tree(tree: exp.Expression, statement: Statement, pc: PlanContext) -> P
         if name != "insert" and pc.ctx.variables.get("sql_safe_updates"):
             refuse_whole_table(tree, pc)
         planner = {"insert": plan_insert, "update": plan_update, "delete": plan_delete}[name]
-        if pc.speaks_latin1:
-            assign_bytes(tree, pc)
         plan = planner(tree, pc)
         plan = plan if write is None else write.finish(plan, pc)
         return inserting_bytes(plan) if pc.speaks_latin1 else plan

@@ -15,6 +15,7 @@ class ResultColumn:
 
     `type_code` is the protocol's field type (MYSQL_TYPE_*), `collation_id` 63 for binary and numbers,
     `length_bytes` the display length, `flags` the protocol's column flags (NOT_NULL 1, PRI_KEY 2, ...).
+    `in_latin1` is not sent: a binary column that stores these texts gets such bytes.
     """
 
     name: str
@@ -27,6 +28,7 @@ class ResultColumn:
     table: str = ""
     org_table: str = ""
     schema: str = ""
+    in_latin1: bool = False
 
 
 #: Room in front of each packed row, for its packet's header.

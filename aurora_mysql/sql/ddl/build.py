@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from decimal import Decimal
 
 from aurora_mysql.catalog.charsets import CHARSETS, resolve
 from aurora_mysql.catalog.model import (
@@ -133,7 +134,7 @@ def _canonical_default(column: Column, text: str) -> str:
     token = tokenize(text.lstrip("-"))[0]
     value = token.value
     if text.startswith("-"):
-        value = -value
+        value = value.copy_negate() if isinstance(value, Decimal) and value else -value
     problems: list[int] = []
     try:
         # Whether the mode allows a zero date is asked of the columns that a statement defines (`refuse_zero_defaults`).

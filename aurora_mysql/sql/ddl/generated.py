@@ -18,6 +18,7 @@ from aurora_mysql.sql.ddl.fill import in_memory
 from aurora_mysql.sql.ddl.plan import Run
 from aurora_mysql.sql.functions.temporal import zone
 from aurora_mysql.sql.plan import PlanContext
+from aurora_mysql.sql.query.column_values import for_column
 from aurora_mysql.sql.query.sources import session_zone
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.rights import Needs
@@ -40,8 +41,11 @@ def _numbered(table: Table) -> Table:
     return dataclasses.replace(table, columns=columns, indexes=indexes, foreign_keys=(), checks=())
 
 
-async def evaluate(run: Run, table: Table, rows: Sequence[Row], expressions: Sequence[str]) -> list[tuple[Value, ...]]:
-    """The values of `expressions` (source text) for every row of `rows`, which are storage rows of `table`."""
+async def evaluate(
+    run: Run, table: Table, rows: Sequence[Row], expressions: Sequence[str], targets: Sequence[Column] = ()
+) -> list[tuple[Value, ...]]:
+    """The values of `expressions` (source text) for every row of `rows`, which are storage rows of `table`; as the
+    columns `targets` are to get them."""
     from aurora_mysql.redo.record import TableChange
     from aurora_mysql.sql.parse import parse_one_mysql
     from aurora_mysql.sql.query import bind_sources, translate_select
@@ -54,7 +58,10 @@ async def evaluate(run: Run, table: Table, rows: Sequence[Row], expressions: Seq
         catalog = Catalog(tables={(memory.table.database, memory.table.name): memory.table})
         sql = f"SELECT {', '.join(expressions)} FROM `{name}` ORDER BY `{_NUMBER}`"
         pc = PlanContext(catalog, memory.table.database, ctx, engine, run.services, sql, needs=Needs())
-        select = translate_select(parse_one_mysql(sql, []), pc)
+        query = parse_one_mysql(sql, [])
+        for item, target in zip(list(query.expressions), targets, strict=False):
+            item.replace(for_column(item, target, table))
+        select = translate_select(query, pc)
         transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
         try:
             values = bind_sources(select.sources, ctx, None, [])
@@ -74,7 +81,7 @@ async def fill_generated(run: Run, table: Table, rows: Sequence[Row]) -> list[Ro
     for position in generated_columns(table):
         column = table.columns[position]
         assert column.generated is not None, "only generated columns are asked for"
-        values = await evaluate(run, table, [tuple(row) for row in done], [column.generated])
+        values = await evaluate(run, table, [tuple(row) for row in done], [column.generated], [column])
         convert = converter(
             column, strict=run.strict, zone=zone(session_zone(run.ctx)), table=table.name, dates=run.dates
         )

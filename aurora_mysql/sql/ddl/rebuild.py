@@ -177,7 +177,7 @@ class Rebuild:
         run, new = self._run, self._altered.table
         for position in self._expression_defaults:
             column = new.columns[position]
-            values = await evaluate(run, new, rows, [column.default or "NULL"])
+            values = await evaluate(run, new, rows, [column.default or "NULL"], [column])
             convert = converter(column, strict=run.strict, zone=zone_named(self._zone), dates=run.dates)
             rows = [
                 (*row[:position], None if value is None else convert(value, number, run.ctx.warn), *row[position + 1 :])

@@ -13,8 +13,9 @@ from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.engine.waiting import Turn
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.dml.insert import InsertPlan
-from aurora_mysql.sql.plan import Plan, PlanContext
+from aurora_mysql.sql.plan import Plan
 from aurora_mysql.sql.query import types
+from aurora_mysql.sql.query.column_values import IN_LATIN1
 from aurora_mysql.sql.result import Result, Value
 
 
@@ -22,16 +23,11 @@ def _is_binary(column: Column | None) -> bool:
     return column is not None and types.of_column(column.type).kind == "binary"
 
 
-def assign_bytes(tree: exp.Expression, pc: PlanContext) -> None:
-    """Put hexadecimal literals for such strings in the assignments of an UPDATE, or behind ON DUPLICATE KEY."""
-    nodes = [node for node in tree.find_all(exp.Table) if node.parent_select is None]
-    tables = {node.alias_or_name: pc.catalog.table(node.db or pc.database, node.name) for node in nodes}
-    for assignment in (tree.args.get("conflict") or tree).expressions:
-        name, value = assignment.this, assignment.expression
-        owners = [table for alias, table in tables.items() if table and name.text("table") in ("", alias)]
-        if value.is_string and any(_is_binary(table.column(name.name)) for table in owners):
-            pc.bake(value)
-            value.replace(exp.HexString(this=value.this.encode(LATIN1, "replace").hex()))
+def mark_latin1(tree: exp.Expression) -> None:
+    """Note that its texts are the client's, unlike those of views and definitions that come into it."""
+    for node in tree.find_all(exp.Literal):
+        if node.is_string and "param" in node.meta:
+            node.meta[IN_LATIN1] = True
 
 
 def inserting_bytes(plan: Plan) -> Plan:

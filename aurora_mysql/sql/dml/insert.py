@@ -24,6 +24,7 @@ from aurora_mysql.sql.dml.selected_values import adapted, adapting
 from aurora_mysql.sql.dml.table_writer import TableWriter, generated_error, is_strict
 from aurora_mysql.sql.plan import Plan, PlanContext, Write, context_now
 from aurora_mysql.sql.query import plan_select, resolve_table
+from aurora_mysql.sql.query.column_values import for_column
 from aurora_mysql.sql.query.from_clause import partition_condition
 from aurora_mysql.sql.query.parentheses import unwrap
 from aurora_mysql.sql.query.select_plan import SelectPlan
@@ -67,6 +68,7 @@ def plan_insert(ast: exp.Expression, pc: PlanContext) -> Plan:
         for number, row in enumerate(rows, start=1):
             if len(row) != len(plan.targets):
                 raise mysql_error(1136, number)
+        rows = [[_for_column(*pair) for pair in zip(row, plan.targets, strict=True)] for row in rows]
         plan.params_per_row, plan.tail_params = ast.meta.get("params_per_row", 0), ast.meta.get("tail_params", 0)
         plan.rows = [[_source(node, table, pc) for node in row] for row in rows]
         if plan.writer.generated:
@@ -122,6 +124,11 @@ def _columns(table: Table, names: list[str] | None) -> list[Column]:
     return found
 
 
+def _for_column(node: exp.Expression, column: Column) -> exp.Expression:
+    """A literal stays one: rows of them are never looked at."""
+    return node if isinstance(node, exp.Literal) else for_column(node, column)
+
+
 def _source(node: exp.Expression, table: Table, pc: PlanContext) -> Any:
     if isinstance(node, exp.Literal) and node.meta.get("param") is not None:
         return int(node.meta["param"])
@@ -153,7 +160,7 @@ def _assignment(
     column = table.column(name.name)
     if column is None or column.name == HIDDEN_KEY:
         raise mysql_error(1054, name.name, "field list")
-    expression = None if is_default(value) else RowExpression(value, both, pc)
+    expression = None if is_default(value) else RowExpression(for_column(value, column, both), both, pc)
     return table.position[column.name.lower()], expression
 
 

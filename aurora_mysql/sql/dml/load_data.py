@@ -29,6 +29,7 @@ from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.parse import parse_one_mysql
 from aurora_mysql.sql.plan import Plan, PlanContext
 from aurora_mysql.sql.query import resolve_table
+from aurora_mysql.sql.query.column_values import for_column
 from aurora_mysql.sql.result import LocalInfile, Ok, Result, ResultColumn, Value
 
 #: Bytes of a server's file that are read at once.
@@ -426,6 +427,6 @@ def _expressions(load: _Load, pc: PlanContext) -> list[RowExpression | None]:
         return node
 
     return [
-        None if is_default(value) else RowExpression(value.transform(variable), seen, pc)
-        for _, value in load.assignments
+        None if is_default(value) else RowExpression(for_column(value.transform(variable), column, seen), seen, pc)
+        for column, value in load.assignments
     ]

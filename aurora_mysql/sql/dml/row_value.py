@@ -26,6 +26,7 @@ from aurora_mysql.sql.dml.alike_rows import with_literals
 from aurora_mysql.sql.dml.values_together import assigns, values_together
 from aurora_mysql.sql.plan import PlanContext, context_now
 from aurora_mysql.sql.query import plan_select, translate_select, types
+from aurora_mysql.sql.query.column_values import of_column
 from aurora_mysql.sql.query.functions_session import with_defaults
 from aurora_mysql.sql.query.functions_temporal import ZERO_DATE_FUNCTION
 from aurora_mysql.sql.query.memory.row_expression import Doubt, RowFunction, compile_row_part
@@ -173,7 +174,8 @@ def _query_of(node: exp.Expression, table: Table, row: Sequence[Any], ctx: Sessi
     used = {c.name.lower() for c in node.find_all(exp.Column)}
     columns = [(c, v) for c, v in zip(table.columns, row, strict=False) if c.name.lower() in used]
     if columns:
-        inner = exp.Select(expressions=[exp.alias_(_literal(c, v, ctx), c.name, quoted=True) for c, v in columns])
+        given = [(c.name, of_column(_literal(c, v, ctx), c.type)) for c, v in columns]
+        inner = exp.Select(expressions=[exp.alias_(value, name, quoted=True) for name, value in given])
         query = query.from_(inner.subquery(table.name, copy=False), copy=False)
     return query
 
@@ -210,7 +212,7 @@ def _plain(node: exp.Expression) -> exp.Expression:
 
 
 def _literal(column: Column, value: Value, ctx: SessionContext) -> exp.Expression:
-    """`value` as an expression of the column's type."""
+    """The column's `value` as a constant."""
     if value is None:
         return exp.Null()
     if isinstance(value, dt.datetime):
@@ -230,7 +232,7 @@ def _literal(column: Column, value: Value, ctx: SessionContext) -> exp.Expressio
         return _cast(value, "JSON") if column.type.name == "json" else exp.Literal.string(value)
     if isinstance(value, Decimal) and is_wide(column.type):
         value = in_scale(value, column.type.scale or 0)
-    text = bound(abs(value))[2]
+    text = bound(value.copy_abs() if isinstance(value, Decimal) else abs(value))[2]
     number = exp.Literal.number(text)
     negative = value < 0 if isinstance(value, int | float | Decimal) else False
     return exp.Neg(this=number) if negative else number

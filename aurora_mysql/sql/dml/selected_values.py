@@ -7,26 +7,35 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Callable, Mapping, Sequence
+from decimal import Decimal
 from functools import partial
 
+from aurora_mysql.catalog.latin1 import LATIN1
 from aurora_mysql.catalog.model import Catalog, Column
-from aurora_mysql.catalog.value_text import format_datetime, format_time
+from aurora_mysql.catalog.value_text import format_datetime, format_time, to_text
+from aurora_mysql.catalog.wide_decimal import SCALE
 from aurora_mysql.engine.keys import INTEGER_TYPES
+from aurora_mysql.sql.functions.numeric import my_fstr
+from aurora_mysql.sql.query.types import MAX_DIGITS, of_column
 from aurora_mysql.sql.result import ResultColumn, Value
+from aurora_mysql.sql.result_types import ZEROFILL
 
 Adapt = Callable[[Value], Value]
 
 _TEXTS = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext")
 _NUMBERS = INTEGER_TYPES | {"decimal", "float", "double"}
-_TIMESTAMP, _TIME, _DATETIME = 7, 11, 12  # type codes of the protocol
+_FLOAT, _TIMESTAMP, _TIME, _DATETIME, _YEAR, _DECIMAL = 4, 7, 11, 12, 13, 246  # type codes of the protocol
 
 
 def adapting(given: Sequence[ResultColumn], targets: Sequence[Column], catalog: Catalog) -> dict[int, Adapt]:
     """What is to be done to the values of a query's columns before `targets` store them, by position."""
     found: dict[int, Adapt] = {}
     for at, (column, target) in enumerate(zip(given, targets, strict=False)):
-        if target.type.name in _TEXTS and column.type_code in (_TIMESTAMP, _TIME, _DATETIME) and column.decimals <= 6:
-            found[at] = partial(_as_text, column.decimals)
+        is_binary = of_column(target.type).kind == "binary"
+        if (is_binary or target.type.name in _TEXTS) and (written := _writing(column)) is not None:
+            found[at] = written
+        elif is_binary and column.in_latin1:
+            found[at] = _latin1_bytes
         elif target.type.name in _NUMBERS and column.org_table:
             table = catalog.table(column.schema, column.org_table)
             source = None if table is None else next((c for c in table.columns if c.name == column.org_name), None)
@@ -43,10 +52,35 @@ def adapted(rows: Sequence[Sequence[Value]], adapt: Mapping[int, Adapt]) -> Sequ
     return [[adapt[at](value) if at in adapt else value for at, value in enumerate(row)] for row in rows]
 
 
+def _writing(column: ResultColumn) -> Adapt | None:
+    """What makes texts of its values, where they alone don't tell how."""
+    if column.type_code in (_TIMESTAMP, _TIME, _DATETIME) and column.decimals <= 6:
+        return partial(_as_text, column.decimals)
+    if column.type_code == _DECIMAL and column.length_bytes > MAX_DIGITS:
+        return partial(_without_spare_zeros, column.decimals)
+    if column.type_code == _FLOAT:
+        return lambda value: None if value is None else my_fstr(value)
+    if column.flags & ZEROFILL and column.type_code != _YEAR:
+        return lambda value: None if value is None else to_text(value).zfill(column.length_bytes)
+    return None
+
+
 def _as_text(digits: int, value: Value) -> Value:
     if isinstance(value, dt.datetime):
         return format_datetime(value, digits)
     return format_time(value, digits) if isinstance(value, dt.timedelta) else value
+
+
+def _without_spare_zeros(decimals: int, value: Value) -> Value:
+    """A wide decimal comes with all the decimals that there can be."""
+    if not isinstance(value, Decimal) or value.as_tuple().exponent != -SCALE:
+        return value
+    whole, _, fraction = f"{value:f}".partition(".")
+    return f"{whole}.{fraction.rstrip('0').ljust(decimals, '0')}".rstrip(".")
+
+
+def _latin1_bytes(value: Value) -> Value:
+    return value.encode(LATIN1, "replace") if isinstance(value, str) else value
 
 
 def _enum_number(values: Sequence[str], value: Value) -> Value:

@@ -21,6 +21,7 @@ from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.dml.row_value import RowExpression
 from aurora_mysql.sql.functions.temporal import zone
 from aurora_mysql.sql.plan import PlanContext
+from aurora_mysql.sql.query.column_values import for_column
 from aurora_mysql.sql.query.literals import written_bytes
 from aurora_mysql.sql.query.memory.row_expression import Doubt, RowFunction
 from aurora_mysql.sql.query.sources import local, session_zone, statement_time
@@ -82,13 +83,14 @@ class TableWriter:
             if "COLUMNS" not in table.partitioning.method:
                 self.partition_value = RowExpression(_expression(table.partitioning.expression), table, pc)
         self.generated = [
-            (position, RowExpression(_expression(column.generated), table, pc))
+            (position, RowExpression(for_column(_expression(column.generated), column, table), table, pc))
             for position, column in enumerate(self.columns)
             if column.generated is not None
         ]
         for column in self.columns:
             if column.default is not None and column.default_is_expr:
-                self._default_expressions[column.name] = RowExpression(_expression(column.default), table, pc)
+                default = for_column(_expression(column.default), column, table)
+                self._default_expressions[column.name] = RowExpression(default, table, pc)
             elif column.default is not None:
                 self._defaults[column.name] = _default_literal(column)
 

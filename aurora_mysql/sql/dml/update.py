@@ -38,6 +38,7 @@ from aurora_mysql.sql.query import (
     translate_rows_query,
 )
 from aurora_mysql.sql.query.assignments import Step, StepMaker, assigned_names
+from aurora_mysql.sql.query.column_values import for_column
 from aurora_mysql.sql.query.from_clause import named, partition_condition
 from aurora_mysql.sql.query.lock_ranges import SearchedRanges
 from aurora_mysql.sql.query.memory.key_access import Access
@@ -326,6 +327,7 @@ def plan_update(ast: exp.Expression, pc: PlanContext, *, certain: bool = False, 
             assignment.default = True
         else:
             target.writer.refuse_generated(column)
+            value = for_column(value, column, table if single else None)
             if (single and not in_query) or isinstance(value, exp.HexString | exp.BitString):
                 plain = _unqualified(value, source.alias_or_name)
                 assignment.fast = compile_row_expression(plain, table, pc)

@@ -125,7 +125,9 @@ class Expressions(Reading, ABC):
 
     def _operand(self) -> None:
         symbol = self.symbol
-        if symbol in _ATOMS:
+        if is_word(symbol) and self.ahead() == ".":
+            self._named()
+        elif symbol in _ATOMS:
             self.step()
         elif symbol == TEXT:
             self._texts()
@@ -146,9 +148,13 @@ class Expressions(Reading, ABC):
             if not self.takes_any((BYTES, PARAMETER)):
                 self._texts()
         elif not self.takes_any(BARE_FUNCTIONS):
-            self.path()
-            if self.symbol == "(":
-                self.enclosed(self.expression, or_none=True)
+            self._named()
+
+    def _named(self) -> None:
+        """A column, or the call of a stored function."""
+        self.path()
+        if self.symbol == "(":
+            self.enclosed(self.expression, or_none=True)
 
     def _texts(self) -> None:
         while self.symbol == TEXT:

@@ -178,7 +178,7 @@ def as_shown(e: Ex) -> Ex:
 def blob(e: Ex) -> str:
     """As bytes, in the character set of the text."""
     charset = (e.t.collation or "").split("_")[0] if e.t.kind == "string" else ""
-    if charset == "latin1" or (e.t.in_latin1 and not charset):
+    if e.t.is_latin1:
         return f"my_latin1_bytes({e.sql})"
     if charset in WIDE_CODECS:
         return f"my_ucs_bytes({e.sql}, '{WIDE_CODECS[charset]}')"

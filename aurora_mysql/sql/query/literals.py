@@ -16,6 +16,7 @@ from aurora_mysql.sql.functions.temporal_text import fraction_digits, read_datet
 from aurora_mysql.sql.query import types, wide_decimals
 from aurora_mysql.sql.query.builder import Builder
 from aurora_mysql.sql.query.casts import in_charset
+from aurora_mysql.sql.query.column_values import IN_LATIN1
 from aurora_mysql.sql.query.expression import Ex, blob_literal, text_literal
 from aurora_mysql.sql.query.scope import Scope
 from aurora_mysql.sql.query.types import T
@@ -36,7 +37,7 @@ def literal(tr: Translator, node: exp.Literal, _: Scope) -> Ex:
     if tr.b.baking and index is not None:
         tr.b.pc.baked.add(index)
     if node.is_string:
-        t = T("string", in_latin1=True) if tr.b.pc.speaks_latin1 and index is not None else types.STRING
+        t = T("string", in_latin1=True) if IN_LATIN1 in node.meta else types.STRING
         if index is None and len(raw) > _LONGEST_WRITTEN_BYTES and not tr.b.baking:
             return Ex(f"CAST({tr.b.param(lambda ctx, tx: raw)} AS VARCHAR)", t, value=raw)
         if index is None or tr.b.baking:

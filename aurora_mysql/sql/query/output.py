@@ -50,6 +50,11 @@ class OutputColumn:
 
     def definition(self) -> ResultColumn:
         """Its definition in the protocol."""
+        found = self._definition()
+        found.in_latin1 = self.t.is_latin1
+        return found
+
+    def _definition(self) -> ResultColumn:
         if self.shown is not None:
             flags = self.shown.flags & ~NOT_NULL if self.nullable else self.shown.flags
             return replace(self.shown, name=self.name, flags=flags)

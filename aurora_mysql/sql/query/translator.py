@@ -13,7 +13,16 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.dialect import TYPED_LITERAL
 from aurora_mysql.sql.grammar.words import BARE_FUNCTIONS
 from aurora_mysql.sql.plan_cache import digits
-from aurora_mysql.sql.query import aggregates, listed, literals, long_conditions, operators, predicates, types
+from aurora_mysql.sql.query import (
+    aggregates,
+    column_values,
+    listed,
+    literals,
+    long_conditions,
+    operators,
+    predicates,
+    types,
+)
 from aurora_mysql.sql.query.builder import Builder, subtracts_signed
 from aurora_mysql.sql.query.casts import cast
 from aurora_mysql.sql.query.collation_mix import check_mix, in_collation
@@ -379,6 +388,8 @@ class Translator:
             return self.selects.exists(unwrap(node.expressions[0]), scope)
         if listed.has_list(self, node):
             return listed.call(self, node, scope)
+        if column_values.is_own(node):
+            return column_values.called(node, self.expr(node.expressions[0], scope))
         if name in RAW_FUNCTIONS:
             return RAW_FUNCTIONS[name](self, node.expressions, scope)
         if name not in FUNCTIONS:

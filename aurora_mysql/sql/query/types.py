@@ -63,6 +63,10 @@ class T:
         return self.kind in ("string", "binary", "json")
 
     @property
+    def is_latin1(self) -> bool:
+        return self.kind == "string" and (self.collation.startswith("latin1") if self.collation else self.in_latin1)
+
+    @property
     def is_year(self) -> bool:
         return self.declared is not None and self.declared.name == "year"
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -42,6 +43,7 @@ from aurora_mysql.sql.statement import Statement, query_for_value
 
 #: Rows that a cursor may hold; a bound on what one session keeps in memory.
 _CURSOR_ROWS = 1_000_000
+_CLOCK_WITH_DIGITS = re.compile(r"(NOW|SYSDATE|TIME|TIMESTAMP)\s*\(\s*[1-6]\s*\)", re.IGNORECASE)
 
 
 class _Jumped(Exception):
@@ -289,12 +291,21 @@ class Interpreter:
             self.assign(name, value)
 
     async def _assign(self, node: Assign) -> None:
-        value = await self.value(node.value)
+        value = await self.value(f"CONCAT({node.value}\n)" if self._may_lose_digits(node) else node.value)
         if node.row:
             assert self._rows is not None
             await self._rows.set_new(node.name, value)
         else:
             self.assign(node.name, value)
+
+    def _may_lose_digits(self, node: Assign) -> bool:
+        """Whether a text may get a moment or a time with decimals, whose value doesn't tell how many."""
+        target, _ = self._named((node.row.lower(), node.name.lower()))
+        if target is None or target.charset is None:
+            return False
+        kinds = (self._named(name)[0] for name in names_in(node.value, False))
+        has_some = any(kind is not None and kind.scale and "time" in kind.name for kind in kinds)
+        return has_some or _CLOCK_WITH_DIGITS.search(node.value) is not None
 
     # --- variables and expressions -----------------------------------------------------------------------------
 
@@ -314,12 +325,14 @@ class Interpreter:
                 return scope.variables[name]
         return None
 
-    def _lookup(self, name: str) -> tuple[bool, Value]:
-        variable = self.variable(name)
-        return (False, None) if variable is None else (True, variable.value)
+    def _of_row(self, row: str, column: str) -> tuple[ColumnType | None, Value]:
+        assert self._rows is not None
+        return self._rows.kind(row, column), self._rows.get(row, column)
 
     def _bound(self, statement: Statement) -> Statement:
-        return with_values(statement, self._lookup, None if self._rows is None else self._rows.get)
+        return with_values(
+            statement, lambda name: self._named(("", name)), None if self._rows is None else self._of_row
+        )
 
     async def value(self, source: str) -> Value:
         """The value of an expression. Raises 1242 and whatever it does."""

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from collections.abc import Callable
 from functools import lru_cache
 
+from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.catalog.value_text import format_datetime, format_time
 from aurora_mysql.sql.grammar.words import SELECT_MODIFIERS, words
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statement import Statement, bound
@@ -32,9 +35,11 @@ _BEHIND_ITEMS = words("FROM WHERE GROUP HAVING ORDER LIMIT UNION EXCEPT INTERSEC
 ROWS = ("new", "old")
 _HEADED = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE", "INSERT", "REPLACE", "UPDATE", "DELETE"))
 
-#: Gives (found, value) of a name, and of (row, column).
-Lookup = Callable[[str], tuple[bool, Value]]
-RowLookup = Callable[[str, str], Value]
+_COMPARES = words("= <=> <> != < <= > >= LIKE")
+
+#: Gives the type and the value of a name, and of (row, column); no type of a name that is no variable's.
+Lookup = Callable[[str], tuple[ColumnType | None, Value]]
+RowLookup = Callable[[str, str], tuple[ColumnType | None, Value]]
 
 
 def with_values(statement: Statement, variable: Lookup, row_column: RowLookup | None) -> Statement:
@@ -47,7 +52,8 @@ def with_values(statement: Statement, variable: Lookup, row_column: RowLookup | 
     texts = list(pieces)
     literals = dict(statement.literals)
     gone: set[int] = set()
-    named: set[int] = set()
+    #: What stands before and behind a value.
+    around: dict[int, tuple[list[str], list[str]]] = {}
     key = tuple(pieces)
     places, items = _value_places(statement.verb, key), _whole_items(key)
     for at, piece in enumerate(pieces):
@@ -57,29 +63,58 @@ def with_values(statement: Statement, variable: Lookup, row_column: RowLookup | 
         following = pieces[at + 1] if at + 1 < len(pieces) else ""
         before = pieces[at - 1].upper() if at else ""
         if following == "." and name in ROWS and row_column is not None and before != ".":
-            value = row_column(name, pieces[at + 2].strip("`"))
+            declared, value = row_column(name, pieces[at + 2].strip("`"))
             gone |= {at + 1, at + 2}
         elif following in ("(", ".") or at not in places:
             continue
         else:
-            found, value = variable(name)
-            if not found:
+            declared, value = variable(name)
+            if declared is None:
                 continue
-            if at in items:
-                named.add(at)
-        kind, bound_value, texts[at] = bound(value)
+        if declared is not None and isinstance(value, str) and _minds_case(declared) and not _is_sought(statement, at):
+            charset, collation = f"`{declared.charset}`", f"`{declared.collation}`"
+            around[at] = ["(", "CONVERT", "("], ["USING", charset, ")", "COLLATE", collation, ")"]
+        if at in items and following != ".":
+            around.setdefault(at, ([], []))[1].extend(("AS", f"`{piece.strip('`')}`"))
+        kind, bound_value, texts[at] = bound(_with_digits(value, declared))
         if kind:
             literals[at] = (kind, bound_value)
-    if gone or named:
+    if gone or around:
         given, texts, values, literals = texts, [], literals, {}
         for at, piece in enumerate(given):
+            first, last = around.get(at, ((), ()))
+            texts += first
             if at in values:
                 literals[len(texts)] = values[at]
             if at not in gone:
-                texts += [piece, "AS", f"`{pieces[at].strip('`')}`"] if at in named else [piece]
+                texts += [piece, *last]
     # Statements whose literals are lifted keep their text, for headings; the others are parsed from it.
     text = statement.text if statement.verb in _HEADED or texts == pieces else " ".join(texts)
     return Statement(text, texts, literals, statement.verb, statement.param_count)
+
+
+def _with_digits(value: Value, declared: ColumnType | None) -> Value:
+    """A moment or a time as its type writes it."""
+    if declared is None or not declared.scale:
+        return value
+    if isinstance(value, dt.datetime):
+        return format_datetime(value, declared.scale)
+    return format_time(value, declared.scale) if isinstance(value, dt.timedelta) else value
+
+
+def _minds_case(declared: ColumnType) -> bool:
+    """Unlike a literal, which has the connection's collation."""
+    return declared.charset is not None and (declared.collation or "").endswith(("_bin", "_cs"))
+
+
+def _is_sought(statement: Statement, at: int) -> bool:
+    """Whether the name at `at` may be compared with a table's column, or assigned to one. The column's collation counts
+    then, so that its key finds the rows."""
+    pieces = statement.pieces
+    if statement.verb == "SELECT" and not any(piece.upper() == "FROM" for piece in pieces):
+        return False
+    behind = at + 3 if pieces[at + 1 : at + 2] == ["."] else at + 1
+    return any(piece.upper() in _COMPARES for piece in (pieces[at - 1], *pieces[behind : behind + 1]))
 
 
 @lru_cache(maxsize=4096)

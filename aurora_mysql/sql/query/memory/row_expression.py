@@ -22,7 +22,7 @@ from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.grammar.words import words
 from aurora_mysql.sql.parse import LISTED
 from aurora_mysql.sql.plan import PlanContext
-from aurora_mysql.sql.query import types
+from aurora_mysql.sql.query import column_values, types
 from aurora_mysql.sql.query.builder import subtracts_signed
 from aurora_mysql.sql.query.expression import CONNECTION_COLLATION
 from aurora_mysql.sql.query.literals import given_bytes
@@ -46,6 +46,7 @@ from aurora_mysql.sql.query.memory.computed import (
     combined,
     in_common_type,
     number_of,
+    text_of,
     truth_of,
     with_value,
 )
@@ -538,7 +539,20 @@ def _integer_division(c: RowCompiler, node: exp.Binary) -> Part:
     return changed(part, types.INT, divide)
 
 
+def _for_column(c: RowCompiler, node: exp.Expression, target: str) -> Part:
+    part = c.compile(node)
+    if target == "binary" and c.pc.speaks_latin1:
+        raise Beyond
+    if not column_values.changes(part.t, target):
+        return part
+    if not part.t.temporal:
+        raise Beyond
+    return text_of(part)
+
+
 def _call(c: RowCompiler, node: exp.Anonymous) -> Part:
+    if (target := column_values.target_of(node)) is not None:
+        return _for_column(c, node.expressions[0], target)
     name = str(node.this).lower()
     special, make = _SPECIAL.get(name), _CALLS.get(name)
     if c.calls >= _DEEPEST or (special is None and make is None):

@@ -49,6 +49,7 @@ SET SESSION binlog_format = 'STATEMENT';
 SELECT COUNT(*) FROM information_schema.innodb_metrics WHERE type = 'none' AND comment = 'none';
 SELECT COUNT(*) FROM performance_schema.file_summary_by_event_name WHERE sum_number_of_bytes_read < 0;
 CREATE TABLE days (day DATE, user INT, power INT AS (user + DAY(day)), CHECK (user > 0));
+DROP VIEW lost;
 SELECT CONCAT(c) FROM shape WHERE t = 'days' ORDER BY p;
 CREATE TABLE reserved (range INT);
 CREATE TABLE days2 LIKE days days;

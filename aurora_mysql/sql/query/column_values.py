@@ -1,0 +1,79 @@
+"""Values between columns and expressions. Python's values don't tell all of their types: a moment has no number of
+digits, a text no character set. So what needs the type is done within the expression, by two calls of our own."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import Column, ColumnType, Table
+from aurora_mysql.sql.query import types
+from aurora_mysql.sql.query.expression import Ex, blob, cast_to, number, text
+from aurora_mysql.sql.query.types import T
+
+#: In the meta of a text that a client in latin1 has written.
+IN_LATIN1 = "in_latin1"
+#: In that of the calls: the type that the value has, and the kind of column that it goes to.
+_OF_COLUMN, _FOR_COLUMN = "of_column", "for_column"
+_AS_THEY_ARE = (exp.Literal, exp.Null, exp.Boolean, exp.HexString, exp.BitString, exp.Var, exp.PropertyEQ)
+
+
+def _call(node: exp.Expression, name: str, told: object) -> exp.Expression:
+    made = exp.Anonymous(this=f"_{name}", expressions=[node.copy()])
+    made.meta[name] = told
+    return made
+
+
+def of_column(node: exp.Expression, kind: ColumnType) -> exp.Expression:
+    """The constant `node` as a column of this type has it."""
+    return _call(node, _OF_COLUMN, kind)
+
+
+def for_column(node: exp.Expression, column: Column, table: Table | None = None) -> exp.Expression:
+    """`node` as `column` is to get it. Its names are those of `table`, if it is known whose they are."""
+    target = types.of_column(column.type).kind
+    if target == "binary" and IN_LATIN1 in node.meta:
+        return _call(node, _FOR_COLUMN, target)
+    if isinstance(node, _AS_THEY_ARE) or node.name.upper() in ("DEFAULT", "LAST_INSERT_ID"):
+        return node
+    source = table.column(node.name) if table is not None and isinstance(node, exp.Column) else None
+    if source is not None:
+        is_needed = changes(types.of_column(source.type), target)
+    else:
+        is_needed = target in ("string", "binary") or (target in types.NUMERIC and isinstance(node, exp.Column))
+    return _call(node, _FOR_COLUMN, target) if is_needed else node
+
+
+def changes(t: T, target: str) -> bool:
+    """Whether a column of the kind `target` gets something else of a value than its Python value says."""
+    if target in types.NUMERIC:
+        return t.declared is not None and t.declared.name in ("enum", "set")
+    if target == "binary" and t.kind == "string":
+        return t.is_latin1
+    shown_otherwise = t.kind in ("wide", "float") or (t.declared is not None and t.declared.zerofill)
+    return target in ("string", "binary") and (shown_otherwise or (t.temporal and t.scale > 0))
+
+
+def target_of(node: exp.Expression) -> str | None:
+    """The kind of column, if `node` is what :func:`for_column` made."""
+    return node.meta.get(_FOR_COLUMN)
+
+
+def is_own(node: exp.Expression) -> bool:
+    """Whether `node` is one of the two calls, and not a client's of a function with its name."""
+    return _OF_COLUMN in node.meta or _FOR_COLUMN in node.meta
+
+
+def called(node: exp.Expression, e: Ex) -> Ex:
+    """What one of them makes of its argument."""
+    target = target_of(node)
+    if target is None:
+        t = replace(types.of_column(node.meta[_OF_COLUMN]), odd=e.t.kind == "string")
+        sql = cast_to(e, t)
+        return Ex(f"CAST({sql} AS FLOAT)" if t.kind == "float" else sql, replace(t, zero=t.zero and 2))
+    if not changes(e.t, target):
+        return e
+    if target in types.NUMERIC:
+        return number(e)
+    return Ex(blob(e), types.BINARY) if e.t.kind == "string" else Ex(text(e), types.STRING)
