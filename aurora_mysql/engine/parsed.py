@@ -6,7 +6,7 @@ import datetime as dt
 import re
 import threading
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from decimal import Decimal
 from typing import Any
 
@@ -68,10 +68,7 @@ def ready(connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]
         duckdb.Error: DuckDB can't parse it.
     """
     if list in map(type, params):
-        params = [
-            _listed(value) if type(value) is list and f"CAST(${number} AS BIGINT[])" in sql else value
-            for number, value in enumerate(params, 1)
-        ]
+        params = [_listed(value, sql, at) if type(value) is list else value for at, value in enumerate(params, 1)]
     if len(sql) <= _LONGEST:
         return parsed(connection, sql), list(params)
     written = [_written(value) for value in params]
@@ -84,10 +81,20 @@ def ready(connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]
     return f"FROM query({_quoted(_PLACES.sub(place, sql))})", []
 
 
-def _listed(numbers: list[int]) -> str:
-    """As a text that DuckDB casts by itself: it keeps the interpreter while it takes a list's items one by one."""
-    slices = [",".join(map(str, numbers[at : at + _SLICE_ITEMS])) for at in range(0, len(numbers), _SLICE_ITEMS)]
+def _listed(items: list[Any], sql: str, number: int) -> Any:
+    """The parameter `number` as a text, where DuckDB casts it by itself: it keeps the interpreter while it takes a
+    list's items one by one."""
+    written: Callable[[Any], str] = str
+    if f"CAST(${number} AS VARCHAR[])" in sql and None not in items:
+        written = _in_list
+    elif f"CAST(${number} AS BIGINT[])" not in sql:
+        return items
+    slices = [",".join(map(written, items[at : at + _SLICE_ITEMS])) for at in range(0, len(items), _SLICE_ITEMS)]
     return f"[{','.join(slices)}]"
+
+
+def _in_list(text: str) -> str:
+    return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'"
 
 
 def _written(value: Any) -> str | None:

@@ -53,7 +53,7 @@ async def locked_rows(
         rows: Sequence[Row] | None = None if access is None else await access.rows(ctx, tx, params, latest=True)
         if rows is None:
             try:
-                relations = materialise(query.relations, ctx, services)
+                relations = await materialise(query.relations, ctx, services)
                 many = as_columns and not query.stored and await _may_be_many(query.targets[0].table, tx)
                 read = tx.query_columns if many else tx.query
                 find = partial(read, query.sql, tables=query.tables, latest=True, relations=relations)

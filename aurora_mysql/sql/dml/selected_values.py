@@ -16,7 +16,7 @@ from aurora_mysql.catalog.value_text import format_datetime, format_time, to_tex
 from aurora_mysql.catalog.wide_decimal import SCALE
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.sql.functions.numeric import my_fstr
-from aurora_mysql.sql.query.types import MAX_DIGITS, of_column
+from aurora_mysql.sql.query.types import of_column
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.result_types import ZEROFILL
 
@@ -56,7 +56,7 @@ def _writing(column: ResultColumn) -> Adapt | None:
     """What makes texts of its values, where they alone don't tell how."""
     if column.type_code in (_TIMESTAMP, _TIME, _DATETIME) and column.decimals <= 6:
         return partial(_as_text, column.decimals)
-    if column.type_code == _DECIMAL and column.length_bytes > MAX_DIGITS:
+    if column.type_code == _DECIMAL:
         return partial(_without_spare_zeros, column.decimals)
     if column.type_code == _FLOAT:
         return lambda value: None if value is None else my_fstr(value)

@@ -195,7 +195,7 @@ class UpdatePlan:
                 plan = None  # Python computes what the query can't
             if isinstance(plan, UpdatePlan) and plan.by_columns is not None and plan.query is not None:
                 query, services = plan.query, self._services
-                relations = materialise(query.relations, ctx, services)
+                relations = await materialise(query.relations, ctx, services)
                 values = Rounds(query, ctx, tx, services).bind(params)
                 try:
                     again = await tx.query_columns(

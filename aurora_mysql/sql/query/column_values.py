@@ -33,7 +33,8 @@ def of_column(node: exp.Expression, kind: ColumnType) -> exp.Expression:
 def for_column(node: exp.Expression, column: Column, table: Table | None = None) -> exp.Expression:
     """`node` as `column` is to get it. Its names are those of `table`, if it is known whose they are."""
     target = types.of_column(column.type).kind
-    if target == "binary" and IN_LATIN1 in node.meta:
+    is_wide = isinstance(node, exp.Literal) and not node.is_string and len(node.this) > types.MAX_DIGITS
+    if is_wide or (target == "binary" and IN_LATIN1 in node.meta):
         return _call(node, _FOR_COLUMN, target)
     if isinstance(node, _AS_THEY_ARE) or node.name.upper() in ("DEFAULT", "LAST_INSERT_ID"):
         return node

@@ -114,7 +114,7 @@ class ExplainPlan:
         self, select: SelectSql, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
     ) -> str:
         values = bind_sources(select.sources, ctx, tx, params)
-        relations = materialise(select.relations, ctx, self.services)
+        relations = await materialise(select.relations, ctx, self.services)
 
         async def explained(option: str) -> str:
             found = await tx.query(

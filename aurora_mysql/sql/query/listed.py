@@ -64,9 +64,11 @@ def _compared(tr: Translator, e: Ex, literal: exp.Expression) -> tuple[str, str]
     convert: Callable[[Any], Any] = list
     if (e.t.integral or _is_short_decimal(e.t)) and not e.t.is_year and not literal.is_string:
         subject, kind = number(e).sql, "BIGINT"
+    elif e.t.integral and not e.t.is_year and _are_integers(tr, literal):
+        subject, kind, convert = number(e).sql, "BIGINT", _integers
     elif folds(e) and literal.is_string:
         subject, fold = folded(tr, e)
-        kind, convert = "VARCHAR", partial(_each, fold)
+        kind, convert = "VARCHAR", partial(_each_folded, fold)
     else:
         return None
     return subject, f"CAST({tr.b.param(Converted(literal.meta['param'], convert))} AS {kind}[])"
@@ -77,8 +79,23 @@ def _is_short_decimal(t: types.T) -> bool:
     return t.kind == "decimal" and t.shown is None and t.scale <= types.MAX_DIGITS - _BIGINT_DIGITS
 
 
-def _each(convert: Callable[[Any], Any], values: Any) -> Any:
-    return [convert(value) for value in values]
+def _are_integers(tr: Translator, first: exp.Expression) -> bool:
+    """Whether the texts of a list are, as drivers quote them that know no types. The plan is for these texts."""
+    tr.b.pc.baked.add(first.meta["param"])
+    texts = cast("tuple[str, ...]", tr.b.pc.params[first.meta["param"]])
+    return all(text.isascii() and text.isdigit() and len(text) < _BIGINT_DIGITS for text in texts)
+
+
+def _integers(texts: Any) -> Any:
+    return list(map(int, texts))
+
+
+def _each_folded(fold: Callable[[Any], Any], texts: Any) -> Any:
+    """At once where that can be: this is done on the event loop."""
+    joined = ",".join(texts)
+    if joined.isascii() and joined.count(",") == len(texts) - 1:
+        return fold(joined).split(",")
+    return [fold(text) for text in texts]
 
 
 def written_out(tr: Translator, node: exp.In) -> list[exp.Expression]:

@@ -110,7 +110,7 @@ async def lock_rows(
     calls = Rounds(rows, ctx, tx, services)
     for _ in range(MAX_ROUNDS):
         seen = [tx.last_lsn(table) for table in rows.tables]
-        relations = materialise(rows.relations, ctx, services)
+        relations = await materialise(rows.relations, ctx, services)
         find = partial(tx.query, rows.sql, tables=rows.tables, latest=True, relations=relations)
         found = await calls.settled(params, find)
         found_rows = rows.in_key_order(found.rows)

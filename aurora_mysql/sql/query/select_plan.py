@@ -131,7 +131,7 @@ class SelectPlan:
                 bind_sources(select.sources, ctx, tx, params),
                 tables=select.tables,
                 latest=self.latest or self.lock is not None,
-                relations=materialise(select.relations, ctx, self.services),
+                relations=await materialise(select.relations, ctx, self.services),
             )
         except duckdb.Error as error:
             raise mysql_failure(error) from error
@@ -163,7 +163,7 @@ class SelectPlan:
                 finish=made.finish,
                 batch_rows=made.batch_rows,
                 latest=newest or self.lock is not None,
-                relations=materialise(select.relations, ctx, self.services),
+                relations=await materialise(select.relations, ctx, self.services),
                 known=self.packed_texts[binary],
             )
         if stream is None:
@@ -238,7 +238,7 @@ class SelectPlan:
     async def _run_streaming(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result:
         select, columns = self.select, self.columns
         assert columns is not None
-        relations = materialise(select.relations, ctx, self.services)
+        relations = await materialise(select.relations, ctx, self.services)
         newest = self._avoids_view(tx)
         start = partial(
             tx.query_stream, select.sql, tables=select.tables, latest=self.latest or newest, relations=relations
@@ -314,7 +314,7 @@ class SelectPlan:
                 offset, count = self.cut(params)
                 limit = None if count is None else offset + count
             locked = await lock_rows(self.locked_rows, lock, ctx, tx, params, self.services, limit)
-        relations = materialise(select.relations, ctx, self.services)
+        relations = await materialise(select.relations, ctx, self.services)
         latest = self.latest or self.lock is not None
         find = partial(tx.query, select.sql, tables=select.tables, latest=latest, relations=relations)
         found = await Rounds(select, ctx, tx, self.services).settled(params, find)

@@ -60,3 +60,9 @@ def test_a_long_query_gives_what_a_short_one_does(monkeypatch: pytest.MonkeyPatc
                 assert bool(left) is ({"a": 1} in params)  # what has no literal is bound
                 long = connection.execute(query, left)
                 assert (long.description, long.fetchall()) == (names, rows)
+
+
+def test_a_list_of_texts_is_bound_as_it_is() -> None:
+    texts = ["", " a ", "NULL", "null", "it's", '"', "\\", "\\'", "[1, 2]", "{a}", "é\0\n", "a,b"]
+    with duckdb.connect() as connection:
+        assert connection.execute(*ready(connection, "SELECT CAST($1 AS VARCHAR[])", [texts])).fetchall() == [(texts,)]

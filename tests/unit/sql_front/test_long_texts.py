@@ -87,7 +87,7 @@ def test_a_long_list_is_one_literal() -> None:
 
 _CONDITIONS = (
     "id IN ({ints})", "v IN ({ints})", "v NOT IN ({ints})", "s IN ({texts})", "NOT s IN ({texts}) OR v IS NULL",
-    "id IN ({texts})", "s IN ({ints})", "v IN ({ints}) AND s IN ({texts})", "id + 0.5 IN ({ints})",
+    "id IN ({texts})", "id IN ({quoted})", "s IN ({ints})", "v IN ({ints}) AND s IN ({texts})", "id + 0.5 IN ({ints})",
     "(CASE WHEN v IN ({ints}) THEN 1 ELSE 0 END) = 1", "u IN ({texts})", "id IN ({ints}) AND v > 1",
     "(id, v) IN ({rows})", "(id, v) NOT IN ({rows})", "((id, v) IN ({rows})) IS NULL", "(v, s) IN ({texts_rows})",
     "NOT (v, s) IN ({texts_rows}) OR id = 4", "(id + 0.5, v) IN ({rows})", "ROW(id, v) IN ({rows})",
@@ -131,7 +131,7 @@ def test_long_lists_find_what_short_ones_do(tmp_path: Path, monkeypatch: pytest.
             "CREATE TABLE t (id INT PRIMARY KEY, v INT, s VARCHAR(20), u VARCHAR(20) COLLATE utf8mb4_bin, KEY (s))"
         )
         await run("INSERT INTO t VALUES (1, 5, 'a', 'a'), (2, NULL, 'B', 'B'), (3, 7, NULL, NULL), (4, 3, '4', 'x')")
-        lists = {"ints": "1, 4, 5, 3", "texts": "'A', 'b', '4', '3'"}
+        lists = {"ints": "1, 4, 5, 3", "quoted": "'1', '04', '5', '3'", "texts": "'A', 'b', '4', '3'"}
         lists |= {"rows": "(1, 5), (2, 5), (3, 3), (4, 3)", "texts_rows": "(5, 'A'), (6, 'b'), (7, 'c'), (3, '4')"}
         queries = [f"SELECT id FROM t WHERE {condition.format(**lists)} ORDER BY id" for condition in _CONDITIONS]
         queries += [f"SELECT id, {item} FROM t ORDER BY id" for item in _ITEMS]

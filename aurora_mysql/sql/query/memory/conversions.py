@@ -17,6 +17,7 @@ from aurora_mysql.sql.query.memory.computed import (
     changed,
     number_of,
     real,
+    short,
     sure_decimal,
     text_of,
 )
@@ -35,7 +36,10 @@ def cast(c: RowCompiler, node: exp.Cast) -> Part:
     sizes = [int(size.name) for size in target.expressions]
     part = c.compile(node.this)
     if kind == "JSON" and part.t.kind in ("json", "string"):
-        return part if part.t.kind == "json" else changed(text_of(part), types.JSON, json_normal)
+        if part.t.kind == "json":
+            return part
+        c.doubt()
+        return changed(short(part), types.JSON, json_normal)
     if isinstance(node.this, exp.Literal) or part.t.shown is not None:
         raise Beyond
     if kind in ("BIGINT", "INT"):

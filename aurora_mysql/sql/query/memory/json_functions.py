@@ -10,8 +10,8 @@ from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.functions import json_functions as documents
 from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.functions_json import JSON_TEXT
-from aurora_mysql.sql.query.memory.computed import Beyond, Part, changed, combined, text_of
-from aurora_mysql.sql.query.memory.text_functions import Call, need, of_short_texts, texts
+from aurora_mysql.sql.query.memory.computed import Beyond, Part, changed, combined, short, text_of
+from aurora_mysql.sql.query.memory.text_functions import Call, need, texts
 from aurora_mysql.sql.result import Value
 
 if TYPE_CHECKING:
@@ -53,9 +53,10 @@ def _length(_: RowCompiler, arguments: list[Part]) -> Part:
     return combined(made, types.INT, documents.json_length)
 
 
-def compared_documents(compare: Callable[[Any, Any], bool], a: Part, b: Part) -> Part:
+def compared_documents(c: RowCompiler, compare: Callable[[Any, Any], bool], a: Part, b: Part) -> Part:
     """``a op b`` where one of them is a document: the other one becomes one."""
-    sides = [_document_of(part) for part in (a, b)]
+    c.doubt()
+    sides = [_document_of(short(part)) for part in (a, b)]
     return combined(sides, types.BOOL, lambda x, y: int(compare(documents.json_compare(x, y), 0)))
 
 
@@ -114,6 +115,16 @@ def _built(build: Callable[..., str | None], parts: Sequence[Part]) -> Part:
     return Part(types.JSON, document, constant=all(part.constant for part in parts))
 
 
+def _of_short_documents(make: Call) -> Call:
+    """A long document takes Python a second for each megabyte: it is DuckDB's, whoever asks."""
+
+    def call(c: RowCompiler, arguments: list[Part]) -> Part:
+        c.doubt()
+        return make(c, [short(part) for part in arguments])
+
+    return call
+
+
 _CALLS: dict[str, Call] = {
     "json_object": _object,
     "json_array": _array,
@@ -126,4 +137,4 @@ _CALLS: dict[str, Call] = {
     "json_contains": _contains,
     "json_length": _length,
 }
-CALLS = {name: of_short_texts(make) for name, make in _CALLS.items()}
+CALLS = {name: _of_short_documents(make) for name, make in _CALLS.items()}

@@ -300,7 +300,7 @@ def _comparison(c: RowCompiler, node: exp.Binary) -> Part:
     compare = COMPARISONS.get(kind)
     if "json" in (a.t.kind, b.t.kind) and compare is not None:
         # (IN and CASE compare documents with texts in another way.)
-        return json_functions.compared_documents(compare, a, b)
+        return json_functions.compared_documents(c, compare, a, b)
     return compared(c, type(node), a, b)
 
 
