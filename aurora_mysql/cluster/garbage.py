@@ -4,7 +4,8 @@ Nearly everything goes by its reference count. What is left are cycles, and a lo
 long as it takes to go through the objects. So looks are frequent and small: at the youngest by themselves, at all
 others in a turn of the loop once there may be some ten thousand more. Where that comes to take long, those that it
 found alive are passed over from then on: a catalog, rows in memory. A cycle among them would stay for ever, so
-whatever lives long and then goes (a session, a plan) has to break its own.
+whatever lives long and then goes (a session, a plan) has to break its own. Should one fail to, those passed over come
+to be very many, and are looked at once more: a long stop is better than the end of memory.
 """
 
 from __future__ import annotations
@@ -21,6 +22,8 @@ _COLLECT_AFTER = (500, 10, 1 << 30)
 _YOUNG_LOOKS = 16
 #: A look that takes longer is the last one at what it finds alive.
 _LONG_S = 0.01
+#: Those that were passed over are counted after so many more, and looked at again if half as many have stayed.
+_MANY_OBJECTS = 4_000_000
 
 
 class GarbageCollector:
@@ -29,25 +32,40 @@ class GarbageCollector:
     def __init__(self) -> None:
         self._began_s = 0.0
         self._begun = False
+        #: How many were alive at the last look at all of them, and about how many were passed over since.
+        self._alive = self._passed_over = 0
         #: How long everybody had to stop, at the most, since :meth:`begin`.
         self.longest_s = 0.0
 
     def begin(self) -> None:
         """The instance has started: what is there now stays."""
-        gc.collect()
-        gc.freeze()
+        self._look_at_all()
         gc.set_threshold(*_COLLECT_AFTER)
         gc.callbacks.append(self._looked)
         self._begun = True
 
     def turn(self) -> None:
         """To be called some times a second: looks at all objects when it is time."""
-        if not self._begun or gc.get_count()[2] < _YOUNG_LOOKS:
+        looks = gc.get_count()[2]
+        if not self._begun or looks < _YOUNG_LOOKS:
             return
         began_s = time.thread_time()
         gc.collect()
-        if time.thread_time() - began_s > _LONG_S:
-            gc.freeze()
+        if time.thread_time() - began_s <= _LONG_S:
+            return
+        self._passed_over += looks * _COLLECT_AFTER[0] * _COLLECT_AFTER[1]
+        gc.freeze()
+        if self._passed_over > max(_MANY_OBJECTS, self._alive):
+            # Most have gone by their reference counts. To count the rest takes a tenth of a look at them.
+            self._passed_over = gc.get_freeze_count() - self._alive
+            if self._passed_over > max(_MANY_OBJECTS, self._alive) // 2:
+                self._look_at_all()
+
+    def _look_at_all(self) -> None:
+        gc.unfreeze()
+        gc.collect()
+        gc.freeze()
+        self._alive, self._passed_over = gc.get_freeze_count(), 0
 
     def _looked(self, phase: str, _: dict[str, Any]) -> None:
         now_s = time.perf_counter()

@@ -12,6 +12,7 @@ from functools import lru_cache
 from itertools import accumulate
 from typing import TYPE_CHECKING, Any, Final
 
+from aurora_mysql.memo import remembered
 from aurora_mysql.session import binary_encoding, packets, text_encoding
 from aurora_mysql.session.charsets import codec_of
 from aurora_mysql.session.prepared_text import PreparedText
@@ -133,7 +134,7 @@ def _column(kind: tuple[int, int, int, int]) -> ResultColumn:
     return ResultColumn("", type_code, 0, length_bytes, flags, decimals)
 
 
-@lru_cache(4096)  # equal encoders are one: what they make is kept in pages under their identity
+@remembered(calls=4096, items=100_000)  # equal encoders are one: what they make is kept in pages under their identity
 def _text_encoder(kinds: _Kinds, codec: str, first: int) -> _Encode:
     number = first << 24
     parts = [(at, text_encoding.column_encoder(_column(kind), codec)) for at, kind in kinds]
@@ -153,7 +154,7 @@ def _text_encoder(kinds: _Kinds, codec: str, first: int) -> _Encode:
     return several
 
 
-@lru_cache(4096)
+@remembered(calls=4096, items=100_000)
 def _binary_encoder(kinds: _Kinds, codec: str, first: int) -> _Encode:
     number = first << 24
     positions = [at for at, _ in kinds]

@@ -17,8 +17,8 @@ from aurora_mysql.sql.result import HEADER_BYTES, PackedRows, ResultColumn
 #: What a socket can be given.
 Buffer = bytes | bytearray
 
-#: Column lists whose packets are kept (a cached plan answers with the same list object every time).
-CACHE_SIZE = 2048
+#: Columns whose packets are kept, at a kilobyte each (a cached plan answers with the same list object every time).
+CACHED_COLUMNS = 16_384
 #: A plan of more columns takes the event loop some ten milliseconds.
 MANY_COLUMNS = 1000
 
@@ -106,6 +106,7 @@ class ColumnsPlanCache:
 
     def __init__(self) -> None:
         self._plans: dict[tuple[int, object], ColumnsPlan] = {}
+        self._columns = 0
 
     def get(self, columns: Sequence[ResultColumn], charset: object) -> ColumnsPlan:
         plan = self._plans.get((id(columns), charset))
@@ -117,8 +118,9 @@ class ColumnsPlanCache:
             self._keep(await asyncio.to_thread(ColumnsPlan, columns, charset), charset)
 
     def _keep(self, plan: ColumnsPlan, charset: object) -> ColumnsPlan:
-        if len(self._plans) >= CACHE_SIZE:
+        if self._plans.setdefault((id(plan.columns), charset), plan) is plan:
+            self._columns += len(plan.columns)
+        while self._columns > CACHED_COLUMNS and len(self._plans) > 1:
             # First in, first out: a hot list that falls out is back after one rebuild.
-            self._plans.pop(next(iter(self._plans)))
-        self._plans[id(plan.columns), charset] = plan
+            self._columns -= len(self._plans.pop(next(iter(self._plans))).columns)
         return plan

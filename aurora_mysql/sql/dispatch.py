@@ -41,6 +41,7 @@ def plan_shaped(shape: Shape, statement: Statement, pc: PlanContext) -> Plan:
     if statement.verb in _QUERIES and is_export(statement):
         return plan_export(statement, pc)
     tree, fixed = parse_shape(shape, statement.text)
+    pc.for_now(tree)
     pc.baked |= fixed
     if pc.speaks_latin1:
         mark_latin1(tree)

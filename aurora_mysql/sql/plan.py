@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from enum import Enum
 from itertools import count
-from typing import TYPE_CHECKING, Any, Final, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, runtime_checkable
+
+from sqlglot import exp
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.redo.record import Row
@@ -17,12 +20,20 @@ from aurora_mysql.sql.rights import Needs, actor_of
 from aurora_mysql.sql.rights import Privilege as Privilege
 
 if TYPE_CHECKING:
-    from sqlglot import exp
-
     from aurora_mysql.engine.engine import Engine
     from aurora_mysql.engine.transaction import Transaction
     from aurora_mysql.sql.instance_services import InstanceServices
     from aurora_mysql.sql.query.scope import FoundNames
+
+
+class Cyclic(Protocol):
+    """Something whose parts refer to each other."""
+
+    def take_down(self) -> None:
+        """Break that."""
+
+
+_Part = TypeVar("_Part", bound=exp.Expression | Cyclic)
 
 
 @dataclass
@@ -42,6 +53,7 @@ class PlanContext:
             the plan runs has some of its own, which nobody looks at.
         inner_plans: counts how often a query within is planned for memory, which each way around it does again.
         plan_bytes: what a plan takes that may be kept.
+        scaffolding: see :meth:`planning`.
         once: the statement is too large for its plan to be kept, so that it need not serve other literals.
         reordered: `params` do not stand as they do in the text.
         stores: the query's values are stored, or computed with. A quotient has digits then that clients don't see.
@@ -62,6 +74,7 @@ class PlanContext:
     texts: set[int] | None = None
     inner_plans: Iterator[int] = field(default_factory=count)
     plan_bytes: int = 0
+    scaffolding: list[exp.Expression | Cyclic] | None = None
     once: bool = False
     reordered: bool = False
     stores: bool = False
@@ -75,6 +88,30 @@ class PlanContext:
     def speaks_latin1(self) -> bool:
         """Whether the statement's literals are texts in latin1."""
         return self.ctx.variables.get("character_set_connection") == "latin1"
+
+    def for_now(self, part: _Part) -> _Part:
+        """`part`, which is needed whole only while the statement is planned."""
+        if self.scaffolding is not None:
+            self.scaffolding.append(part)
+        return part
+
+    @contextmanager
+    def planning(self) -> Iterator[None]:
+        """Afterwards what was needed :meth:`for_now` has no cycles; trees can still be read downwards. Cycles of a
+        large statement live long enough to be passed over by the collector, which would keep them for ever."""
+        parts: list[exp.Expression | Cyclic] = []
+        self.scaffolding = parts
+        try:
+            yield
+        finally:
+            self.scaffolding = None
+            while parts:
+                part = parts.pop()
+                if isinstance(part, exp.Expression):
+                    for node in part.walk():
+                        node.parent = None
+                else:
+                    part.take_down()
 
     def bake(self, node: exp.Expression) -> None:
         """Make the plan depend on the value of every lifted literal in `node`."""

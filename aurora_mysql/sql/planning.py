@@ -186,7 +186,8 @@ def _plan(shape: Shape | None, statement: Statement, pc: PlanContext) -> Plan:
             return plan_text(statement, pc)
         pc.once = len(shape.pieces) > _MOST_KEPT_PIECES
         pc.texts = None if pc.once else set()
-        plan = plan_shaped(shape, statement, pc)
+        with pc.planning():
+            plan = plan_shaped(shape, statement, pc)
     if plan.cacheable and not pc.once:
         pc.plan_bytes = settle(plan, pc.baked | (pc.texts or set()))
     return plan

@@ -61,6 +61,7 @@ class PlanningThreads:
             raise
         finally:
             ctx.on_kill.remove(job.interrupt)
+            del job  # its error leads back to this frame
 
     def _begin(self) -> None:
         """Start those that there is room for."""

@@ -43,7 +43,7 @@ class RowExpression:
 
     def __init__(self, node: exp.Expression, table: Table, pc: PlanContext) -> None:
         node, self._remembers = without_memory(with_defaults(node, table))
-        self.node, self._table, self._services = node, table, pc.services
+        self.node, self._table, self._services = pc.for_now(node), table, pc.services
         part = compile_row_part(node, table, pc, certain=False)
         self.fast = None if part is None else part.run
         #: All rows of a statement that give no literals for it have one value: NOW(), but neither UUID() nor a column.

@@ -327,9 +327,9 @@ def plan_update(ast: exp.Expression, pc: PlanContext, *, certain: bool = False, 
             assignment.default = True
         else:
             target.writer.refuse_generated(column)
-            value = for_column(value, column, table if single else None)
+            value = pc.for_now(for_column(value, column, table if single else None))
             if (single and not in_query) or isinstance(value, exp.HexString | exp.BitString):
-                plain = _unqualified(value, source.alias_or_name)
+                plain = pc.for_now(_unqualified(value, source.alias_or_name))
                 assignment.fast = compile_row_expression(plain, table, pc)
                 if assignment.fast is None and not certain and not target.writer.triggers:
                     assignment.fast = compile_row_expression(plain, table, pc, certain=False)
@@ -340,7 +340,7 @@ def plan_update(ast: exp.Expression, pc: PlanContext, *, certain: bool = False, 
                 # The query sees the row as it was: what an earlier assignment changed is put in its place.
                 parts: list[exp.Expression] = []
                 maker = StepMaker(parts, variables)
-                value = value.copy().transform(partial(_seen, alias=alias, earlier=earlier, maker=maker))
+                value = pc.for_now(value.transform(partial(_seen, alias=alias, earlier=earlier, maker=maker)))
                 assignment.extra = len(extras)
                 if maker.live(value):
                     assignment.step = maker.step(value)
@@ -351,17 +351,17 @@ def plan_update(ast: exp.Expression, pc: PlanContext, *, certain: bool = False, 
         target.assignments.append(assignment)
         target.assigned.add(assignment.position)
     plan = UpdatePlan(pc, list(targets.values()), ignore=bool(ast.meta.get("ignore")))
-    plan.doubtful = ast.copy() if doubtful else None
+    plan.doubtful = pc.for_now(ast.copy()) if doubtful else None
     if (
         single
         and not in_query
         and not variables
         and any(a.fast is not None for t in targets.values() for a in t.assignments)
     ):
-        plan.statement = plan.doubtful or ast.copy()
+        plan.statement = plan.doubtful or pc.for_now(ast.copy())
     for view, condition in ast.meta.get("view_checks", ()):
         plan.view_checks.append((view, len(extras)))
-        extras.append(condition.copy().transform(partial(_becoming, earlier=earlier)))
+        extras.append(condition.transform(partial(_becoming, earlier=earlier)))
     pc.stores = True
     where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
     if joins and (order is not None or limit is not None):
@@ -437,7 +437,7 @@ def _unqualified(node: exp.Expression, alias: str) -> exp.Expression:
             inner.set("table", None)
         return inner
 
-    return node.copy().transform(strip)
+    return node.transform(strip)
 
 
 def _becoming(node: exp.Expression, earlier: dict[tuple[str, str], exp.Expression]) -> exp.Expression:

@@ -6,12 +6,12 @@ import json
 import re
 import struct
 from decimal import Decimal
-from functools import lru_cache
 from typing import Any
 
 from aurora_mysql.catalog.json_pieces import load_json
 from aurora_mysql.catalog.value_json import JsonError, dump_json, number_of, parse_json
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.memo import remembered
 from aurora_mysql.sql.functions.like import like
 from aurora_mysql.sql.functions.registry import udf
 
@@ -61,7 +61,7 @@ def _load_argument(text: str, position: int, function: str) -> Any:
         raise mysql_error(3141, position, function, error.reason, error.position, "") from None
 
 
-@lru_cache(maxsize=2048)
+@remembered(calls=2048, items=1_000_000)
 def parse_path(path: str) -> tuple[Any, ...]:
     """Steps of a JSON path: a str key, an int index (negative from the end), '*', '[*]' or '**' as tuples.
 

@@ -6,10 +6,10 @@ import json
 import re
 from dataclasses import dataclass, field
 from decimal import ROUND_HALF_UP, Decimal, InvalidOperation, localcontext
-from functools import lru_cache
 from typing import Any
 
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.memo import remembered
 from aurora_mysql.sql.functions.json_functions import dumps, find, loads
 from aurora_mysql.sql.functions.registry import udf
 from aurora_mysql.sql.functions.temporal_text import datetime_text, read_datetime, read_time, time_text
@@ -42,7 +42,7 @@ class TableColumn:
         return sum(c.width() for c in self.columns) if self.kind == "nested" else 1
 
 
-@lru_cache(maxsize=256)
+@remembered(calls=256, items=1_000_000)
 def _specification(text: str) -> tuple[str, tuple[TableColumn, ...]]:
     path, columns = json.loads(text)
     return path, _columns(columns)

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
-
 import regex
 
 from aurora_mysql.catalog.collation import collation_key
+from aurora_mysql.memo import remembered
 from aurora_mysql.sql.functions.registry import udf
 
 #: The collation whose letters all collations that ignore case share where this is asked.
@@ -26,7 +25,7 @@ class _Part:
         self._expression: regex.Pattern[str] | None = None
         if None in letters:
             written = ["." if letter is None else regex.escape(letter) for letter in letters]
-            self._expression = regex.compile("".join(written), regex.DOTALL)
+            self._expression = regex.compile("".join(written), regex.DOTALL, cache_pattern=False)
 
     def is_at(self, text: str, place: int) -> bool:
         if self._expression is None:
@@ -76,7 +75,7 @@ class LikePattern:
         return True
 
 
-@lru_cache(maxsize=1024)
+@remembered(calls=1024, items=1_000_000)
 def _pattern(pattern: str, escape: str, sensitive: bool) -> LikePattern:
     return LikePattern(pattern if sensitive else collation_key(pattern, _ANY_CASE), escape)
 

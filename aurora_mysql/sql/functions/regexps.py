@@ -9,12 +9,12 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Any, TypeVar
 
 import regex
 
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.memo import remembered
 from aurora_mysql.sql.functions.diagnostics import end_if_killed
 from aurora_mysql.sql.functions.registry import udf
 
@@ -39,7 +39,7 @@ class _Expression:
     is_tame: bool
 
 
-@lru_cache(maxsize=1024)
+@remembered(calls=1024, items=100_000)
 def _compiled(pattern: str, flags: str) -> _Expression:
     options = 0
     for flag in flags:
@@ -50,7 +50,7 @@ def _compiled(pattern: str, flags: str) -> _Expression:
             "n": options | regex.DOTALL,
         }.get(flag, options)
     try:
-        compiled = regex.compile(pattern, options)
+        compiled = regex.compile(pattern, options, cache_pattern=False)
     except (regex.error, RecursionError, OverflowError) as error:
         raise mysql_error(1139, str(error)) from None
     return _Expression(compiled, len(_REPETITION.findall(pattern)) < 2 and not _REPEATED_GROUP.search(pattern))

@@ -115,7 +115,7 @@ class FromClause:
             return ""
         scope = self.scope
         for relation in tree.relations:
-            scope.add(relation)
+            scope.add(self.b.pc.for_now(relation))
         scope.star, scope.merged = tree.star, tree.merged
         return tree.sql
 

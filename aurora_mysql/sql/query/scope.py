@@ -64,6 +64,10 @@ class Relation:
     level_sql: str = ""
     single: bool = False
 
+    def take_down(self) -> None:
+        """Its columns refer to it."""
+        self.columns = []
+
     def find(self, name: str) -> RelationColumn | None:
         lowered = name.lower()
         return next((c for c in self.columns if c.name.lower() == lowered), None)

@@ -80,6 +80,7 @@ class SelectTranslator:
     def __init__(self, b: Builder, headings: Headings) -> None:
         self.b = b
         self.tr = Translator(b, self)
+        b.pc.for_now(self)
         self.headings = headings
         self.database = b.pc.database
         self.views: list[View] = []
@@ -87,6 +88,9 @@ class SelectTranslator:
         self.top: exp.Expression | None = None
         #: How many aggregations consume all rows of the query that is being translated.
         self._consumers = 0
+
+    def take_down(self) -> None:
+        del self.tr
 
     # --- queries ---------------------------------------------------------------------------------------------
 
@@ -300,7 +304,7 @@ class SelectTranslator:
             if column is not None:
                 if not node.meta.get(_NAMELESS):
                     note_read(self.b.pc, column.relation, column.name, STARRED, clause=scope.clause)
-                e = tr.checked(tr.column_ex(column), scope, exp.column(column.name))
+                e = tr.checked(tr.column_ex(column), scope, self.b.pc.for_now(exp.column(column.name)))
             else:
                 assert item is not None
                 e = tr.expr(item, scope)

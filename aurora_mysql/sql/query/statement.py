@@ -48,7 +48,7 @@ def plan_select(ast: exp.Expression, pc: PlanContext, *, for_write: bool = False
         point = point_select(ast, pc, wish)
         if point is not None:
             return point
-    original = ast.copy() if isinstance(ast, exp.Select) else ast
+    original = pc.for_now(ast.copy()) if isinstance(ast, exp.Select) else ast
     modifiers = {str(m).upper() for m in ast.args.get("operation_modifiers") or []}
     count_all = "SQL_CALC_FOUND_ROWS" in modifiers
     skipping = wish is not None and wish.skip_locked and isinstance(ast, exp.Select)

@@ -15,6 +15,7 @@ from aurora_mysql.catalog.zero_date import DateRules
 from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.engine.waiting import Turn
 from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
+from aurora_mysql.memo import remembered
 from aurora_mysql.sql.context import SessionContext, Warning_
 from aurora_mysql.sql.functions.numeric import leading_number
 from aurora_mysql.sql.instance_services import RunInner
@@ -505,7 +506,7 @@ async def value_of(statement: Statement, run_inner: RunInner, ctx: SessionContex
     return int(value) if isinstance(value, bool) else value
 
 
-@lru_cache(maxsize=4096)
+@remembered(calls=4096, items=1_000_000)
 def _asking(source: str, ansi_quotes: bool) -> Statement:
     """The statement that gives the value of an expression."""
     return query_for_value(source, ansi_quotes=ansi_quotes)

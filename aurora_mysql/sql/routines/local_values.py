@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import lru_cache
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.memo import remembered
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.lexer import tokenize
 from aurora_mysql.sql.plan import PlanContext
@@ -24,7 +24,7 @@ _KEPT = 4096
 _compiled: dict[_Key, tuple[RowFunction | None, Sequence[ColumnType | None]]] = {}
 
 
-@lru_cache(maxsize=_KEPT)
+@remembered(calls=_KEPT, items=1_000_000)
 def names_in(source: str, ansi_quotes: bool) -> tuple[Name, ...]:
     """What an expression names, each once."""
     found: set[Name] = set()

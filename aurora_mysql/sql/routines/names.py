@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Callable
-from functools import lru_cache
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.value_text import format_datetime, format_time
+from aurora_mysql.memo import remembered
 from aurora_mysql.sql.grammar.words import SELECT_MODIFIERS, words
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statement import Statement, bound
@@ -117,7 +117,7 @@ def _is_sought(statement: Statement, at: int) -> bool:
     return any(piece.upper() in _COMPARES for piece in (pieces[at - 1], *pieces[behind : behind + 1]))
 
 
-@lru_cache(maxsize=4096)
+@remembered(calls=4096, items=500_000)
 def _whole_items(pieces: tuple[str, ...]) -> frozenset[int]:
     """Pieces that are an item of a select list by themselves: a variable gives the column its name there."""
     upper = [*(piece.upper() for piece in pieces), ""]
@@ -134,7 +134,7 @@ def _whole_items(pieces: tuple[str, ...]) -> frozenset[int]:
     return frozenset(found)
 
 
-@lru_cache(maxsize=4096)
+@remembered(calls=4096, items=500_000)
 def _value_places(verb: str, pieces: tuple[str, ...]) -> frozenset[int]:
     """Pieces in whose place a value may stand."""
     upper = [piece.upper() for piece in pieces]

@@ -162,7 +162,7 @@ def exists(c: RowCompiler, node: exp.Exists) -> Part:
     query = unwrap(node.this)
     if not isinstance(query, exp.Select) or any(contains_aggregate(item) for item in query.expressions):
         raise Beyond
-    query = query.copy()
+    query = c.pc.for_now(query.copy())
     query.set("expressions", [exp.Literal.number(1)])
     query.set("distinct", None)
     query.set("order", None)
@@ -201,7 +201,7 @@ def with_answers(ast: exp.Select, c: RowCompiler) -> exp.Select:
     where = ast.args.get("where")
     if where is None or where.find(exp.Subquery) is None or c.constants is None:
         return ast
-    ast = ast.copy()
+    ast = c.pc.for_now(ast.copy())
     for part in conjuncts(ast.args["where"]):
         try:
             if isinstance(part, exp.In) and part.args.get("query") is not None:
@@ -259,7 +259,7 @@ def _with_values(query: exp.Expression, c: RowCompiler) -> tuple[exp.Expression,
     outer = [node for node in outer if c.names.named(node)]
     if not outer:
         return query, taken
-    query = query.copy()
+    query = c.pc.for_now(query.copy())
     for node in list(query.find_all(exp.Column)):
         if isinstance(node.this, exp.Star) or own.named(node) or not c.names.named(node):
             continue

@@ -1,0 +1,62 @@
+"""What a large statement leaves for the collector does not grow with it: the collector would pass it over for ever."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+from pathlib import Path
+
+import pytest
+
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.admin.variables import SystemVariables
+from aurora_mysql.sql.executor import Executor
+from tests.support.query_session import rows_in
+from tests.support.schema_session import SchemaSession, with_session
+
+ITEMS = 150
+#: A statement, each of its items, and what stands between them.
+LARGE = (
+    ("SELECT {} FROM t WHERE id = 1", "id + v AS a{}", ","),
+    ("SELECT {} FROM t GROUP BY v", "SUM(id + {})", ","),
+    ("SELECT {} FROM t", "SUM(id + {}) OVER (ORDER BY id)", ","),
+    ("SELECT * FROM (SELECT {} FROM t) d", "v AS a{}", ","),
+    ("SELECT id FROM t WHERE {}", "ABS(v + 1 + v) = {}", " OR "),
+    ("SELECT id FROM t WHERE id IN (SELECT v FROM t WHERE {})", "ABS(v + 1 + v) = {}", " OR "),
+    ("SELECT 1 FROM t a JOIN t b ON a.id = b.v WHERE a.id IN ({})", "{}", ","),
+    ("SELECT id FROM t WHERE id IN ({}) FOR UPDATE", "{}", ","),
+    ("SELECT id FROM t WHERE id = 7 UNION {}", "SELECT v FROM t WHERE id = {}", " UNION "),
+    ("UPDATE t SET s = CASE {} END WHERE id > 0", "WHEN id = {0} THEN CONCAT(s, {0})", " "),
+    ("UPDATE t SET v = 1 WHERE id IN ({})", "{}", ","),
+    ("DELETE FROM t WHERE {}", "(id = 99 AND v + 1 = {})", " OR "),
+    ("INSERT INTO t (id, v) VALUES {} ON DUPLICATE KEY UPDATE v = 1", "(1, ABS(NULL + {}))", ","),
+    ("SELECT {}, nothing FROM t", "id + {}", ","),
+)
+
+
+@pytest.mark.parametrize(("form", "item", "joint"), LARGE)
+def test_few_cycles_are_left(tmp_path: Path, form: str, item: str, joint: str) -> None:
+    async def work(schema: SchemaSession) -> int:
+        schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
+        runs = Executor(schema.services)
+        await schema.run("CREATE TABLE t (id INT PRIMARY KEY, v INT, s TEXT)")
+
+        async def left_by(items: int) -> int:
+            gc.collect()
+            try:
+                async for result in runs.execute(schema.ctx, form.format(joint.join(map(item.format, range(items))))):
+                    await rows_in(result)
+            except MySQLError as error:
+                assert "nothing" in error.message
+            runs.planning.memory.forget(None)
+            await asyncio.sleep(0)
+            return gc.collect()
+
+        await left_by(2)
+        gc.disable()
+        try:
+            return await left_by(ITEMS)
+        finally:
+            gc.enable()
+
+    assert with_session(tmp_path, work) < ITEMS
