@@ -46,6 +46,8 @@ def create(connection: pymysql.connections.Connection) -> None:
         for first in range(0, CUSTOMERS, 1000):
             rows = [(n, f"name {n}", f"{n}@example.org", f"city {n % 997}", n % 10) for n in range(first, first + 1000)]
             cursor.executemany("INSERT INTO web.customer VALUES (%s, %s, %s, %s, %s)", rows)
+            visits = [(f"{n:016}", "x " * 50) for n in range(first, first + 1000)]
+            cursor.executemany("INSERT INTO web.visit (token, content) VALUES (%s, %s)", visits)
         cursor.executemany(
             "INSERT INTO web.item VALUES (%s, %s, %s, %s)", [(n, f"item {n}", n / 4, 1000) for n in range(ITEMS)]
         )
