@@ -44,6 +44,7 @@ from aurora_mysql.sql.listed_rows import listed_rows
 from aurora_mysql.sql.moulded_rows import moulded_rows
 from aurora_mysql.sql.plan import Plan, PlanContext
 from aurora_mysql.sql.plan_cache import CachedPlan
+from aurora_mysql.sql.plan_memory import settle
 from aurora_mysql.sql.plan_run import run_plan
 from aurora_mysql.sql.planning import LONG_TEXT, Planning, are_heavy
 from aurora_mysql.sql.prepared_statement import Prepared, can_be_prepared
@@ -274,6 +275,8 @@ class Executor:
             return
         made = cut(text)
         if made is not None and trustworthy(*made, lifted):
+            if found is not None and not found.size_bytes:  # of a verb whose plans are not in the plan cache
+                found.size_bytes = settle(found, (), self.services)
             counter = counter_of(statement.verb)
             known = KnownStatement(
                 found, statement.verb, counter, statement if found is None else None, nulls_of(lifted)

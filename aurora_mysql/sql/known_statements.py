@@ -16,7 +16,7 @@ from typing import Any
 from aurora_mysql.sql.lexer import unescape
 from aurora_mysql.sql.moulds import TEXT, Moulds
 from aurora_mysql.sql.plan_cache import CachedPlan
-from aurora_mysql.sql.plan_memory import ENTRY_BYTES, PlanMemory, Recent, settle
+from aurora_mysql.sql.plan_memory import ENTRY_BYTES, PlanMemory, Recent
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.statement import FEW_DIGITS, SHAPED, Statement, has_odd_bytes
 
@@ -118,9 +118,6 @@ class KnownStatements:
         return known
 
     def learn(self, key: Hashable, environment: Hashable, statement: KnownStatement) -> None:
-        found = statement.found
-        if found is not None and not found.size_bytes:  # of a verb whose plans are not in the plan cache
-            found.size_bytes = settle(found, ())
         self._plans.put((key, environment), statement)
 
 

@@ -132,13 +132,15 @@ class Recent(Generic[K, V]):
                     del half[key]
 
 
-def settle(plan: object, baked: Collection[int]) -> int:
+def settle(plan: object, baked: Collection[int], services: InstanceServices) -> int:
     """Make a plan ready to be kept; returns how many bytes it takes.
 
     A planner leaves parts of syntax trees in it. Their nodes no longer lead to the whole tree, and have no literals of
     the first statement but for those in `baked`, on whose values the plan depends.
+
+    The parts of `services` are left alone: they lead to the whole instance, and so to the literals of other plans.
     """
-    seen = {id(plan)}
+    seen = {id(plan), *map(id, vars(services).values())}
     left = [plan]
     size_bytes = 0
     while left and len(seen) < _MOST_OBJECTS:

@@ -189,5 +189,5 @@ def _plan(shape: Shape | None, statement: Statement, pc: PlanContext) -> Plan:
         with pc.planning():
             plan = plan_shaped(shape, statement, pc)
     if plan.cacheable and not pc.once:
-        pc.plan_bytes = settle(plan, pc.baked | (pc.texts or set()))
+        pc.plan_bytes = settle(plan, pc.baked | (pc.texts or set()), pc.services)
     return plan

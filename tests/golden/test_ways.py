@@ -10,7 +10,14 @@ import pytest
 
 from tests.rig import golden
 from tests.rig.observation import Observation
-from tests.rig.ways.comparison import KINDS, differing_history, differing_statements, history_of, unlike
+from tests.rig.ways.comparison import (
+    KINDS,
+    differing_history,
+    differing_statements,
+    differing_values,
+    history_of,
+    unlike,
+)
 from tests.rig.ways.sessions import WAYS, Way, open_ways, with_parameters
 from tests.support.cluster import Cluster
 
@@ -52,6 +59,10 @@ def test_as_recorded(cluster: Cluster, name: str, path: Path) -> None:
 def test_random_statements(ways: dict[str, Way]) -> None:
     assert not [found for seed in range(3) for found in differing_statements(ways, seed, 50)]
     assert all(way.taken > 100 for way in ways.values())
+
+
+def test_random_values(ways: dict[str, Way]) -> None:
+    assert not [found for seed in range(2) for found in differing_values(ways["text"], seed, 50)]
 
 
 @pytest.mark.parametrize("kind", KINDS)

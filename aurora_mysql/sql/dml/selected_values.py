@@ -14,6 +14,7 @@ from aurora_mysql.catalog.latin1 import LATIN1
 from aurora_mysql.catalog.model import Catalog, Column
 from aurora_mysql.catalog.value_text import format_datetime, format_time, to_text
 from aurora_mysql.catalog.wide_decimal import SCALE
+from aurora_mysql.catalog.zero_date import ZeroDate
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.sql.functions.numeric import my_fstr
 from aurora_mysql.sql.query.types import of_column
@@ -66,6 +67,8 @@ def _writing(column: ResultColumn) -> Adapt | None:
 
 
 def _as_text(digits: int, value: Value) -> Value:
+    if isinstance(value, ZeroDate):
+        return value.text(digits)
     if isinstance(value, dt.datetime):
         return format_datetime(value, digits)
     return format_time(value, digits) if isinstance(value, dt.timedelta) else value
