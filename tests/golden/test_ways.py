@@ -15,6 +15,7 @@ from tests.rig.ways.comparison import (
     differing_history,
     differing_statements,
     differing_values,
+    differing_views,
     history_of,
     unlike,
 )
@@ -63,6 +64,13 @@ def test_random_statements(ways: dict[str, Way]) -> None:
 
 def test_random_values(ways: dict[str, Way]) -> None:
     assert not [found for seed in range(2) for found in differing_values(ways["text"], seed, 50)]
+
+
+def test_views_as_they_are_dumped(ways: dict[str, Way]) -> None:
+    assert not list(differing_views(ways["text"], 1, 50))
+    for sql in ("CREATE VIEW listed AS SELECT GROUP_CONCAT(id) FROM t", "SHOW CREATE VIEW listed"):
+        shown = ways["text"].run(sql)
+    assert "separator ',')" in shown.rows[0][1]
 
 
 @pytest.mark.parametrize("kind", KINDS)

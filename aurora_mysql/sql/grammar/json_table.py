@@ -34,6 +34,10 @@ def _column(parser: Any) -> exp.JSONColumnDef:
     column = exp.JSONColumnDef(this=name, kind=parser._parse_types(allow_identifiers=False))
     if column.args["kind"] is None:
         parser.raise_error("Expecting a type")
+    if parser._match(TokenType.CHARACTER_SET) or parser._match_text_seq("CHARACTER", "SET"):
+        column.set("charset", parser._parse_id_var().name)
+    if parser._match(TokenType.COLLATE):
+        column.set("collation", parser._parse_id_var().name)
     if parser._match(TokenType.EXISTS):
         column.set("exists", True)
     if not parser._match_text_seq("PATH"):

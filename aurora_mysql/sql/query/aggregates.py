@@ -240,7 +240,8 @@ def _null_typed(e: Ex) -> str:
 
 def _group_concat(tr: Translator, node: exp.GroupConcat, scope: Scope) -> Ex:
     separator = node.args.get("separator")
-    divider = "," if separator is None else str(tr.constant(tr.expr(separator, scope)))
+    given = "," if separator is None else tr.constant(tr.expr(separator, scope))
+    divider = given.decode(errors="replace") if isinstance(given, bytes) else str(given)
     inner = node.this
     ordered: list[exp.Expression] = []
     if isinstance(inner, exp.Order):

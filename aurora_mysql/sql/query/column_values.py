@@ -16,7 +16,7 @@ from aurora_mysql.sql.query.types import T
 IN_LATIN1 = "in_latin1"
 #: In that of the calls: the type that the value has, and the kind of column that it goes to.
 _OF_COLUMN, _FOR_COLUMN = "of_column", "for_column"
-_AS_THEY_ARE = (exp.Literal, exp.Null, exp.Boolean, exp.HexString, exp.BitString, exp.Var, exp.PropertyEQ)
+_AS_THEY_ARE = (exp.Literal, exp.Null, exp.Boolean, exp.HexString, exp.BitString, exp.Var)
 
 
 def _call(node: exp.Expression, name: str, told: object) -> exp.Expression:
@@ -38,6 +38,8 @@ def for_column(node: exp.Expression, column: Column, table: Table | None = None)
         return _call(node, _FOR_COLUMN, target)
     if isinstance(node, _AS_THEY_ARE) or node.name.upper() in ("DEFAULT", "LAST_INSERT_ID"):
         return node
+    if node.find(exp.Parameter) is not None:
+        return node  # what assigns user variables is computed step by step, and knows no calls of ours
     source = table.column(node.name) if table is not None and isinstance(node, exp.Column) else None
     if source is not None:
         is_needed = changes(types.of_column(source.type), target)

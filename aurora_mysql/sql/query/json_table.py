@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.charsets import charset_named, collation_named
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values import INTEGER_RANGES
 from aurora_mysql.errors import mysql_error, unsupported
@@ -66,6 +67,8 @@ def _columns(schema: exp.Expression, out: list[tuple[str, T]]) -> list[dict[str,
             out.append((name, T("int")))
             continue
         t, item = _type(column.args["kind"])
+        if t.kind == "string":
+            t = T("string", collation=_collation(column))
         item |= {"name": name, "path": path.name}
         if column.args.get("exists"):
             item["kind"] = "exists"
@@ -76,6 +79,13 @@ def _columns(schema: exp.Expression, out: list[tuple[str, T]]) -> list[dict[str,
         items.append(item)
         out.append((name, t))
     return items
+
+
+def _collation(column: exp.Expression) -> str | None:
+    """None: the connection's. Raises 1115, 1273."""
+    if column.args.get("collation"):
+        return collation_named(column.args["collation"]).name
+    return charset_named(column.args["charset"]).default_collation if column.args.get("charset") else None
 
 
 def _type(kind: exp.DataType) -> tuple[T, dict[str, Any]]:

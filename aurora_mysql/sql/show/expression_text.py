@@ -232,7 +232,8 @@ def _group_concat(p: Printer, node: exp.GroupConcat) -> str:
         ]
         order, inner = f" order by {','.join(parts)}", inner.this
     separator = node.args.get("separator")
-    return f"group_concat({p.expr(inner)}{order} separator {',' if separator is None else p.expr(separator)})"
+    divider = "','" if separator is None else p.expr(separator)
+    return f"group_concat({p.expr(inner)}{order} separator {divider})"
 
 
 def _window(p: Printer, node: exp.Window) -> str:

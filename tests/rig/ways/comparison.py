@@ -133,3 +133,21 @@ def differing_values(way: Way, seed: int, count: int, *, focus: str = "") -> Ite
             if found := [d for d in unlike(answer, first, "") if d.what in ("rows", "error")]:
                 yield f"seed {seed}: {statements[0]}\n    {found[0].short()}"
                 break
+
+
+def differing_views(way: Way, seed: int, count: int, *, focus: str = "") -> Iterator[str]:
+    """What differs among `count` queries as views, once these are made anew of what SHOW CREATE VIEW prints."""
+    generator = Generator(seed, focus=focus)
+    way.prepare("ways")
+    for sql in generator.setup():
+        assert not way.run(sql).error, sql
+    for _ in range(count):
+        sql = generator.statement().text()
+        if way.run(f"CREATE OR REPLACE VIEW v AS {sql}").error:
+            continue  # it has a variable, or a name twice
+        first = way.run("SELECT * FROM v")
+        printed = str(way.run("SHOW CREATE VIEW v").rows[0][1])
+        made = way.run(printed.replace("CREATE", "CREATE OR REPLACE", 1))
+        answer = made if made.error else way.run("SELECT * FROM v")
+        if found := [d for d in unlike(answer, first, sql) if d.what in ("rows", "error")]:
+            yield f"seed {seed}: {sql}\n    {printed.partition(' AS ')[2]}\n    {found[0].short()}"
