@@ -212,8 +212,8 @@ class Supervisor:
         writer = self._writer()
         if writer is None and now_s >= self._retry_election_s:
             await self._elect(now_s)
-        await self._assign()
-        if self._writer() is not None and not self.ready.is_set() and all(m.available for m in self.members.values()):
+        is_assigned = await self._assign()
+        if is_assigned and self._writer() is not None and all(m.available for m in self.members.values()):
             self.ready.set()
         interval_s = self.config.checkpoint_interval_s
         if writer is not None and writer.beat.get("checkpoint_wanted"):
@@ -290,9 +290,9 @@ class Supervisor:
             "%s is the writer of epoch %d after %.0f ms", member.id, self._epoch, (time.monotonic() - begun_s) * 1e3
         )
 
-    async def _assign(self) -> None:
-        """Tell every live instance who the writer is and where to listen, when that changed."""
-        writer = self._writer()
+    async def _assign(self) -> bool:
+        """Tell every live instance who the writer is and where to listen, when that changed. True: all of them know."""
+        writer, all_know = self._writer(), True
         live = [m for m in self.members.values() if m.available or m.is_writer]
         endpoints = assign_endpoints([m.id for m in live], writer.id if writer else None)
         # Who gives an endpoint up goes first, so that the address is free for who takes it.
@@ -306,7 +306,8 @@ class Supervisor:
                 "instances": [m.id for m in self.members.values()],
             }
             if member.assigned == wanted or member.control is None or not member.listens:
-                continue  # one that is busy is told when it listens again
+                all_know &= member.assigned == wanted  # one that is busy is told when it listens again
+                continue
             member.assigned = None  # whatever becomes of this request, the one before holds no more
             try:
                 if await self._while_it_listens(member, member.control.call("assign", **wanted)):
@@ -317,6 +318,8 @@ class Supervisor:
                     member.process.kill()
             except ControlError as error:
                 log.warning("%s did not take its endpoints: %s", member.id, error)
+            all_know &= member.assigned == wanted
+        return all_know
 
     async def _while_it_listens(self, member: Member, call: Coroutine[Any, Any, Any]) -> bool:
         """Wait for the answer to `call`, as long as the member's event loop turns; False: it stands still. Nobody is

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import select
 import signal
+import socket
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pymysql
@@ -68,6 +70,25 @@ def test_the_supervisor_dies_while_the_writer_sleeps(tmp_path: Path) -> None:
         assert pid not in cluster.announced().values(), "it may still answer"
         with pytest.raises(pymysql.err.MySQLError), session.cursor() as cursor:
             cursor.execute("SELECT * FROM t")
+    finally:
+        cluster.close()
+
+
+def test_ready_is_said_when_the_endpoints_are_there(tmp_path: Path) -> None:
+    cluster = Cluster(tmp_path, readers=1)
+    try:
+        cluster.start()
+        writer = cluster.writer()
+        cluster.kill("supervisor")
+        cluster.kill(writer)
+        wait_for(lambda: writer not in cluster.announced(), PATIENCE_S, "its port to be free")
+        with ThreadPoolExecutor(1) as operator:
+            with socket.create_server(cluster.endpoints["cluster"]):
+                started = operator.submit(cluster.start)
+                wait_for(lambda: cluster.logs().count("did not take its endpoints") > 1, PATIENCE_S, "two tries")
+                assert not started.done()
+            started.result()
+        assert cluster.query("SELECT 1") == [(1,)]
     finally:
         cluster.close()
 
