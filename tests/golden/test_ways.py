@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.rig import golden
+from tests.rig.case_file import Statement
 from tests.rig.observation import Observation
 from tests.rig.ways.comparison import (
     KINDS,
@@ -19,11 +20,17 @@ from tests.rig.ways.comparison import (
     history_of,
     unlike,
 )
+from tests.rig.ways.effects import is_constant
 from tests.rig.ways.sessions import WAYS, Way, open_ways, with_parameters
 from tests.support.cluster import Cluster
 
 #: As first texts they run in test_cases.
 FURTHER = list(WAYS)[1:]
+
+
+def goes(statement: Statement, way: str) -> bool:
+    """Thousands of queries of constants are dealt among the ways; `scripts/compare --golden --way` sends all."""
+    return not is_constant(statement.sql) or FURTHER[statement.number % len(FURTHER)] == way
 
 
 @pytest.fixture(scope="module")
@@ -45,7 +52,7 @@ def ways(cluster: Cluster) -> Iterator[dict[str, Way]]:
 @pytest.mark.parametrize("name", FURTHER)
 def test_as_recorded(cluster: Cluster, name: str, path: Path) -> None:
     with closing(WAYS[name](cluster)) as way:
-        cases = [case for case in golden.cases(path) if not way.is_like_text(case.statement.sql)]
+        cases = [case for case in golden.cases(path) if goes(case.statement, name)]
         answers = golden.answers(way, path, [case.statement for case in cases])
         way.renew()
         way.run(f"DROP DATABASE {golden.database_name(path)}")

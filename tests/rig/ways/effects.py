@@ -15,6 +15,8 @@ _LOOKS_BACK = re.compile(
 _DEFINES = re.compile(
     r"\s*(?:CREATE|ALTER)\b[^(]*?\b(FUNCTION|VIEW|TEMPORARY TABLE)\s+(?:IF NOT EXISTS\s+)?`?(\w+)", _FLAGS
 )
+#: A query of literals and MySQL's own functions, which are written in capitals.
+_WITHOUT_ROWS = re.compile(r"SELECT (?!.*(\bFROM\b|\b[a-z]\w*\())", re.DOTALL)
 _ACTS = re.compile(r"\b(INSERT|REPLACE|UPDATE|DELETE|CALL)\b|@", _FLAGS)
 
 
@@ -25,6 +27,11 @@ def words_of(sql: str) -> set[str]:
 def looks_back(sql: str) -> bool:
     """Whether it tells of the statement before, so that none may come between."""
     return _LOOKS_BACK.search(sql) is not None
+
+
+def is_constant(sql: str) -> bool:
+    """Whether it is a query of no table that changes nothing."""
+    return _WITHOUT_ROWS.match(sql) is not None and Effects().only_reads(sql)
 
 
 class Effects:

@@ -21,8 +21,6 @@ from tests.support.cluster import PASSWORD, Cluster, wait_for
 #: A text is known the second time, and has a shortcut the third.
 _TIMES = 3
 _NOT_PREPARABLE = 1295
-#: A query of literals and MySQL's own functions, which are written in capitals.
-_WITHOUT_ROWS = re.compile(r"SELECT (?!.*(\bFROM\b|\b[a-z]\w*\())", re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,10 +57,6 @@ class Way(Session):
         if re.match(r"\s*(CREATE|ALTER|DROP|RENAME|USE)\b", sql, re.IGNORECASE):
             self._tables = None
         return found
-
-    def is_like_text(self, sql: str) -> bool:
-        """Whether it changes nothing, and this way is none of its own for it."""
-        return False
 
     def _send(self, sql: str) -> Observation:
         self.taken += 1
@@ -164,14 +158,7 @@ class Prepared(Way):
         return found
 
 
-class _OfRows(Way):
-    """A way that is about where rows are."""
-
-    def is_like_text(self, sql: str) -> bool:
-        return self._effects.only_reads(sql) and _WITHOUT_ROWS.match(sql) is not None
-
-
-class AmongOwnRows(_OfRows):
+class AmongOwnRows(Way):
     """In a transaction that has written every other row of the statement's tables anew, as it was."""
 
     def _begin(self) -> None:
@@ -216,7 +203,7 @@ _OF_THIS_SESSION = re.compile(r"@|\b(FOR (UPDATE|SHARE)|LOCK IN|CONNECTION_ID|\w
 _SETTING = re.compile(r"\s*(USE\b|SET\b(?!.*\b(GLOBAL|PERSIST|PASSWORD|autocommit|DEFAULT ROLE)\b))", re.IGNORECASE)
 
 
-class OnReader(_OfRows):
+class OnReader(Way):
     """Reads of what is committed go to a reader that has it, and has the session's settings."""
 
     def __init__(self, cluster: Cluster) -> None:
