@@ -10,6 +10,7 @@ import pytest
 
 from tests.rig import golden
 from tests.rig.case_file import Statement
+from tests.rig.differences import unexplained
 from tests.rig.observation import Observation
 from tests.rig.ways.comparison import (
     KINDS,
@@ -17,6 +18,7 @@ from tests.rig.ways.comparison import (
     differing_statements,
     differing_values,
     differing_views,
+    folded,
     history_of,
     unlike,
 )
@@ -56,11 +58,13 @@ def test_as_recorded(cluster: Cluster, name: str, path: Path) -> None:
         answers = golden.answers(way, path, [case.statement for case in cases])
         way.renew()
         way.run(f"DROP DATABASE {golden.database_name(path)}")
-    wrong = [
-        f"{case.statement.sql}\n    {found[0].short()}"
-        for case, answer in zip(cases, answers, strict=True)
-        if case.statement.case and not case.known and (found := golden.wrong(case, answer))
-    ]
+    wrong = []
+    for case, answer in zip(cases, answers, strict=True):
+        sql = case.statement.sql
+        assert answer is not None, f"the connection was lost: {sql}"
+        found = unexplained(folded(answer, sql), folded(case.expected, sql), sql)
+        if found and case.statement.case and not case.known:
+            wrong.append(f"{sql}\n    {found[0].short()}")
     assert not wrong, "\n".join(wrong)
 
 

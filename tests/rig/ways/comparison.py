@@ -35,12 +35,13 @@ def unlike(found: Observation, first: Observation, sql: str) -> list[Difference]
         return [Difference("error", found.error, first.error)]
     if found.error and first.error:
         return []  # of several faults, either may be told
-    if _CHOOSES.search(sql):
-        found, first = _folded(found), _folded(first)
-    return [d for d in differences(found, first, sql) if d.what != "warning"]
+    return [d for d in differences(folded(found, sql), folded(first, sql), sql) if d.what != "warning"]
 
 
-def _folded(answer: Observation) -> Observation:
+def folded(answer: Observation, sql: str) -> Observation:
+    """Without case and spaces at the end, where `sql` may give any of several texts that are equal."""
+    if not _CHOOSES.search(sql):
+        return answer
     return replace(answer, rows=[[value and value.lower().rstrip() for value in row] for row in answer.rows])
 
 
