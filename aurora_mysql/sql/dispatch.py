@@ -13,6 +13,7 @@ from aurora_mysql.sql.dml.client_bytes import inserting_bytes, mark_latin1
 from aurora_mysql.sql.dml.export import is_export, plan_export
 from aurora_mysql.sql.dml.read_target import refuse_read_target
 from aurora_mysql.sql.fingerprint import Shape
+from aurora_mysql.sql.index_hints import unknown_key
 from aurora_mysql.sql.lexer import syntax_error
 from aurora_mysql.sql.parse import parse_shape
 from aurora_mysql.sql.plan import Plan, PlanContext
@@ -34,6 +35,7 @@ _NO_LIMIT = 2**62
 _LONGEST_WORD = 64
 #: Without it a statement has no query that assigns or locks.
 _FILLS = re.compile(" (?::=|FOR|LOCK) ", re.IGNORECASE)
+_HINTS = re.compile(" (?:USE|FORCE|IGNORE) ", re.IGNORECASE)
 
 
 def plan_shaped(shape: Shape, statement: Statement, pc: PlanContext) -> Plan:
@@ -50,13 +52,14 @@ def plan_shaped(shape: Shape, statement: Statement, pc: PlanContext) -> Plan:
     if tree.meta.get("ignore"):
         for query in tree.find_all(exp.Query):
             query.meta["ignore"] = True
-    if _FILLS.search(shape.key):
-        from aurora_mysql.sql.query import AfterFilling, plan_filled_tables
+    from aurora_mysql.sql.query import AfterFilling, plan_filled_tables
 
-        tables = plan_filled_tables(tree, pc)
-        if tables:
-            return AfterFilling(tables, _plan_tree(tree, statement, pc))
-    return _plan_tree(tree, statement, pc)
+    refusal = unknown_key(tree, pc) if _HINTS.search(shape.key) else None
+    tables = plan_filled_tables(tree, pc) if _FILLS.search(shape.key) else []
+    plan = _plan_tree(tree, statement, pc)
+    if refusal is not None:
+        raise refusal  # only now: who has no right on the table is told that instead
+    return AfterFilling(tables, plan) if tables else plan
 
 
 def _plan_tree(tree: exp.Expression, statement: Statement, pc: PlanContext) -> Plan:

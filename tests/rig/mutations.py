@@ -56,7 +56,7 @@ def slips(seed: int) -> Iterator[str]:
             words[at : at + 2][::-1],
             [other, *words[at + dice.randrange(2) : at + 2]],
         )[slip]
-        sql = " ".join(words).replace(" \b", "").replace("\b", "").replace(" . ", ".")
+        sql = re.sub(r" \. (?!\d)", ".", " ".join(words).replace(" \b", "").replace("\b", ""))
         if sql not in said:
             said.add(sql)
             yield sql

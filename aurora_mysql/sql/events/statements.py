@@ -16,6 +16,7 @@ from aurora_mysql.sql.ddl.plan import DdlPlan, Run, note
 from aurora_mysql.sql.events.schedule import NO_UNITS, UNITS, interval_of, is_over
 from aurora_mysql.sql.functions.temporal import zone
 from aurora_mysql.sql.functions.temporal_text import parse_datetime
+from aurora_mysql.sql.grammar.statements import check_expression
 from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.plan import Plan, PlanContext
 from aurora_mysql.sql.query.sources import session_zone
@@ -116,7 +117,9 @@ def _expression(cur: TokenCursor, ends: Collection[str]) -> str:
         cur.position += 1
     if cur.position == start:
         raise cur.syntax_error()
-    return cur.text_between(start, cur.position)
+    source = cur.text_between(start, cur.position)
+    check_expression(source)
+    return source
 
 
 async def _value(run: Run, source: str) -> Value:

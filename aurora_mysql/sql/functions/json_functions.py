@@ -192,8 +192,8 @@ def json_unquote(text: str) -> str:
     if len(text) >= 2 and text[0] == '"' and text[-1] == '"':
         try:
             return str(json.loads(text, strict=False))
-        except ValueError:
-            return text
+        except json.JSONDecodeError as error:
+            raise mysql_error(3141, 1, "json_unquote", error.msg, error.pos, "") from None
     return text
 
 
