@@ -12,7 +12,7 @@ from sqlglot import exp, parse_one
 
 import aurora_mysql.sql.dialect
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine import large_index, secondary
+from aurora_mysql.engine import large_index, private_file, secondary
 from aurora_mysql.engine.row_store import RowStore
 from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.errors import StalePlanError
@@ -61,6 +61,7 @@ def only_large_indexes(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(secondary, "_USES_BEFORE", 1)
     patch.setattr(secondary, "_USES_BEFORE_LARGE", 1)
     patch.setattr(large_index, "_MANY_NEW", 25)
+    patch.setattr(private_file, "_LEFT_FREE", 0)  # however full the disk is
 
 
 class QuerySession:

@@ -176,8 +176,14 @@ def test_json(duck: duckdb.DuckDBPyConnection) -> None:
         same(duck, "documents", native.json_member("v", path, slow), slow)
         same(duck, "documents", native.json_text(slow), f"my_json_unquote({slow})")
     same(duck, "documents", native.json_size("v", "my_json_length(v, '$')"), "my_json_length(v, '$')")
-    for value in ("v", "'\"' || v", "'\"' || v || '\"'"):
+    quoted, broken = "'\"' || v || '\"'", ("'q\"'", "'line\\'")
+    for value in ("v", "'\"' || v"):
         same(duck, "(SELECT v FROM texts)", native.json_text(value), f"my_json_unquote({value})")
+    whole = f"(SELECT v FROM texts EXCEPT SELECT unnest([{', '.join(broken)}]))"
+    same(duck, whole, native.json_text(quoted), f"my_json_unquote({quoted})")
+    for text in broken:
+        with pytest.raises(duckdb.InvalidInputException, match="3141"):
+            duck.execute(f"SELECT {native.json_text(quoted)} FROM texts WHERE v = {text}").fetchall()
 
 
 def test_long_arguments_are_not_repeated() -> None:

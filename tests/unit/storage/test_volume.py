@@ -400,8 +400,10 @@ def test_the_undecided_tail_is_cut_off_on_every_copy(rig: Rig) -> None:
     volume.append([b"another"])
     until(lambda: volume.vdl == last + 1)
     for copy in (5, 6):
-        rig.path(copy).unlink()
-        rig.path(copy).with_name(f"away-{copy}").rename(rig.path(copy))
+        # In one step: where nothing is for a moment, the volume makes a new copy.
+        link = rig.path(copy).with_name("link")
+        link.symlink_to(f"away-{copy}")
+        link.replace(rig.path(copy))
     until(lambda: whole(volume))
     for place in rig.layout:
         local = LocalCopy(place, "c")
