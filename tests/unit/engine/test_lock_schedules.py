@@ -4,6 +4,7 @@ nobody for ever."""
 from __future__ import annotations
 
 import asyncio
+import gc
 import random
 import time
 from collections import defaultdict
@@ -157,15 +158,19 @@ def test_a_long_line_costs_each_the_same() -> None:
             await locks.acquire(who, "row", "X", 60)
             locks.release_all(who)
 
-        began_s = time.process_time()
+        began_s = time.thread_time()
         tasks = [asyncio.create_task(wait(owner(locks, number))) for number in range(1, count)]
         await until(lambda: locks.waiting == count - 1)
         locks.release_all(holder)
         await asyncio.gather(*tasks)
-        return time.process_time() - began_s
+        return time.thread_time() - began_s
 
     async def main() -> None:
         few_s = min([await lined_up(300) for _ in range(3)])
-        assert await lined_up(3000) < 50 * few_s
+        assert min([await lined_up(3000) for _ in range(3)]) < 50 * few_s
 
-    asyncio.run(main())
+    gc.disable()  # a collection goes through all that other tests have left
+    try:
+        asyncio.run(main())
+    finally:
+        gc.enable()
