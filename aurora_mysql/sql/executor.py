@@ -314,12 +314,8 @@ class Executor:
                 async with asyncio.timeout(limit_s):
                     result = await work
         except (MySQLError, RecursionError) as failed:
-            error = too_deep() if isinstance(failed, RecursionError) else failed
-            if ctx.kill_query and error.errno != 1317:
-                error = mysql_error(1317)
-            ctx.warn("Error", error.errno, error.message)
-            ctx.row_count = -1
-            raise error from None
+            # Under no further name: this frame is in its traceback, and the cycle would keep all of the statement.
+            raise _noted(ctx, failed) from None
         except TimeoutError:
             raise mysql_error(3024) from None
         except duckdb.InterruptException:
@@ -327,9 +323,8 @@ class Executor:
         except duckdb.Error as error:
             from aurora_mysql.sql.query import mysql_failure
 
-            failure = mysql_failure(error)
             log.warning("%s: %s", beginning(text), error)
-            raise failure from None
+            raise mysql_failure(error) from None
         finally:
             ctx.began = None
             self.services.times.ended(counter, began_s)
@@ -573,6 +568,16 @@ class Executor:
         return privileges.has_privilege(
             self.engine.catalog, frozenset(((user.user, user.host),)), "CONNECTION_ADMIN", "", ""
         )
+
+
+def _noted(ctx: SessionContext, failed: MySQLError | RecursionError) -> MySQLError:
+    """What the client is told of a statement's failure, which is put into its diagnostics area."""
+    error = too_deep() if isinstance(failed, RecursionError) else failed
+    if ctx.kill_query and error.errno != 1317:
+        error = mysql_error(1317)
+    ctx.warn("Error", error.errno, error.message)
+    ctx.row_count = -1
+    return error
 
 
 def _may_have_many_rows(sql: str) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import threading
 from pathlib import Path
 
 import pytest
@@ -49,6 +50,9 @@ def test_few_cycles_are_left(tmp_path: Path, form: str, item: str, joint: str) -
             except MySQLError as error:
                 assert "nothing" in error.message
             runs.planning.memory.forget(None)
+            for thread in threading.enumerate():  # what one still holds is no garbage yet
+                if thread.name == "planning":
+                    thread.join()
             await asyncio.sleep(0)
             return gc.collect()
 
