@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import select
 import signal
 import socket
@@ -74,6 +75,16 @@ def test_the_supervisor_dies_while_the_writer_sleeps(tmp_path: Path) -> None:
         cluster.close()
 
 
+def listening_at(address: tuple[str, int]) -> socket.socket | None:
+    """None while it is in use: a process that was killed closes its sockets last."""
+    try:
+        return socket.create_server(address)
+    except OSError as error:
+        if error.errno != errno.EADDRINUSE:
+            raise
+        return None
+
+
 def test_ready_is_said_when_the_endpoints_are_there(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path, readers=1)
     try:
@@ -81,9 +92,8 @@ def test_ready_is_said_when_the_endpoints_are_there(tmp_path: Path) -> None:
         writer = cluster.writer()
         cluster.kill("supervisor")
         cluster.kill(writer)
-        wait_for(lambda: writer not in cluster.announced(), PATIENCE_S, "its port to be free")
         with ThreadPoolExecutor(1) as operator:
-            with socket.create_server(cluster.endpoints["cluster"]):
+            with wait_for(lambda: listening_at(cluster.endpoints["cluster"]), PATIENCE_S, "its port to be free"):
                 started = operator.submit(cluster.start)
                 wait_for(lambda: cluster.logs().count("did not take its endpoints") > 1, PATIENCE_S, "two tries")
                 assert not started.done()
