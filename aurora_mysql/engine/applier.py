@@ -145,6 +145,8 @@ class Applier:
         self.batches = 0
         #: The catalog's version that is in the file as a whole; -1: none may be.
         self._filed_version = -1
+        #: At which :meth:`prepare_checkpoint` was done last.
+        self._prepared_lsn = -1
         #: Memory that DuckDB can't give up, as it was looked at last, and after the last checkpoint.
         self.held_bytes = self._held_least_bytes = 0
         self._looked_after = 0
@@ -281,13 +283,16 @@ class Applier:
         """Memory that a checkpoint would give back, roughly."""
         return self.held_bytes - self._held_least_bytes
 
-    def checkpoint(self) -> int:
-        """Make the file itself hold everything applied; returns its LSN. `checkpointed_time_us` is then when its last
-        commit was made.
+    @property
+    def read_since_s(self) -> float:
+        """See Materialisation.read_since_s."""
+        return self._duck.read_since_s
 
-        Raises:
-            CheckpointHeldUpError: not as long as a transaction is open that began before a schema change.
-        """
+    def prepare_checkpoint(self) -> None:
+        """Commit what the file must say of itself. DuckDB drops deleted rows at a checkpoint only when no transaction is
+        open that began before the last commit, so there may be reason to wait after this."""
+        if self._prepared_lsn == self.applied_lsn:
+            return
         con = self._duck.root
         with self._duck.memory.lifted():
             con.execute("BEGIN")
@@ -295,7 +300,16 @@ class Applier:
             if self._filed_version != self.catalog.version:
                 self._duck.put_catalog(self.catalog)
             con.execute("COMMIT")
-        self._filed_version = self.catalog.version
+        self._filed_version, self._prepared_lsn = self.catalog.version, self.applied_lsn
+
+    def checkpoint(self) -> int:
+        """Make the file itself hold everything applied; returns its LSN. `checkpointed_time_us` is then when its last
+        commit was made.
+
+        Raises:
+            CheckpointHeldUpError: not as long as a transaction is open that began before a schema change.
+        """
+        self.prepare_checkpoint()
         self._duck.checkpoint()
         self.rows_since_checkpoint = 0
         self._held_least_bytes = self.held_bytes = self._duck.held_bytes()

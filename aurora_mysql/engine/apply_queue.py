@@ -12,8 +12,8 @@ import itertools
 import logging
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 
 from aurora_mysql.engine.applier import Applier
@@ -33,6 +33,9 @@ _FEW_ROWS = 250
 _MOST_INTERVALS = 4
 #: A checkpoint comes when it frees this part of DuckDB's memory.
 _LARGE_PART = 8
+#: A checkpoint waits for the end of transactions that have read DuckDB for less time, and looks so often.
+_SHORT_READ_S = 4.0
+_LOOK_EVERY_S = 0.005
 #: The event loop takes note of so many applied rows at once, which takes up to a millisecond.
 _ROWS_A_TURN = 250
 #: Larger rows count as several, so that bounds in rows are bounds in bytes.
@@ -98,6 +101,8 @@ class ApplyQueue:
         self.file_lock = asyncio.Lock()
         #: Held by whoever changes DuckDB or its file.
         self._turn = asyncio.Lock()
+        #: Those that wait for it, or have it.
+        self._schema_changes = 0
 
     def start(self) -> None:
         self._task = asyncio.get_running_loop().create_task(self._run(), name="apply-queue")
@@ -166,7 +171,7 @@ class ApplyQueue:
             StorageError: the applier has stopped.
         """
         run = partial(asyncio.get_running_loop().run_in_executor, self._thread)
-        async with self._turn:
+        async with self._turn_of_schema_change():
             if self._failure is not None:
                 raise StorageError("the applier has stopped") from self._failure
             await run(self._applier.go_ahead, change)
@@ -195,19 +200,40 @@ class ApplyQueue:
         await self.wait(lsn)
         return lsn
 
+    @asynccontextmanager
+    async def _turn_of_schema_change(self) -> AsyncIterator[None]:
+        self._schema_changes += 1
+        try:
+            async with self._turn:
+                yield
+        finally:
+            self._schema_changes -= 1
+
     async def checkpoint(self) -> int:
         """CHECKPOINT the DuckDB file; returns the LSN it then holds durably.
 
         Raises:
             CheckpointHeldUpError: not as long as a transaction is open that began before a schema change.
         """
+        run = partial(asyncio.get_running_loop().run_in_executor, self._thread)
         async with self.file_lock, self._turn:
-            lsn = await asyncio.get_running_loop().run_in_executor(self._thread, self._applier.checkpoint)
+            await run(self._applier.prepare_checkpoint)
+            await self._outlast_readers()
+            lsn = await run(self._applier.checkpoint)
             if self._lateness is not None:
                 self._lateness.cancel()
                 self._lateness = None
             self.checkpointed_lsn, self.checkpointed_time_us = lsn, self._applier.checkpointed_time_us
         return lsn
+
+    async def _outlast_readers(self) -> None:
+        """Apply nothing until those who read DuckDB now have ended: where transactions overlap all the time, no
+        checkpoint would ever drop a deleted row. Not for long transactions, and not while anybody needs the applier."""
+        began_s = time.monotonic()
+        while time.monotonic() - _SHORT_READ_S < self._applier.read_since_s < began_s:
+            if self._waiters or self._schema_changes or self._has_enough() or self._closing:
+                return
+            await asyncio.sleep(_LOOK_EVERY_S)
 
     async def settle(self, patience_s: float) -> bool:
         """Materialisation.settle, between two batches."""

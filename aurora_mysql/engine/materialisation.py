@@ -9,9 +9,11 @@ Python variables.
 from __future__ import annotations
 
 import logging
+import math
 import os
 import shutil
 import threading
+import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import chain
@@ -121,10 +123,13 @@ class Materialisation:
         connection.execute("SET enable_external_access = false")
         connection.execute("SET allowed_configs = ['memory_limit']")
         connection.execute("SET lock_configuration = true")
+        #: Not in ``vol``, where a query that ends counts as a commit, which all open transactions are then older than.
+        self._outside = connection.cursor()
         self._pool: list[duckdb.DuckDBPyConnection] = []
         #: Guards the pool, and tells when no cursor is borrowed.
         self._pool_lock = threading.Condition()
-        self._borrowed = 0
+        #: When each of those was, by its `id`, the oldest first.
+        self._borrowed: dict[int, float] = {}
 
     def _attach(self, name: str) -> None:
         self._root.execute(f"ATTACH '{_escape(name)}' AS vol (RECOVERY_MODE 'no_wal_writes')")
@@ -172,8 +177,9 @@ class Materialisation:
         self._root.execute("INSERT INTO vol.main.aurora_meta VALUES ($1, $2)", change)
 
     def held_bytes(self) -> int:
-        """Memory that DuckDB can't give up before a checkpoint: indexes and rows that are not in the file."""
-        rows = self._root.execute(
+        """Memory that DuckDB can't give up before a checkpoint: indexes and rows that are not in the file. Only from
+        the applier's thread."""
+        rows = self._outside.execute(
             "SELECT sum(memory_usage_bytes) FROM duckdb_memory() WHERE tag IN ('ART_INDEX', 'IN_MEMORY_TABLE')"
         ).fetchall()
         return int(rows[0][0])
@@ -203,30 +209,35 @@ class Materialisation:
     def borrow(self) -> duckdb.DuckDBPyConnection:
         """A cursor outside any transaction; give it back with :meth:`give_back`."""
         with self._pool_lock:
-            self._borrowed += 1
-            if self._pool:
-                return self._pool.pop()
-        cursor = self._root.cursor()
-        cursor.execute("USE vol")
+            is_new = not self._pool
+            cursor = self._root.cursor() if is_new else self._pool.pop()
+            self._borrowed[id(cursor)] = time.monotonic()
+        if is_new:
+            cursor.execute("USE vol")
         return cursor
 
     def give_back(self, cursor: duckdb.DuckDBPyConnection, *, reusable: bool = True) -> None:
         """`reusable` False: the cursor is in an unknown state and is closed instead."""
-        with self._pool_lock:
-            kept = reusable and len(self._pool) < 64
-            if kept:
-                self._pool.append(cursor)
+        kept = reusable and len(self._pool) < 64
         if not kept:
             cursor.close()
         with self._pool_lock:
-            self._borrowed -= 1
+            if kept:
+                self._pool.append(cursor)
+            del self._borrowed[id(cursor)]
             if not self._borrowed:
                 self._pool_lock.notify_all()
 
     @property
     def is_read(self) -> bool:
         """Whether anybody has a cursor."""
-        return self._borrowed > 0
+        return bool(self._borrowed)
+
+    @property
+    def read_since_s(self) -> float:
+        """When the cursor that is away longest was borrowed (monotonic); infinite while none is."""
+        with self._pool_lock:
+            return next(iter(self._borrowed.values()), math.inf)
 
     @property
     def is_whole(self) -> bool:
@@ -279,6 +290,7 @@ class Materialisation:
             for cursor in self._pool:
                 cursor.close()
             self._pool.clear()
+        self._outside.close()
         self._root.close()
         if self._hydrating is not None:
             self._hydrating.close()

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
 
+from aurora_mysql.engine import apply_queue
 from aurora_mysql.engine.materialisation import Materialisation
-from aurora_mysql.engine.snapshot import open_snapshot
+from aurora_mysql.engine.snapshot import Snapshot, open_snapshot
 from aurora_mysql.errors import StorageError
 from tests.support.redo_cluster import Node, new_volume, run
 
 
-def test_a_checkpoint_is_taken_beside_a_read_view_that_commits_have_left_behind(tmp_path: Path) -> None:
+def test_a_checkpoint_is_taken_beside_a_read_view_that_commits_have_left_behind(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(apply_queue, "_SHORT_READ_S", 0.1)
+
     async def work() -> None:
         new_volume(tmp_path)
         node = await Node(tmp_path, "instance-1").open()
@@ -38,6 +42,47 @@ def test_a_checkpoint_is_taken_beside_a_read_view_that_commits_have_left_behind(
     run(work)
 
 
+def test_deleted_rows_go_though_some_transaction_is_always_open(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(apply_queue, "_SHORT_READ_S", 600)
+
+    async def work() -> None:
+        new_volume(tmp_path)
+        node = await Node(tmp_path, "instance-1").open()
+        await node.promote()
+        await node.create_table()
+        engine = node.engine
+
+        def end(view: Snapshot) -> None:
+            assert view.cursor.execute("SELECT count(*) FROM t1").fetchall() == [(3,)]
+            view.cursor.execute("ROLLBACK")
+            engine.duck.give_back(view.cursor)
+
+        async def replace_rows() -> None:
+            await node.insert(1, 2, 3)
+            await engine.apply_queue.wait(engine.visible_lsn)
+
+        async def begin_checkpoint() -> asyncio.Task[int]:
+            await replace_rows()
+            checkpoint = asyncio.create_task(engine.checkpoint())
+            await asyncio.wait({checkpoint}, timeout=0.1)
+            return checkpoint
+
+        await replace_rows()
+        view = open_snapshot(engine.duck.borrow, engine.visible_lsn, [])
+        for _ in range(6):
+            checkpoint = await begin_checkpoint()
+            older, view = view, open_snapshot(engine.duck.borrow, engine.visible_lsn, [])
+            end(older)
+            await checkpoint
+        assert engine.duck.table_rows()["t1"] <= 12, "of 21 that were written"
+        checkpoint = await begin_checkpoint()
+        await asyncio.wait_for(asyncio.gather(replace_rows(), checkpoint), 60)  # nobody waits with it
+        end(view)
+        await node.crash()
+
+    run(work)
+
+
 def test_nothing_but_a_checkpoint_changes_the_file(tmp_path: Path) -> None:
     """It is copied between two of them while commits are applied; DuckDB would write by itself after 16 MiB of them."""
     duck = Materialisation(tmp_path / "a.duckdb", threads=1, memory_limit_bytes=256 << 20, bootstrap=())
@@ -54,8 +99,9 @@ def test_nothing_but_a_checkpoint_changes_the_file(tmp_path: Path) -> None:
     duck.close()
 
 
-def test_a_checkpoint_waits_for_older_readers_after_a_schema_change(tmp_path: Path) -> None:
+def test_a_checkpoint_waits_for_older_readers_after_a_schema_change(tmp_path: Path, monkeypatch) -> None:
     """DuckDB can't write a catalog that has changed under an open transaction. That is no failure of the engine."""
+    monkeypatch.setattr(apply_queue, "_SHORT_READ_S", 0.1)
 
     async def work() -> None:
         new_volume(tmp_path)
