@@ -289,8 +289,8 @@ class Applier:
         return self._duck.read_since_s
 
     def prepare_checkpoint(self) -> None:
-        """Commit what the file must say of itself. DuckDB drops deleted rows at a checkpoint only when no transaction is
-        open that began before the last commit, so there may be reason to wait after this."""
+        """Commit what the file must say of itself. DuckDB drops deleted rows at a checkpoint only when no transaction
+        is open that began before the last commit, so there may be reason to wait after this."""
         if self._prepared_lsn == self.applied_lsn:
             return
         con = self._duck.root

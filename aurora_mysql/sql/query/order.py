@@ -13,6 +13,9 @@ from aurora_mysql.sql.query.grouping import only_full_group_by
 from aurora_mysql.sql.query.scope import Relation, RelationColumn, Scope
 from aurora_mysql.sql.query.translator import Translator
 
+#: DuckDB plans a sort in a time that grows with the square of its columns: a tenth of a second for so many.
+MOST_SORTED = 1_000
+
 
 def key_order(tr: Translator, scope: Scope) -> list[str]:
     """The order in which InnoDB comes to the rows of one table: that of its key. (A sort costs DuckDB a third of
@@ -68,6 +71,22 @@ def order_terms(
             key = str(position + 1)
         terms.append(f"{key} {'DESC NULLS LAST' if ordered.args.get('desc') else 'ASC NULLS FIRST'}")
     return terms
+
+
+def sorted_first(
+    texts: list[str], exes: list[Ex], rest: str, terms: list[str], relations: list[Relation]
+) -> str | None:
+    """The query of one table with its rows sorted before the items are made of them. None where an item would lose
+    that order (a subquery, a window), or is itself computed to be sorted by."""
+    if len(relations) != 1 or relations[0].table is None or any("SELECT " in t or " OVER " in t for t in texts):
+        return None
+    keys = []
+    for term in terms:
+        place, _, direction = term.partition(" ")
+        if place.isdigit() and exes[int(place) - 1].origin is None:
+            return None
+        keys.append(f"{exes[int(place) - 1].sql} {direction}" if place.isdigit() else term)
+    return f"SELECT {', '.join(texts)} FROM (SELECT *{rest} ORDER BY {', '.join(keys)}) AS {relations[0].sql_alias}"
 
 
 def _distinct_key(tr: Translator, node: exp.Expression, scope: Scope, items: list[tuple[Ex, str]], number: int) -> str:

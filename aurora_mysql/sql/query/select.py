@@ -23,7 +23,7 @@ from aurora_mysql.sql.query.from_clause import FromClause
 from aurora_mysql.sql.query.grouping import Item, group_by, only_full_group_by
 from aurora_mysql.sql.query.headings import Headings
 from aurora_mysql.sql.query.listed import has_list
-from aurora_mysql.sql.query.order import key_order, order_terms
+from aurora_mysql.sql.query.order import MOST_SORTED, key_order, order_terms, sorted_first
 from aurora_mysql.sql.query.output import OutputColumn, Query, converted, item_of, unified
 from aurora_mysql.sql.query.own_group import OwnGroup, own_group
 from aurora_mysql.sql.query.parentheses import row_items, unwrap
@@ -225,6 +225,10 @@ class SelectTranslator:
             terms.append(shown)
         elif terms and distinct and (padded or not all(t.split(" ")[0].isdigit() for t in terms)):
             query.sql = f"SELECT * FROM ({sql}) AS distinct_rows"
+        elif terms and len(texts) > MOST_SORTED and node is self.top and not (joins or distinct or scope.group):
+            first = sorted_first(texts, [e for e, _ in exes], rest, terms, scope.relations)
+            if first is not None:
+                query.sql, terms = first, []
         if terms:
             query.sql += f" ORDER BY {', '.join(terms)}"
         query.sql += self.limit(node)

@@ -1,0 +1,91 @@
+"""Very many select items take short ways, which answer as the long one does."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from aurora_mysql.sql import executor, repeated_items
+from aurora_mysql.sql.admin.variables import SystemVariables
+from aurora_mysql.sql.query import select
+from tests.support.query_session import rows_in
+from tests.support.schema_session import SchemaSession, with_session
+
+ITEMS = ", ".join(["id", "7", "t.s", "`v`", "0", "123456789012345678", "NULL", "42", "43", "ID"] * 4)
+
+
+def answers_with(tmp_path: Path, patch: pytest.MonkeyPatch, sql: str, *changes: tuple[object, str, int]) -> list:
+    """Columns and rows of `sql`: as things are, and with the changes."""
+
+    async def work(schema: SchemaSession) -> list:
+        schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
+        await schema.run("CREATE TABLE t (id INT PRIMARY KEY, v INT, s TEXT)")
+        rows = "INSERT INTO t VALUES (3, 1, 'a'), (1, NULL, 'B'), (2, 1, 'c'), (4, 1, 'a')"
+        await anext(executor.Executor(schema.services).execute(schema.ctx, rows))
+        schema.ctx.variables["aurora_memory_plans"] = 0
+        found = []
+        for now in ((), changes):
+            for change in now:
+                patch.setattr(*change)
+            runs = executor.Executor(schema.services)
+            async for result in runs.execute(schema.ctx, sql):
+                found.append((result.columns, await rows_in(result)))
+        return found
+
+    return with_session(tmp_path, work)
+
+
+@pytest.mark.parametrize("rest", ["", "WHERE id = 2", "WHERE id > 9", "WHERE v = 1 ORDER BY s DESC, id LIMIT 2"])
+def test_repeated_items_are_spread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rest: str) -> None:
+    sql = f"SELECT {ITEMS} FROM t {rest}"
+    changes = (repeated_items, "MANY_ITEMS", 10), (repeated_items, "_SLICE", 90), (executor, "LONG_TEXT", 100)
+    long_way, short_way = answers_with(tmp_path, monkeypatch, sql, *changes)
+    assert short_way == long_way
+    assert repeated_items.repeated_items(sql).narrow.count(",") - rest.count(",") == 7
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT {} FROM t ORDER BY 2",
+        "SELECT {} FROM t ORDER BY id, (2)",
+        "SELECT {} FROM t GROUP BY id",
+        "SELECT {} FROM t UNION SELECT * FROM u",
+        "SELECT {} FROM t INTO @a",
+        "SELECT {} FROM t; SELECT 1",
+        "SELECT {} FROM t /*!UNION*/",
+        "SELECT {} a FROM t",
+        "SELECT {}, FROM t",
+        "SELECT {}, 007",
+        "SELECT {}, 1e3",
+        "SELECT {}, 1.5",
+        "SELECT {}, t.* FROM t",
+        "SELECT DISTINCT {} FROM t",
+    ],
+)
+def test_what_counts_the_items_goes_the_long_way(sql: str) -> None:
+    items = ", ".join([ITEMS] * 300)
+    assert repeated_items.repeated_items(f"SELECT {items} FROM t") is not None
+    assert repeated_items.repeated_items(sql.format(items)) is None
+
+
+@pytest.mark.parametrize(
+    ("sql", "is_sorted_first"),
+    [
+        ("SELECT id, s FROM t", True),
+        ("SELECT id + 1, s FROM t WHERE v = 1 ORDER BY 2 DESC, -id LIMIT 1, 2", True),
+        ("SELECT v AS w, id FROM t HAVING w = 1 ORDER BY w, id DESC", True),
+        ("SELECT -id, s FROM t ORDER BY 1", False),
+        ("SELECT id, (SELECT MAX(u.id) FROM t u WHERE u.s = t.s) FROM t ORDER BY id DESC", False),
+        ("SELECT id, COUNT(*) OVER (PARTITION BY s) FROM t ORDER BY id DESC", False),
+    ],
+)
+def test_rows_are_sorted_before_they_get_wide(tmp_path: Path, monkeypatch, sql: str, is_sorted_first: bool) -> None:
+    texts = []
+    finished = select.finished
+    monkeypatch.setattr(select, "finished", lambda made, query: texts.append(query.sql) or finished(made, query))
+    long_way, short_way = answers_with(tmp_path, monkeypatch, sql, (select, "MOST_SORTED", 1))
+    assert short_way == long_way
+    assert bool(re.search(r"\(SELECT \* FROM .* ORDER BY", texts[-1])) == is_sorted_first
