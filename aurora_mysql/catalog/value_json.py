@@ -205,3 +205,8 @@ def _double(value: float) -> str:
         raise JsonError(_NO_DOUBLE, 0)
     text = format_double(value)
     return text if "." in text or "e" in text else text + ".0"
+
+
+def digits_of(document: str) -> str:
+    """The text that tells which number a JSON value is: a string's content, 1 for true."""
+    return "1" if document == "true" else "0" if document == "false" else document.strip('"')

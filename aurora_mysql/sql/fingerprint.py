@@ -240,7 +240,7 @@ def _bytes_at(statement: Statement, at: int) -> tuple[bytes, int] | None:
     introduced = len(pieces[at]) == len("_binary") and pieces[at].lower() == "_binary"  # (others may be very long)
     if introduced and pieces[at + 1].startswith(_HEX):
         found = _bytes_at(statement, at + 1)
-        return None if found is None else (found[0], 2)
+        return None if found is None else (bytes(found[0]), 2)  # these are no number
     if pieces[at].startswith(_HEX) and pieces[at] not in ("x''", "X''"):
         try:
             value: bytes = BytesLiteral.of_digits(pieces[at][2:].rstrip("'"))

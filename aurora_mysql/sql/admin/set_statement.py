@@ -251,7 +251,7 @@ def plan_reset_persist(cur: TokenCursor, pc: PlanContext) -> Plan:
 async def evaluate(text: str, services: InstanceServices, ctx: SessionContext) -> Any:
     """The value of a scalar expression, as ``SELECT <text>`` gives it: with the session's privileges, in its
     transaction or one that is committed, since stored functions may write."""
-    from aurora_mysql.sql.routines.interpreter import value_of
+    from aurora_mysql.sql.routines.variables import value_of
 
     # (Not as a program's expression: what is made of those is kept, and clients send ever new ones of any size.)
     read = partial(query_for_value, text, ansi_quotes="ANSI_QUOTES" in str(ctx.variables.get("sql_mode", "")))

@@ -12,6 +12,7 @@ from functools import partial
 
 from aurora_mysql.catalog.latin1 import LATIN1
 from aurora_mysql.catalog.model import Catalog, Column
+from aurora_mysql.catalog.value_json import digits_of
 from aurora_mysql.catalog.value_text import format_datetime, format_time, to_text
 from aurora_mysql.catalog.wide_decimal import SCALE
 from aurora_mysql.catalog.zero_date import ZeroDate
@@ -24,8 +25,8 @@ from aurora_mysql.sql.result_types import ZEROFILL
 Adapt = Callable[[Value], Value]
 
 _TEXTS = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext")
-_NUMBERS = INTEGER_TYPES | {"decimal", "float", "double"}
-_FLOAT, _TIMESTAMP, _TIME, _DATETIME, _YEAR, _DECIMAL = 4, 7, 11, 12, 13, 246  # type codes of the protocol
+_NUMBERS = INTEGER_TYPES | {"decimal", "float", "double", "bit", "year"}
+_FLOAT, _TIMESTAMP, _TIME, _DATETIME, _YEAR, _JSON, _DECIMAL = 4, 7, 11, 12, 13, 245, 246  # type codes of the protocol
 
 
 def adapting(given: Sequence[ResultColumn], targets: Sequence[Column], catalog: Catalog) -> dict[int, Adapt]:
@@ -37,6 +38,8 @@ def adapting(given: Sequence[ResultColumn], targets: Sequence[Column], catalog: 
             found[at] = written
         elif is_binary and column.in_latin1:
             found[at] = _latin1_bytes
+        elif column.type_code == _JSON and (target.type.name in _NUMBERS or of_column(target.type).temporal):
+            found[at] = lambda value: digits_of(value) if isinstance(value, str) else value
         elif target.type.name in _NUMBERS and column.org_table:
             table = catalog.table(column.schema, column.org_table)
             source = None if table is None else next((c for c in table.columns if c.name == column.org_name), None)
@@ -51,6 +54,11 @@ def adapted(rows: Sequence[Sequence[Value]], adapt: Mapping[int, Adapt]) -> Sequ
     if not adapt:
         return rows
     return [[adapt[at](value) if at in adapt else value for at, value in enumerate(row)] for row in rows]
+
+
+def is_shown_otherwise(column: ResultColumn) -> bool:
+    """Whether its values are numbers that it shows with other digits than they have."""
+    return column.type_code == _FLOAT or bool(column.flags & ZEROFILL)
 
 
 def _writing(column: ResultColumn) -> Adapt | None:

@@ -153,10 +153,13 @@ def _aggregate(tr: Translator, name: str, node: exp.Expression, scope: Scope) ->
             if e.t.kind == "json":
                 return Ex(f"arg_{name}({e.sql}, {sort_key(e)})", e.t)
             if e.t.kind == "string" and is_ci(e.t.collation):
-                return Ex(f"arg_{name}({e.sql}, {text_order(e)})", e.t, collated=e.collated)
+                is_member = e.t.declared is not None and e.t.declared.name in ("enum", "set")  # then it is a text
+                return Ex(
+                    f"arg_{name}({e.sql}, {text_order(e)})", e.t.plain() if is_member else e.t, collated=e.collated
+                )
             if e.t.kind == "string" and not e.collated:
                 return Ex(f"{name}({collated(e)})", e.t.plain(), collated=collated(e) != e.sql)
-            return Ex(f"{name}({e.sql})", e.t, collated=e.collated)
+            return Ex(f"{name}({e.sql})", e.t.as_number(), collated=e.collated)
         case "sum":
             n = number(e)
             if n.t.kind == "double":

@@ -62,7 +62,7 @@ def cast(tr: Translator, e: Ex, target: exp.DataType) -> Ex:
     kind = target.this.value if isinstance(target.this, exp.DataType.Type) else str(target.this)
     arguments = _arguments(target)
     if kind in ("BIGINT", "INT", "UBIGINT", "UINT", "DECIMAL"):
-        e = literal_number(e)
+        e = literal_number(e, whole=kind != "DECIMAL")
     match kind:
         case "BIGINT" | "INT":
             return Ex(signed(e), types.INT)
@@ -131,9 +131,9 @@ def cast(tr: Translator, e: Ex, target: exp.DataType) -> Ex:
 @written_once
 def signed(e: Ex) -> str:
     """As BIGINT, as CAST AS SIGNED has it: an unsigned number beyond its range is negative."""
-    if e.t.kind in ("string", "json", "binary") and not (
-        e.t.declared is not None and e.t.declared.name in ("enum", "set")
-    ):
+    if e.t.kind in ("string", "json"):
+        e = literal_number(e)
+    if e.t.textual:
         return native.integer_of_text(text(e), f"my_int({text(e)}, {WARN})")
     n = number(e)
     if n.t.kind == "uint":

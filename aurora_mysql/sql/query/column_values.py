@@ -9,13 +9,15 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.sql.query import types
-from aurora_mysql.sql.query.expression import Ex, blob, cast_to, number, text
+from aurora_mysql.sql.query.expression import Ex, blob, cast_to, document_digits, number, text
 from aurora_mysql.sql.query.types import T
+from aurora_mysql.sql.typed_values import type_given_by
 
 #: In the meta of a text that a client in latin1 has written.
 IN_LATIN1 = "in_latin1"
 #: In that of the calls: the type that the value has, and the kind of column that it goes to.
 _OF_COLUMN, _FOR_COLUMN = "of_column", "for_column"
+_NO_TEXTS = types.NUMERIC | {"date", "datetime", "time"}
 _AS_THEY_ARE = (exp.Literal, exp.Null, exp.Boolean, exp.HexString, exp.BitString, exp.Var)
 
 
@@ -40,16 +42,35 @@ def for_column(node: exp.Expression, column: Column, table: Table | None = None)
         return node
     if node.find(exp.Parameter) is not None:
         return node  # what assigns user variables is computed step by step, and knows no calls of ours
+    variable = type_of(node) if isinstance(node, exp.Anonymous) else None
+    if variable is not None and (variable.name == "float" or variable.zerofill):
+        return node  # MySQL stores the number that it has, not the text that it shows
     source = table.column(node.name) if table is not None and isinstance(node, exp.Column) else None
-    if source is not None:
-        is_needed = changes(types.of_column(source.type), target)
+    kind = variable if source is None else source.type
+    if kind is not None:
+        is_needed = changes(types.of_column(kind), target)
     else:
-        is_needed = target in ("string", "binary") or (target in types.NUMERIC and isinstance(node, exp.Column))
+        is_needed = target in ("string", "binary") or (target in _NO_TEXTS and _may_be_other(node))
     return _call(node, _FOR_COLUMN, target) if is_needed else node
+
+
+def _may_be_other(node: exp.Expression) -> bool:
+    """Whether it may be a member of an ENUM, or a JSON value. What is plainly computed is spared the call."""
+    inner = node.unnest()
+    if isinstance(inner, exp.If | exp.Case | exp.Query):
+        return any(map(_makes_document, inner.walk()))
+    return _makes_document(inner) or isinstance(inner, exp.Column | exp.Cast)
+
+
+def _makes_document(node: exp.Expr) -> bool:
+    is_call = isinstance(node, exp.Anonymous) and node.name.lower().startswith("json_")
+    return is_call or isinstance(node, exp.JSONExtract)
 
 
 def changes(t: T, target: str) -> bool:
     """Whether a column of the kind `target` gets something else of a value than its Python value says."""
+    if t.kind == "json":
+        return target in _NO_TEXTS
     if target in types.NUMERIC:
         return t.declared is not None and t.declared.name in ("enum", "set")
     if target == "binary" and t.kind == "string":
@@ -65,18 +86,28 @@ def target_of(node: exp.Expression) -> str | None:
 
 def is_own(node: exp.Expression) -> bool:
     """Whether `node` is one of the two calls, and not a client's of a function with its name."""
-    return _OF_COLUMN in node.meta or _FOR_COLUMN in node.meta
+    return _FOR_COLUMN in node.meta or type_of(node) is not None
+
+
+def type_of(node: exp.Expression) -> ColumnType | None:
+    """The type, if `node` is what :func:`of_column` made, or a variable's value (:mod:`~.typed_values`)."""
+    told: ColumnType | None = node.meta.get(_OF_COLUMN)
+    return told or (type_given_by(node.name) if len(node.expressions) == 1 else None)
 
 
 def called(node: exp.Expression, e: Ex) -> Ex:
     """What one of them makes of its argument."""
     target = target_of(node)
     if target is None:
-        t = replace(types.of_column(node.meta[_OF_COLUMN]), odd=e.t.kind == "string")
+        kind = type_of(node)
+        assert kind is not None
+        t = replace(types.of_column(kind), odd=e.t.kind == "string")
         sql = cast_to(e, t)
         return Ex(f"CAST({sql} AS FLOAT)" if t.kind == "float" else sql, replace(t, zero=t.zero and 2))
     if not changes(e.t, target):
         return e
+    if e.t.kind == "json":
+        return document_digits(e, False)
     if target in types.NUMERIC:
         return number(e)
     return Ex(blob(e), types.BINARY) if e.t.kind == "string" else Ex(text(e), types.STRING)

@@ -124,6 +124,8 @@ def _with_value(value: str, form: str) -> str:
 def text(e: Ex) -> str:
     """As a character string."""
     declared = e.t.declared
+    if e.t.kind == "bit" and declared is not None:
+        return text(bit_bytes(e))
     if declared is not None and declared.zerofill:
         digits = text(replace(e, t=replace(e.t, declared=replace(declared, zerofill=False))))
         return f"lpad({digits}, CAST(greatest({display_length(declared)}, strlen({digits})) AS INTEGER), '0')"
@@ -177,6 +179,7 @@ def as_shown(e: Ex) -> Ex:
 
 def blob(e: Ex) -> str:
     """As bytes, in the character set of the text."""
+    e = bit_bytes(e)
     charset = (e.t.collation or "").split("_")[0] if e.t.kind == "string" else ""
     if e.t.is_latin1:
         return f"my_latin1_bytes({e.sql})"
@@ -185,14 +188,35 @@ def blob(e: Ex) -> str:
     return e.sql if e.t.kind == "binary" else f"encode({text(e)})"
 
 
+def bit_bytes(e: Ex) -> Ex:
+    """A BIT column as the bytes that it is to functions of strings; anything else as it is."""
+    if e.t.kind != "bit" or e.t.declared is None:
+        return e
+    digits = ((e.t.declared.length or 1) + 7) // 8 * 2
+    return Ex(f"from_hex(lpad(hex({e.sql}), {digits}, '0'))", types.BINARY)
+
+
 def _is_number(e: Ex) -> bool:
     """A hexadecimal or bit literal is a number where a number is wanted."""
     return e.t.kind == "binary" and isinstance(e.value, bytes) and len(e.value) <= 8
 
 
-def literal_number(e: Ex) -> Ex:
-    """`e`, where a number is wanted and texts are converted in a way of their own."""
-    return number(e) if _is_number(e) else e
+def literal_number(e: Ex, *, whole: bool = True) -> Ex:
+    """`e`, where a number is wanted and texts are converted in a way of their own; `whole`: an integer."""
+    if e.t.kind == "json":
+        return document_digits(e, whole)
+    return number(e) if _is_number(e) or (e.t.declared is not None and e.t.declared.name in ("enum", "set")) else e
+
+
+@written_once
+def document_digits(e: Ex, whole: bool) -> Ex:
+    """A JSON value as the text that tells which number it is (see :func:`~.value_json.digits_of`). A JSON number is
+    rounded where it has to be `whole`; of a JSON string the integer counts that it begins with."""
+    sql = f"CASE {e.sql} WHEN 'true' THEN '1' WHEN 'false' THEN '0' ELSE trim({e.sql}, '\"') END"
+    if whole:
+        rounded = f"printf('%.0f', CAST({e.sql} AS DOUBLE))"
+        sql = f"CASE WHEN regexp_matches({e.sql}, '^-?[0-9]+[.e]') THEN {rounded} ELSE {sql} END"
+    return Ex(sql, types.STRING)
 
 
 @written_once
@@ -201,11 +225,15 @@ def number(e: Ex) -> Ex:
     match e.t.kind:
         case "bool":
             return Ex(f"CAST({e.sql} AS BIGINT)", T("int", precision=1))
-        case "string" | "json":
+        case "json":
+            return number(document_digits(e, False))
+        case "string":
             if e.t.declared is not None and e.t.declared.name == "enum":
                 return Ex(enum_position(e), types.INT)
             if e.t.declared is not None and e.t.declared.name == "set":
-                return Ex(f"my_set_number({e.sql}, {text_literal(','.join(e.t.declared.values))})", types.UINT)
+                bits = f"my_set_number({e.sql}, {text_literal(','.join(e.t.declared.values))})"
+                is_signed = len(e.t.declared.values) < 64
+                return Ex(f"CAST({bits} AS BIGINT)", types.INT) if is_signed else Ex(bits, types.UINT)
             if e.lit is not None and e.bind is not None:
                 # Converted once, when it is bound: a conversion inside the query would warn for every mention.
                 return Ex(f"CAST({e.bind(Converted(e.lit, string_double, number_complaint))} AS DOUBLE)", types.DOUBLE)
@@ -240,7 +268,7 @@ def number(e: Ex) -> Ex:
             return Ex(f"CAST({e.sql} AS DOUBLE)", types.DOUBLE)
         case "null":
             return Ex("CAST(NULL AS DOUBLE)", types.WHOLE_DOUBLE)
-    return e
+    return e if e.t.declared is None or not e.t.declared.zerofill else Ex(e.sql, e.t.as_number())
 
 
 def double(e: Ex) -> str:
@@ -262,7 +290,7 @@ def integer(e: Ex) -> str:
     e = literal_number(e)
     if e.t.kind in ("int", "bool"):
         return number(e).sql
-    if e.t.textual and (e.t.declared is None or e.t.declared.name not in ("enum", "set")):
+    if e.t.textual:
         # Of a text the integer that it begins with.
         return native.integer_of_text(text(e), f"my_int({text(e)}, {WARN})")
     n = number(e)
@@ -285,7 +313,8 @@ def once(value: str, form: Callable[[str], str]) -> str:
 @written_once
 def unsigned(e: Ex) -> str:
     """As a 64-bit unsigned, two's complement for negative numbers (bit operations)."""
-    if e.t.kind in ("string", "json") and (e.t.declared is None or e.t.declared.name not in ("enum", "set")):
+    e = literal_number(e)
+    if e.t.kind == "string":
         return f"my_bits({e.sql}, {WARN})"
     n = number(e)
     if n.t.kind == "uint":
@@ -401,6 +430,10 @@ def clock(e: Ex) -> str:
     return f"my_time({text(e)}, {WARN})"
 
 
+#: MySQL's numbers of types, by which a document tells what bytes were; all others were a VARCHAR.
+_TYPE_CODES = {"bit": 16, "tinyblob": 249, "mediumblob": 250, "longblob": 251, "blob": 252, "binary": 254}
+
+
 @written_once
 def document(e: Ex) -> str:
     """A value as JSON text, for building JSON."""
@@ -411,10 +444,16 @@ def document(e: Ex) -> str:
             return "CAST(NULL AS VARCHAR)"
         case "bool":
             return f"CASE WHEN {e.sql} THEN 'true' WHEN NOT {e.sql} THEN 'false' END"
-        case "int" | "uint" | "bit":
+        case "int" | "uint":
             return f"CAST({e.sql} AS VARCHAR)"
+        case "bit" if e.t.declared is None:
+            return f"CAST({e.sql} AS VARCHAR)"
+        case "binary" | "bit":
+            code = _TYPE_CODES.get("" if e.t.declared is None else e.t.declared.name, 15)
+            lines = f"rtrim(regexp_replace(base64({bit_bytes(e).sql}), '(.{{76}})', '\\1' || chr(10), 'g'), chr(10))"
+            return once(f"'base64:type{code}:' || {lines}", native.json_string)
         case "double" | "float":
-            return once(e.sql, native.json_double)
+            return once(e.sql if e.t.kind == "double" else f"CAST({e.sql} AS DOUBLE)", native.json_double)
         case "decimal" | "wide":
             return text(e)
         case "datetime":
@@ -523,7 +562,7 @@ def cast_to(e: Ex, t: T) -> str:
         return f"CAST(NULL AS {types.duckdb_type(t)})"
     match t.kind:
         case "string":
-            return text(e)
+            return text(number(e) if e.t.kind == "bit" else e)
         case "json":
             return document(e)
         case "binary":

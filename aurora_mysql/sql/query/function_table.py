@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.grammar.words import words
 from aurora_mysql.sql.query.collation_mix import check_call, of_call
-from aurora_mysql.sql.query.expression import Ex
+from aurora_mysql.sql.query.expression import Ex, bit_bytes
 from aurora_mysql.sql.query.scope import Scope
 
 if TYPE_CHECKING:
@@ -71,6 +73,14 @@ def is_native(name: str) -> bool:
     return lowered in FUNCTIONS or lowered in RAW_FUNCTIONS or lowered in _SPECIAL_SYNTAX or is_aggregate_name(lowered)
 
 
+#: Functions to which a BIT is its bytes, not its number: so many of their first arguments.
+_OF_STRINGS = {
+    **dict.fromkeys(("concat", "concat_ws"), sys.maxsize),
+    **dict.fromkeys(words("length octet_length bit_length char_length character_length ascii ord left right"), 1),
+    **dict.fromkeys(words("reverse to_base64 md5 sha sha1 sha2 crc32"), 1),
+}
+
+
 def call(tr: Translator, name: str, arguments: list[Ex], scope: Scope) -> Ex:
     """Translate a call. Raises 1305 for an unknown function, 1582 for a wrong number of arguments."""
     found = FUNCTIONS.get(name)
@@ -81,5 +91,7 @@ def call(tr: Translator, name: str, arguments: list[Ex], scope: Scope) -> Ex:
     if len(arguments) < low or (high >= 0 and len(arguments) > high):
         raise mysql_error(1582, name.upper())
     del scope
+    if name in _OF_STRINGS:
+        arguments = [bit_bytes(e) if at < _OF_STRINGS[name] else e for at, e in enumerate(arguments)]
     check_call(tr.b, name, arguments)
     return of_call(tr.b, name, arguments, handler(tr, arguments))

@@ -385,17 +385,21 @@ def _unhex(_: Any, a: list[Ex]) -> Ex:
 def _bin(_: Any, a: list[Ex]) -> Ex:
     if a[0].t.integral:
         return Ex(f"bin({unsigned(a[0])})", types.STRING)
-    return Ex(f"my_conv({text(a[0])}, 10, 2)", types.STRING)
+    digits = text(number(a[0]) if a[0].t.kind == "bit" else a[0])
+    return Ex(f"my_conv({digits}, 10, 2)", types.STRING)
 
 
 @function("oct", low=1)
 def _oct(_: Any, a: list[Ex]) -> Ex:
-    return Ex(f"my_conv({text(a[0])}, 10, 8)", types.STRING)
+    return Ex(f"my_conv({text(number(a[0]) if a[0].t.kind == 'bit' else a[0])}, 10, 8)", types.STRING)
 
 
 @function("conv", low=3)
 def _conv(_: Any, a: list[Ex]) -> Ex:
-    return Ex(f"my_conv({text(a[0])}, {integer(a[1])}, {integer(a[2])})", types.STRING)
+    return Ex(
+        f"my_conv({text(number(a[0]) if a[0].t.kind == 'bit' else a[0])}, {integer(a[1])}, {integer(a[2])})",
+        types.STRING,
+    )
 
 
 @function("format", low=2, high=3)

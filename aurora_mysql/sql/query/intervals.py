@@ -12,7 +12,17 @@ from aurora_mysql.catalog.wide_decimal import SCALE as WIDE_SCALE
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.query import calendar, native, types
 from aurora_mysql.sql.query.casts import signed
-from aurora_mysql.sql.query.expression import WARN, Ex, double, integer, number, once, text, text_literal
+from aurora_mysql.sql.query.expression import (
+    WARN,
+    Ex,
+    double,
+    integer,
+    literal_number,
+    number,
+    once,
+    text,
+    text_literal,
+)
 from aurora_mysql.sql.query.expression import moment as any_moment
 from aurora_mysql.sql.query.expression import real_moment as moment
 from aurora_mysql.sql.query.function_table import node, raw
@@ -48,6 +58,8 @@ def _shift(tr: Any, e: Ex, amount: Ex, unit: str, sign: int) -> Ex:
         return Ex(f"CAST(NULL AS {types.duckdb_type(t)})", t)
     if amount.t.temporal:
         amount = number(amount)
+    elif amount.t.kind == "json" or (amount.t.declared is not None and amount.t.declared.name in ("enum", "set")):
+        amount = amount if "_" in unit else literal_number(amount, whole=unit != "SECOND")
     elif amount.t.kind == "uint" and types.as_decimal(amount.t)[0] > _SIGNED_DIGITS:
         amount = Ex(signed(amount), types.INT)
     if amount.t.kind == "double" and "_" not in unit and unit != "SECOND":

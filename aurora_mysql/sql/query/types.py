@@ -74,6 +74,12 @@ class T:
         """Without what only a bare column has."""
         return replace(self, declared=None)
 
+    def as_number(self) -> T:
+        """Of what is computed of it: only a bare column is filled with zeros."""
+        if self.declared is None or not self.declared.zerofill:
+            return self
+        return replace(self, declared=replace(self.declared, zerofill=False))
+
 
 NULL = T("null")
 BOOL = T("bool")

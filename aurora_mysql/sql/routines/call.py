@@ -14,8 +14,9 @@ from aurora_mysql.sql.instance_services import RunInner
 from aurora_mysql.sql.result import OutParameters, ResultSet
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.rights import Needs, need_of_definer
-from aurora_mysql.sql.routines.interpreter import Interpreter, Variable, variable_of
+from aurora_mysql.sql.routines.interpreter import Interpreter
 from aurora_mysql.sql.routines.program import entered, program_of
+from aurora_mysql.sql.routines.variables import Variable, variable_of
 from aurora_mysql.sql.statement import Statement
 
 
@@ -87,7 +88,7 @@ async def call(
         if parameter.mode != "IN" and not (asked[number - 1] or _assignable(source, caller)):
             raise mysql_error(1414, number, f"{database}.{name}")
         if parameter.mode != "OUT":
-            value = await evaluator.value(source)
+            value = await evaluator.value_for(source, parameter.type)
             variable.value = None if value is None else variable.assign(value, number, ctx.warn)
     run = Interpreter(run_inner, ctx, tx, parameters)
     key = ("PROCEDURE", database, routine.name)

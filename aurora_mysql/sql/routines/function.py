@@ -16,8 +16,9 @@ from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.lexer import Token, tokenize
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.routines.interpreter import Interpreter, Returned, is_strict, variable_of
+from aurora_mysql.sql.routines.interpreter import Interpreter, Returned
 from aurora_mysql.sql.routines.program import entered, program_of
+from aurora_mysql.sql.routines.variables import is_strict, variable_of
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.instance_services import InstanceServices
@@ -58,7 +59,8 @@ async def evaluate(
         for parameter, argument in zip(program.parameters, arguments, strict=True):
             variable = parameters[parameter.name] = variable_of(parameter.name, parameter.type, ctx)
             variable.value = None if argument is None else variable.assign(argument, 1, ctx.warn)
-        run = Interpreter(services.run_inner, ctx, tx, parameters)
+        assert program.returns is not None
+        run = Interpreter(services.run_inner, ctx, tx, parameters, returns=program.returns.type)
         ctx.busy_tables.extend(busy)
         try:
             definer = routine.security == "DEFINER"

@@ -1,29 +1,18 @@
-"""Runs a stored program's tree: variables, control flow, handlers and cursors are here, its SQL is the executor's."""
+"""Runs a stored program's tree: control flow, handlers and cursors are here, its SQL is the executor's."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass, field, replace
-from functools import lru_cache
-from typing import Any, Protocol
+from dataclasses import replace
+from typing import Any
 
-from aurora_mysql.catalog.model import Column, ColumnType
-from aurora_mysql.catalog.values import Converter, converter
-from aurora_mysql.catalog.zero_date import DateRules
+from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.engine.waiting import Turn
 from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
-from aurora_mysql.memo import remembered
 from aurora_mysql.sql.context import SessionContext, Warning_
-from aurora_mysql.sql.functions.numeric import leading_number
 from aurora_mysql.sql.instance_services import RunInner
-from aurora_mysql.sql.plan import PlanContext
-from aurora_mysql.sql.query.memory.row_expression import Doubt
 from aurora_mysql.sql.result import Ok, ResultSet, Value
-from aurora_mysql.sql.routines.local_values import Name, local_function, names_in
-from aurora_mysql.sql.routines.names import with_values
 from aurora_mysql.sql.routines.tree import (
     Assign,
     Block,
@@ -40,11 +29,10 @@ from aurora_mysql.sql.routines.tree import (
     Signal,
     Sql,
 )
-from aurora_mysql.sql.statement import Statement, query_for_value
+from aurora_mysql.sql.routines.variables import RowAccess, Scope, Variable, Variables, all_rows, variable_of
 
 #: Rows that a cursor may hold; a bound on what one session keeps in memory.
 _CURSOR_ROWS = 1_000_000
-_CLOCK_WITH_DIGITS = re.compile(r"(NOW|SYSDATE|TIME|TIMESTAMP)\s*\(\s*[1-6]\s*\)", re.IGNORECASE)
 
 
 class _Jumped(Exception):
@@ -66,60 +54,9 @@ class Returned(Exception):
         self.value = value
 
 
-@dataclass(slots=True)
-class Variable:
-    """`assign` converts to the declared type, which is `kind`."""
-
-    value: Value
-    assign: Converter
-    kind: ColumnType
-
-
-@dataclass(slots=True, eq=False)
-class Scope:
-    """One block that is running. `open`: rows of an open cursor that are still to be fetched, by cursor name."""
-
-    variables: dict[str, Variable] = field(default_factory=dict)
-    queries: dict[str, Statement] = field(default_factory=dict)
-    open: dict[str, list[Sequence[Value]]] = field(default_factory=dict)
-    handlers: list[Handler] = field(default_factory=list)
-
-
-class RowAccess(Protocol):
-    """What NEW and OLD are in a trigger. Names are columns in any case."""
-
-    def get(self, row: str, column: str) -> Value:
-        """Raises 1054, 1363."""
-        ...
-
-    def kind(self, row: str, column: str) -> ColumnType | None:
-        """The type of a value that :meth:`get` gives; None when it gives none."""
-        ...
-
-    async def set_new(self, column: str, value: Value) -> None:
-        """Raises 1054, 1362."""
-        ...
-
-
-def is_strict(ctx: SessionContext) -> bool:
-    mode = ctx.variables.get("sql_mode")
-    return mode is None or "STRICT_" in str(mode)
-
-
-def variable_of(name: str, kind: ColumnType, ctx: SessionContext) -> Variable:
-    return Variable(
-        None, _converter(name, kind, is_strict(ctx), DateRules.of_mode(ctx.variables.get("sql_mode"))), kind
-    )
-
-
-@lru_cache(maxsize=4096)
-def _converter(name: str, kind: ColumnType, strict: bool, dates: DateRules) -> Converter:
-    return converter(Column(name, kind), strict=strict, dates=dates)
-
-
-class Interpreter:
+class Interpreter(Variables):
     """One run of one program. `tx` is the invoking statement's transaction, None in a procedure that is called by the
-    client (its statements then have transactions as if the client sent them). `calls` runs a nested CALL."""
+    client (its statements then have transactions as if the client sent them). `returns`: a function's type."""
 
     def __init__(
         self,
@@ -128,9 +65,10 @@ class Interpreter:
         tx: Transaction | None,
         parameters: Mapping[str, Variable],
         rows: RowAccess | None = None,
+        returns: ColumnType | None = None,
     ) -> None:
-        self._run_inner, self._ctx, self._tx, self._rows = run_inner, ctx, tx, rows
-        self._scopes = [Scope(dict(parameters))]
+        super().__init__(run_inner, ctx, tx, parameters, rows)
+        self._returns = returns
         self._escaped: tuple[MySQLError, int] | None = None
         #: The conditions whose handlers are running, each with its level.
         self._handling: list[tuple[MySQLError, str]] = []
@@ -193,7 +131,7 @@ class Interpreter:
         elif isinstance(node, Diagnostics):
             await self._diagnostics(node)
         elif isinstance(node, Return):
-            raise Returned(await self.value(node.value))
+            raise Returned(await self.value_for(node.value, self._returns))
         else:
             raise _Jumped(node)
 
@@ -202,7 +140,7 @@ class Interpreter:
         self._scopes.append(scope)
         try:
             for declared in block.variables:
-                value = await self.value(declared.default)
+                value = await self.value_for(declared.default, declared.type)
                 for name in declared.names:
                     variable = scope.variables[name] = variable_of(name, declared.type, self._ctx)
                     variable.value = None if value is None else variable.assign(value, 1, self._ctx.warn)
@@ -265,7 +203,7 @@ class Interpreter:
             if not node.into:
                 yield result
             else:
-                rows = await _all_rows(result, 2)
+                rows = await all_rows(result, 2)
                 await self._into(node.into, rows, result)
                 ctx.row_count = len(rows)
         async for nested in self._warned(ctx.warnings):
@@ -288,89 +226,21 @@ class Interpreter:
         if not rows:
             self._ctx.warn("Warning", 1329, mysql_error(1329).message)
             return
-        for name, value in zip(targets, rows[0], strict=True):
-            self.assign(name, value)
+        self._assign_row(targets, rows[0], result.columns)
 
     async def _assign(self, node: Assign) -> None:
-        value = await self.value(f"CONCAT({node.value}\n)" if self._may_lose_digits(node) else node.value)
+        value = await self.value_for(node.value, self._named((node.row.lower(), node.name.lower()))[0])
         if node.row:
             assert self._rows is not None
             await self._rows.set_new(node.name, value)
         else:
             self.assign(node.name, value)
 
-    def _may_lose_digits(self, node: Assign) -> bool:
-        """Whether a text may get a moment or a time with decimals, whose value doesn't tell how many."""
-        target, _ = self._named((node.row.lower(), node.name.lower()))
-        if target is None or target.charset is None:
-            return False
-        kinds = (self._named(name)[0] for name in names_in(node.value, False))
-        has_some = any(kind is not None and kind.scale and "time" in kind.name for kind in kinds)
-        return has_some or _CLOCK_WITH_DIGITS.search(node.value) is not None
-
-    # --- variables and expressions -----------------------------------------------------------------------------
-
-    def assign(self, name: str, value: Value) -> None:
-        """Set a local variable (to its type) or a user variable."""
-        if name.startswith("@"):
-            self._ctx.user_variables[name[1:].strip("`")] = value
-            return
-        variable = self.variable(name)
-        if variable is None:
-            raise mysql_error(1327, name)
-        variable.value = None if value is None else variable.assign(value, 1, self._ctx.warn)
-
-    def variable(self, name: str) -> Variable | None:
-        for scope in reversed(self._scopes):
-            if name in scope.variables:
-                return scope.variables[name]
-        return None
-
-    def _of_row(self, row: str, column: str) -> tuple[ColumnType | None, Value]:
-        assert self._rows is not None
-        return self._rows.kind(row, column), self._rows.get(row, column)
-
-    def _bound(self, statement: Statement) -> Statement:
-        return with_values(
-            statement, lambda name: self._named(("", name)), None if self._rows is None else self._of_row
-        )
-
-    async def value(self, source: str) -> Value:
-        """The value of an expression. Raises 1242 and whatever it does."""
-        variable = self.variable(source.strip("`").lower())
-        if variable is not None:
-            return variable.value
-        ansi_quotes = "ANSI_QUOTES" in str(self._ctx.variables.get("sql_mode", ""))
-        named = [self._named(name) for name in names_in(source, ansi_quotes)]
-        local = local_function(source, ansi_quotes, [kind for kind, _ in named], self._ctx, self._context)
-        if local is not None:
-            with suppress(Doubt):
-                return local(tuple([value for _, value in named]), (), self._ctx)
-        return await value_of(self._bound(_asking(source, ansi_quotes)), self._run_inner, self._ctx, self._tx)
-
-    def _named(self, name: Name) -> tuple[ColumnType | None, Value]:
-        """Type and value of what an expression names; (None, None) of what has none."""
-        row, column = name
-        if row:
-            kind = None if self._rows is None else self._rows.kind(row, column)
-            return kind, None if kind is None or self._rows is None else self._rows.get(row, column)
-        variable = self.variable(column)
-        return (None, None) if variable is None else (variable.kind, variable.value)
-
-    def _context(self) -> PlanContext:
-        return self._run_inner.context(self._ctx, "", ())
-
-    async def _true(self, source: str) -> bool:
-        value = await self.value(source)
-        if isinstance(value, str | bytes):
-            value = leading_number(value if isinstance(value, str) else value.decode("utf-8", "replace"))
-        return bool(value)
-
     # --- cursors -----------------------------------------------------------------------------------------------
 
     async def _cursor(self, step: CursorStep) -> None:
         scope = next(s for s in reversed(self._scopes) if step.name in s.queries)
-        rows = scope.open.get(step.name)
+        columns, rows = scope.open.get(step.name, ((), None))
         if step.verb == "OPEN":
             if rows is not None:
                 raise mysql_error(1325)
@@ -381,10 +251,10 @@ class Interpreter:
                 self._scopes = before
             result = await self._run_inner(self._ctx, query, self._tx)
             assert isinstance(result, ResultSet)
-            found = await _all_rows(result, _CURSOR_ROWS + 1)
+            found = await all_rows(result, _CURSOR_ROWS + 1)
             if len(found) > _CURSOR_ROWS:
                 raise mysql_error(1114, f"cursor {step.name}")
-            scope.open[step.name] = found[::-1]
+            scope.open[step.name] = result.columns, found[::-1]
             return
         if rows is None:
             raise mysql_error(1326)
@@ -396,8 +266,7 @@ class Interpreter:
         row = rows.pop()
         if len(row) != len(step.into):
             raise mysql_error(1328)
-        for name, value in zip(step.into, row, strict=True):
-            self.assign(name, value)
+        self._assign_row(step.into, row, columns)
 
     # --- conditions --------------------------------------------------------------------------------------------
 
@@ -497,21 +366,6 @@ class Interpreter:
             self.assign(target, known.get(item, ""))
 
 
-async def value_of(statement: Statement, run_inner: RunInner, ctx: SessionContext, tx: Transaction | None) -> Value:
-    """The one value that a query gives, NULL without a row. Raises 1242 for more rows, and whatever the query does."""
-    result = await run_inner(ctx, statement, tx)
-    assert isinstance(result, ResultSet)
-    rows = await _all_rows(result, 2)
-    value = rows[0][0] if rows else None
-    return int(value) if isinstance(value, bool) else value
-
-
-@remembered(calls=4096, items=1_000_000)
-def _asking(source: str, ansi_quotes: bool) -> Statement:
-    """The statement that gives the value of an expression."""
-    return query_for_value(source, ansi_quotes=ansi_quotes)
-
-
 def _rank(condition: Condition, error: MySQLError, level: str) -> int:
     """How well `condition` fits, 1 best; 0 not at all."""
     state = error.sqlstate
@@ -527,20 +381,3 @@ def _rank(condition: Condition, error: MySQLError, level: str) -> int:
     elif level == "Error" and not kinds:
         kinds.add("SQLEXCEPTION")
     return 3 if condition.kind in kinds else 0
-
-
-async def _all_rows(result: ResultSet, limit: int) -> list[Sequence[Value]]:
-    """The rows of a result, at most `limit` of them."""
-    if isinstance(result.rows, Sequence):
-        return list(result.rows[:limit])
-    rows: list[Sequence[Value]] = []
-    try:
-        async for batch in result.rows:
-            rows += batch
-            if len(rows) >= limit:
-                break
-    finally:
-        close = getattr(result.rows, "aclose", None)
-        if close is not None:
-            await close()
-    return rows[:limit]

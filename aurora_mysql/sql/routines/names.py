@@ -7,10 +7,12 @@ from collections.abc import Callable
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.value_text import format_datetime, format_time
+from aurora_mysql.catalog.zero_date import ZeroDate
 from aurora_mysql.memo import remembered
 from aurora_mysql.sql.grammar.words import SELECT_MODIFIERS, words
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statement import Statement, bound
+from aurora_mysql.sql.typed_values import call_for
 
 #: Words behind which a value may stand. Behind any other one, as behind a value, a name is an alias or the like.
 _BEFORE_VALUES = frozenset(
@@ -35,7 +37,13 @@ _BEHIND_ITEMS = words("FROM WHERE GROUP HAVING ORDER LIMIT UNION EXCEPT INTERSEC
 ROWS = ("new", "old")
 _HEADED = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE", "INSERT", "REPLACE", "UPDATE", "DELETE"))
 
+_COMPUTING = _HEADED | {"SET", "DO"}
+
 _COMPARES = words("= <=> <> != < <= > >= LIKE")
+_OF_NUMBERS = words("+ - * / % DIV MOD & | ^ << >> AS")
+_CLAUSES = words("SELECT WHERE ON SET UPDATE VALUES")
+#: Types whose values are other numbers or texts than the literals that they are written as.
+_UNLIKE_LITERALS = words("enum set bit float date datetime timestamp time")
 
 #: Gives the type and the value of a name, and of (row, column); no type of a name that is no variable's.
 Lookup = Callable[[str], tuple[ColumnType | None, Value]]
@@ -71,18 +79,19 @@ def with_values(statement: Statement, variable: Lookup, row_column: RowLookup | 
             declared, value = variable(name)
             if declared is None:
                 continue
-        if declared is not None and isinstance(value, str) and _minds_case(declared) and not _is_sought(statement, at):
-            charset, collation = f"`{declared.charset}`", f"`{declared.collation}`"
-            around[at] = ["(", "CONVERT", "("], ["USING", charset, ")", "COLLATE", collation, ")"]
+        if declared is not None and value is not None:
+            value, first, last = _dressed(statement, at, declared, value)
+            if first:
+                around[at] = first, last
         if at in items and following != ".":
             around.setdefault(at, ([], []))[1].extend(("AS", f"`{piece.strip('`')}`"))
-        kind, bound_value, texts[at] = bound(_with_digits(value, declared))
+        kind, bound_value, texts[at] = bound(value)
         if kind:
             literals[at] = (kind, bound_value)
     if gone or around:
         given, texts, values, literals = texts, [], literals, {}
         for at, piece in enumerate(given):
-            first, last = around.get(at, ((), ()))
+            first, last = around.get(at, ([], []))
             texts += first
             if at in values:
                 literals[len(texts)] = values[at]
@@ -93,9 +102,43 @@ def with_values(statement: Statement, variable: Lookup, row_column: RowLookup | 
     return Statement(text, texts, literals, statement.verb, statement.param_count)
 
 
-def _with_digits(value: Value, declared: ColumnType | None) -> Value:
+def _dressed(statement: Statement, at: int, declared: ColumnType, value: Value) -> tuple[Value, list[str], list[str]]:
+    """The value for the name at `at`, and the pieces before and behind it that tell what a literal alone would not."""
+    value = _with_digits(value, declared)
+    if statement.verb in _COMPUTING:
+        if isinstance(value, bytes) and declared.name != "bit":
+            return value, ["_binary"], []
+        if declared.name == "json":
+            return value, ["CAST", "("], ["AS", "JSON", ")"]
+        is_special = (declared.name in _UNLIKE_LITERALS or declared.zerofill) and not isinstance(value, ZeroDate)
+        if is_special and not _is_searched(statement, at):
+            return repr(value) if isinstance(value, float) else value, [call_for(declared), "("], [")"]
+    if isinstance(value, str) and not _is_sought(statement, at):
+        charset = ["USING", f"`{declared.charset}`", ")"]
+        if _minds_case(declared):
+            return value, ["(", "CONVERT", "("], [*charset, "COLLATE", f"`{declared.collation}`", ")"]
+        if declared.charset == "latin1" and not value.isascii():
+            return value, ["CONVERT", "("], charset
+    return value, [], []
+
+
+def _is_searched(statement: Statement, at: int) -> bool:
+    """Whether the name at `at` stands in a condition over tables, and is not taken for a number there. A plain literal
+    means the same then, and keys find and lock rows by it."""
+    pieces = statement.pieces
+    behind = at + 3 if pieces[at + 1 : at + 2] == ["."] else at + 1
+    if any(piece.upper() in _OF_NUMBERS for piece in (pieces[at - 1], *pieces[behind : behind + 1])):
+        return False
+    for sign, other in ((at - 1, at - 2), (behind, behind + 1)):
+        if 0 < other < len(pieces) and pieces[sign] in _COMPARES and pieces[other][0].isdigit():
+            return False
+    clauses = (piece.upper() for piece in reversed(pieces[:at]) if piece.upper() in _CLAUSES)
+    return next(clauses, "") in ("WHERE", "ON")
+
+
+def _with_digits(value: Value, declared: ColumnType) -> Value:
     """A moment or a time as its type writes it."""
-    if declared is None or not declared.scale:
+    if not declared.scale or isinstance(value, ZeroDate):
         return value
     if isinstance(value, dt.datetime):
         return format_datetime(value, declared.scale)

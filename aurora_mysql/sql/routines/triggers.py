@@ -19,9 +19,10 @@ from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.query.sources import session_zone
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.rights import Needs
-from aurora_mysql.sql.routines.interpreter import Interpreter, RowAccess
+from aurora_mysql.sql.routines.interpreter import Interpreter
 from aurora_mysql.sql.routines.local_values import names_in
 from aurora_mysql.sql.routines.program import entered, trigger_program
+from aurora_mysql.sql.routines.variables import RowAccess
 
 if TYPE_CHECKING:
     import datetime as dt

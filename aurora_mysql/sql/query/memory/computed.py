@@ -284,7 +284,7 @@ def number_of(part: Part) -> Part:
         return replace(part, t=T("int", precision=1))
     if part.t.kind not in ("int", "uint", "decimal", "double", "null"):
         raise Beyond
-    return part
+    return part if part.t.declared is None else replace(part, t=part.t.as_number())
 
 
 def truth_of(part: Part) -> RowFunction:

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.model import Column, ColumnType
+from aurora_mysql.catalog.values import converter
 from aurora_mysql.sql.functions.json_functions import json_normal
 from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.memory.computed import (
@@ -26,6 +28,7 @@ from aurora_mysql.sql.query.types import T
 if TYPE_CHECKING:
     from aurora_mysql.sql.query.memory.row_expression import RowCompiler
 
+_TEXTS = ("CHAR", "VARCHAR", "TEXT")
 _SIGNED, _UNSIGNED = range(-(2**63), 2**63), range(2**64)
 
 
@@ -42,19 +45,34 @@ def cast(c: RowCompiler, node: exp.Cast) -> Part:
         return changed(short(part), types.JSON, json_normal)
     if isinstance(node.this, exp.Literal) or part.t.shown is not None:
         raise Beyond
+    if part.t.declared is not None and part.t.declared.name in ("enum", "set") and kind not in _TEXTS:
+        raise Beyond  # its number counts
     if kind in ("BIGINT", "INT"):
         return _integer(c, part, types.INT, _SIGNED)
     if kind in ("UBIGINT", "UINT"):
         return _integer(c, part, types.UINT, _UNSIGNED)
     if kind == "DECIMAL":
         return _decimal(c, part, *(sizes or [10]))
-    if kind in ("CHAR", "VARCHAR", "TEXT") and not sizes and target.args.get("kind") is None:
+    if kind in _TEXTS and not sizes and target.args.get("kind") is None:
         text = text_of(part)
         return changed(text, T("string", collation=c.connection_collation), str)
     if kind == "DATE" and part.t.kind in ("date", "datetime"):
         c.doubt()
         return changed(part, types.DATE, lambda value: value.date() if part.t.kind == "datetime" else real(value))
     raise Beyond
+
+
+def typed(c: RowCompiler, node: exp.Expression, kind: ColumnType) -> Part:
+    """A literal as a column of this type has it."""
+    t = types.of_column(kind)
+    if not isinstance(node, exp.Literal) or t.kind == "wide":
+        raise Beyond
+    convert = converter(Column("", kind), strict=False)
+    return c.once(changed(c.compile(node), t, lambda value: convert(value, 1, _unheard)))
+
+
+def _unheard(level: str, errno: int, message: str) -> None:
+    """The value was one of its type before; the empty text of an ENUM is the only one to be warned of."""
 
 
 def _integer(c: RowCompiler, part: Part, t: T, fitting: range) -> Part:
@@ -93,4 +111,4 @@ def _decimal(c: RowCompiler, part: Part, precision: int, scale: int = 0) -> Part
     return changed(part, types.decimal(precision, scale), decimal)
 
 
-__all__ = ["cast"]
+__all__ = ["cast", "typed"]

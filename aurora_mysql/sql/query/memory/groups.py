@@ -157,7 +157,7 @@ def _extreme(choose: Callable[..., Any], part: Part, c: RowCompiler) -> tuple[_A
         return _Aggregate(part.run, lambda values: choose(values, key=order, default=None)), part.t.plain()
     if part.t.kind not in ("int", "uint", "decimal", "double", "date", "datetime", "time"):
         raise Beyond
-    return _Aggregate(part.run, lambda values: choose(values, default=None)), part.t
+    return _Aggregate(part.run, lambda values: choose(values, default=None)), part.t.as_number()
 
 
 def _exact(part: Part) -> Part:

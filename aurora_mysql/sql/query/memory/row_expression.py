@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.value_json import digits_of
 from aurora_mysql.catalog.zero_date import DateRules
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
@@ -50,7 +51,7 @@ from aurora_mysql.sql.query.memory.computed import (
     truth_of,
     with_value,
 )
-from aurora_mysql.sql.query.memory.conversions import cast
+from aurora_mysql.sql.query.memory.conversions import cast, typed
 from aurora_mysql.sql.query.memory.named_columns import NamedColumns
 from aurora_mysql.sql.query.types import T
 from aurora_mysql.sql.result import Value
@@ -545,6 +546,8 @@ def _for_column(c: RowCompiler, node: exp.Expression, target: str) -> Part:
         raise Beyond
     if not column_values.changes(part.t, target):
         return part
+    if part.t.kind == "json":
+        return changed(part, types.STRING, digits_of)
     if not part.t.temporal:
         raise Beyond
     return text_of(part)
@@ -553,6 +556,8 @@ def _for_column(c: RowCompiler, node: exp.Expression, target: str) -> Part:
 def _call(c: RowCompiler, node: exp.Anonymous) -> Part:
     if (target := column_values.target_of(node)) is not None:
         return _for_column(c, node.expressions[0], target)
+    if (kind := column_values.type_of(node)) is not None:
+        return typed(c, node.expressions[0], kind)
     name = str(node.this).lower()
     special, make = _SPECIAL.get(name), _CALLS.get(name)
     if c.calls >= _DEEPEST or (special is None and make is None):

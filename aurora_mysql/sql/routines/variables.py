@@ -1,0 +1,216 @@
+"""The variables of a running program, and the values of expressions over them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import Protocol
+
+from aurora_mysql.catalog.model import Column, ColumnType
+from aurora_mysql.catalog.value_json import digits_of
+from aurora_mysql.catalog.values import Converter, converter
+from aurora_mysql.catalog.zero_date import DateRules
+from aurora_mysql.engine.transaction import Transaction
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.memo import remembered
+from aurora_mysql.sql.context import SessionContext
+from aurora_mysql.sql.dml.selected_values import adapted, adapting, is_shown_otherwise
+from aurora_mysql.sql.functions.numeric import leading_number
+from aurora_mysql.sql.instance_services import RunInner
+from aurora_mysql.sql.plan import PlanContext
+from aurora_mysql.sql.query.memory.row_expression import Doubt
+from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
+from aurora_mysql.sql.routines.local_values import Name, local_function, names_in
+from aurora_mysql.sql.routines.names import with_values
+from aurora_mysql.sql.routines.tree import (
+    Handler,
+)
+from aurora_mysql.sql.statement import Statement, query_for_value
+
+_CLOCK_WITH_DIGITS = re.compile(r"(NOW|SYSDATE|TIME|TIMESTAMP)\s*\(\s*[1-6]\s*\)", re.IGNORECASE)
+_LONE_NAME = re.compile(r"\s*[\w$`]+(\s*\.\s*[\w$`]+)?\s*")
+#: A type that takes any value as it is, like a user variable.
+_ANY = ColumnType("json")
+_NUMBERS = ("tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "float", "double")
+
+
+@dataclass(slots=True)
+class Variable:
+    """`assign` converts to the declared type, which is `kind`."""
+
+    value: Value
+    assign: Converter
+    kind: ColumnType
+
+
+@dataclass(slots=True, eq=False)
+class Scope:
+    """One block that is running. `open`: the columns of each open cursor, and the rows still to be fetched."""
+
+    variables: dict[str, Variable] = field(default_factory=dict)
+    queries: dict[str, Statement] = field(default_factory=dict)
+    open: dict[str, tuple[Sequence[ResultColumn], list[Sequence[Value]]]] = field(default_factory=dict)
+    handlers: list[Handler] = field(default_factory=list)
+
+
+class RowAccess(Protocol):
+    """What NEW and OLD are in a trigger. Names are columns in any case."""
+
+    def get(self, row: str, column: str) -> Value:
+        """Raises 1054, 1363."""
+        ...
+
+    def kind(self, row: str, column: str) -> ColumnType | None:
+        """The type of a value that :meth:`get` gives; None when it gives none."""
+        ...
+
+    async def set_new(self, column: str, value: Value) -> None:
+        """Raises 1054, 1362."""
+        ...
+
+
+def is_strict(ctx: SessionContext) -> bool:
+    mode = ctx.variables.get("sql_mode")
+    return mode is None or "STRICT_" in str(mode)
+
+
+def variable_of(name: str, kind: ColumnType, ctx: SessionContext) -> Variable:
+    return Variable(
+        None, _converter(name, kind, is_strict(ctx), DateRules.of_mode(ctx.variables.get("sql_mode"))), kind
+    )
+
+
+@lru_cache(maxsize=4096)
+def _converter(name: str, kind: ColumnType, strict: bool, dates: DateRules) -> Converter:
+    return converter(Column(name, kind), strict=strict, dates=dates)
+
+
+class Variables:
+    """Those of the blocks that are running, innermost last, and a trigger's `rows`. `tx`: see :class:`Interpreter`."""
+
+    def __init__(
+        self,
+        run_inner: RunInner,
+        ctx: SessionContext,
+        tx: Transaction | None,
+        parameters: Mapping[str, Variable],
+        rows: RowAccess | None = None,
+    ) -> None:
+        self._run_inner, self._ctx, self._tx, self._rows = run_inner, ctx, tx, rows
+        self._scopes = [Scope(dict(parameters))]
+
+    def assign(self, name: str, value: Value) -> None:
+        """Set a local variable (to its type) or a user variable."""
+        if name.startswith("@"):
+            self._ctx.user_variables[name[1:].strip("`")] = value
+            return
+        variable = self.variable(name)
+        if variable is None:
+            raise mysql_error(1327, name)
+        variable.value = None if value is None else variable.assign(value, 1, self._ctx.warn)
+
+    def variable(self, name: str) -> Variable | None:
+        for scope in reversed(self._scopes):
+            if name in scope.variables:
+                return scope.variables[name]
+        return None
+
+    def _of_row(self, row: str, column: str) -> tuple[ColumnType | None, Value]:
+        assert self._rows is not None
+        return self._rows.kind(row, column), self._rows.get(row, column)
+
+    def _bound(self, statement: Statement) -> Statement:
+        return with_values(
+            statement, lambda name: self._named(("", name)), None if self._rows is None else self._of_row
+        )
+
+    async def value(self, source: str) -> Value:
+        """The value of an expression. Raises 1242 and whatever it does."""
+        variable = self.variable(source.strip("`").lower())
+        if variable is not None:
+            return variable.value
+        ansi_quotes = "ANSI_QUOTES" in str(self._ctx.variables.get("sql_mode", ""))
+        named = [self._named(name) for name in names_in(source, ansi_quotes)]
+        local = local_function(source, ansi_quotes, [kind for kind, _ in named], self._ctx, self._context)
+        if local is not None:
+            with suppress(Doubt):
+                return local(tuple([value for _, value in named]), (), self._ctx)
+        return await value_of(self._bound(_asking(source, ansi_quotes)), self._run_inner, self._ctx, self._tx)
+
+    async def value_for(self, source: str, target: ColumnType | None) -> Value:
+        """As :meth:`value`, for what has the type `target`: a value alone doesn't tell all that it converts to."""
+        if target is not None and (target.charset is not None or target.name in _NUMBERS):
+            kinds = [kind for name in names_in(source, False) if (kind := self._named(name)[0]) is not None]
+            if target.charset is None:
+                if any(kind.name in ("enum", "set") for kind in kinds) and _LONE_NAME.fullmatch(source):
+                    source = f"{source} + 0"
+                elif "->" in source or "json_" in source.lower() or any(kind.name == "json" for kind in kinds):
+                    value = await self.value(source)
+                    return digits_of(value) if isinstance(value, str) else value
+            elif any(kind.scale and "time" in kind.name for kind in kinds) or _CLOCK_WITH_DIGITS.search(source):
+                source = f"CONCAT({source}\n)"
+        return await self.value(source)
+
+    def _assign_row(self, names: Sequence[str], row: Sequence[Value], columns: Sequence[ResultColumn]) -> None:
+        """A query's row goes into variables as it would into columns of their types, but for numbers: they are as they
+        are, not as they are shown."""
+        targets = [
+            Column(name, _ANY if is_shown_otherwise(column) else self._named(("", name))[0] or _ANY)
+            for name, column in zip(names, columns, strict=True)
+        ]
+        (row,) = adapted([row], adapting(columns, targets, self._ctx.catalog_over(self._run_inner.catalog())))
+        for name, value in zip(names, row, strict=True):
+            self.assign(name, value)
+
+    def _named(self, name: Name) -> tuple[ColumnType | None, Value]:
+        """Type and value of what an expression names; (None, None) of what has none."""
+        row, column = name
+        if row:
+            kind = None if self._rows is None else self._rows.kind(row, column)
+            return kind, None if kind is None or self._rows is None else self._rows.get(row, column)
+        variable = self.variable(column)
+        return (None, None) if variable is None else (variable.kind, variable.value)
+
+    def _context(self) -> PlanContext:
+        return self._run_inner.context(self._ctx, "", ())
+
+    async def _true(self, source: str) -> bool:
+        value = await self.value(source)
+        if isinstance(value, str | bytes):
+            value = leading_number(value if isinstance(value, str) else value.decode("utf-8", "replace"))
+        return bool(value)
+
+
+async def value_of(statement: Statement, run_inner: RunInner, ctx: SessionContext, tx: Transaction | None) -> Value:
+    """The one value that a query gives, NULL without a row. Raises 1242 for more rows, and whatever the query does."""
+    result = await run_inner(ctx, statement, tx)
+    assert isinstance(result, ResultSet)
+    rows = await all_rows(result, 2)
+    value = rows[0][0] if rows else None
+    return int(value) if isinstance(value, bool) else value
+
+
+@remembered(calls=4096, items=1_000_000)
+def _asking(source: str, ansi_quotes: bool) -> Statement:
+    """The statement that gives the value of an expression."""
+    return query_for_value(source, ansi_quotes=ansi_quotes)
+
+
+async def all_rows(result: ResultSet, limit: int) -> list[Sequence[Value]]:
+    """The rows of a result, at most `limit` of them."""
+    if isinstance(result.rows, Sequence):
+        return list(result.rows[:limit])
+    rows: list[Sequence[Value]] = []
+    try:
+        async for batch in result.rows:
+            rows += batch
+            if len(rows) >= limit:
+                break
+    finally:
+        close = getattr(result.rows, "aclose", None)
+        if close is not None:
+            await close()
+    return rows[:limit]
