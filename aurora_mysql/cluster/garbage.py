@@ -19,7 +19,7 @@ from typing import Any
 #: number is that for all objects: :meth:`GarbageCollector.turn` comes first.
 _COLLECT_AFTER = (500, 10, 1 << 30)
 #: Looks at the young ones until there is one at all: each leaves some 5,000 objects at most.
-_YOUNG_LOOKS = 8
+_YOUNG_LOOKS = 4
 #: A look that takes longer is the last one at what it finds alive.
 _LONG_S = 0.005
 #: Those that were passed over are counted after so many more, and looked at again if half as many have stayed.
