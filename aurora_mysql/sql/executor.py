@@ -20,7 +20,7 @@ from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.engine.waiting import in_task
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 from aurora_mysql.redaction import beginning
-from aurora_mysql.sql import table_locks
+from aurora_mysql.sql import named_statements, table_locks
 from aurora_mysql.sql import transaction_verbs as verbs
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.dml.insert import InsertPlan
@@ -40,7 +40,6 @@ from aurora_mysql.sql.known_statements import (
     same_values,
     trustworthy,
 )
-from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.listed_rows import listed_rows
 from aurora_mysql.sql.moulded_rows import moulded_rows
 from aurora_mysql.sql.plan import Plan, PlanContext
@@ -125,8 +124,8 @@ class Executor:
         only = sql if len(statements) == 1 else None
         self.services.status["Questions"] += len(statements) - 1  # the session has counted the command
         for statement in statements:
-            if statement.verb == "EXECUTE" and self._executes_call(ctx, statement):
-                statement = self._executed(ctx, statement)
+            if statement.verb == "EXECUTE" and named_statements.is_call(self.planning, ctx, statement):
+                statement = named_statements.executed(self.planning, ctx, statement)
             if statement.verb == "CALL" and self._is_stored(ctx, statement):
                 async for result in self._call(ctx, statement):
                     yield result
@@ -467,43 +466,14 @@ class Executor:
 
     async def _sql_prepared(self, ctx: SessionContext, statement: Statement) -> Result:
         """PREPARE name FROM 'text'|@v, EXECUTE name [USING @a, ...], DEALLOCATE|DROP PREPARE name."""
-        pieces = statement.pieces
-        words = [piece.upper() for piece in pieces]
-        if words[0] == "PREPARE" and len(words) == 4 and words[2] == "FROM":
-            source = statement.literals[3][1] if 3 in statement.literals else _user_variable(ctx, pieces[3])
-            name = TokenCursor.of(pieces[1]).expect_ident().lower()
-            ctx.prepared_sql[name] = (await self.prepare(ctx, str(source))).sql
+        if statement.verb == "EXECUTE":
+            return await self._run(ctx, named_statements.executed(self.planning, ctx, statement))
+        if statement.verb == "PREPARE":
+            name, source = named_statements.to_prepare(ctx, statement)
+            ctx.prepared_sql[name] = (await self.prepare(ctx, source)).sql
             return Ok(info="Statement prepared")
-        if words[0] == "EXECUTE" and len(words) >= 2:
-            return await self._run(ctx, self._executed(ctx, statement))
-        if words[0] in ("DEALLOCATE", "DROP") and len(words) == 3:
-            if ctx.prepared_sql.pop(pieces[2].strip("`").lower(), None) is None:
-                raise mysql_error(1243, pieces[2], "DEALLOCATE PREPARE")
-            return Ok()
-        raise mysql_error(1064, statement.text[:80], 1)
-
-    def _executes_call(self, ctx: SessionContext, statement: Statement) -> bool:
-        """Whether EXECUTE runs a CALL, which may have several results."""
-        sql = ctx.prepared_sql.get(statement.pieces[1].strip("`").lower()) if len(statement.pieces) > 1 else None
-        return sql is not None and self.planning.split(ctx, sql)[0].verb == "CALL"
-
-    def _executed(self, ctx: SessionContext, statement: Statement) -> Statement:
-        """What EXECUTE name [USING @a, ...] runs. Raises 1243, 1210."""
-        pieces = statement.pieces
-        if len(pieces) < 2 or (len(pieces) > 2 and pieces[2].upper() != "USING"):
-            raise mysql_error(1064, " ".join(pieces[2:])[:80], 1)
-        sql = ctx.prepared_sql.get(pieces[1].strip("`").lower())
-        if sql is None:
-            raise mysql_error(1243, pieces[1], "EXECUTE")
-        names = pieces[3::2]
-        if len(pieces) % 2 or set(pieces[4::2]) - {","}:
-            raise mysql_error(1064, " ".join(pieces[3:])[:80], 1)
-        made = bind(self.planning.split(ctx, sql)[0], [_user_variable(ctx, name) for name in names])
-        if made.verb != "CALL":
-            return made
-        # A procedure may give values back to the variables.
-        places = dict(zip(sorted(made.asked), names, strict=True))
-        return self.planning.split(ctx, " ".join(places.get(at, piece) for at, piece in enumerate(made.pieces)))[0]
+        named_statements.deallocate(ctx, statement)
+        return Ok()
 
     # -- the rest of a session ----------------------------------------------------------------------------------
 
@@ -602,9 +572,3 @@ def _may_have_many_rows(sql: str) -> bool:
     """Whether it pays to look for rows of plain literals: not where the first one is long, or has bytes."""
     first = sql[:_FIRST_ROW]
     return ")" in first[first.upper().find("VALUES") :] and "_binary" not in first
-
-
-def _user_variable(ctx: SessionContext, piece: str) -> Value:
-    if not piece.startswith("@") or piece.startswith("@@"):
-        raise mysql_error(1064, piece, 1)
-    return ctx.user_variables.get(piece[1:].strip("`").lower())

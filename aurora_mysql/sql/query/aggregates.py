@@ -10,22 +10,17 @@ from sqlglot import exp
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.query import calendar, native, types, wide_decimals
 from aurora_mysql.sql.query.collation_mix import check_mix, joined
+from aurora_mysql.sql.query.comparison_keys import collated, folding, group_key, is_ci, sort_key, text_order
 from aurora_mysql.sql.query.expression import (
     WARN,
     Ex,
-    collated,
     document,
     double,
-    folding,
-    group_key,
     integer,
-    is_ci,
     number,
     once,
-    sort_key,
     text,
     text_literal,
-    text_order,
     unsigned,
 )
 from aurora_mysql.sql.query.long_text import fitting

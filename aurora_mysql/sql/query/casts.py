@@ -11,6 +11,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.query import native, types
 from aurora_mysql.sql.query.builder import date_rules, may_be_zero
 from aurora_mysql.sql.query.collation_mix import connection_collation
+from aurora_mysql.sql.query.comparison_keys import uncollated
 from aurora_mysql.sql.query.expression import (
     WARN,
     Ex,
@@ -23,7 +24,6 @@ from aurora_mysql.sql.query.expression import (
     moment,
     number,
     text,
-    uncollated,
     unsigned,
     written_once,
 )

@@ -11,7 +11,8 @@ from dataclasses import replace
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.query.builder import Builder
-from aurora_mysql.sql.query.expression import CONNECTION_COLLATION, Ex, folding, is_common, text, uncollated
+from aurora_mysql.sql.query.comparison_keys import folding, is_common, uncollated
+from aurora_mysql.sql.query.expression import CONNECTION_COLLATION, Ex, text
 from aurora_mysql.sql.query.types import T, mixed
 
 #: Coercibility: the lower, the more it says. COLLATE; strings that don't agree; columns; constants of the session;

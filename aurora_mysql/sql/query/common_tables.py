@@ -8,7 +8,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.query import types
-from aurora_mysql.sql.query.expression import is_ci
+from aurora_mysql.sql.query.comparison_keys import is_ci
 from aurora_mysql.sql.query.failures import failing
 from aurora_mysql.sql.query.output import OutputColumn, Query, converted, merge
 from aurora_mysql.sql.query.scope import ANY_CHARS, CommonTable, Scope

@@ -17,7 +17,8 @@ from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.query import operators, types
 from aurora_mysql.sql.query.builder import VirtualUse
-from aurora_mysql.sql.query.expression import Ex, is_common
+from aurora_mysql.sql.query.comparison_keys import is_common
+from aurora_mysql.sql.query.expression import Ex
 from aurora_mysql.sql.query.headings import Headings
 from aurora_mysql.sql.query.json_table import json_table
 from aurora_mysql.sql.query.output import merge

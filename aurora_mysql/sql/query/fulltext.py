@@ -14,7 +14,8 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.catalog.physical import quote
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.query import types
-from aurora_mysql.sql.query.expression import CONNECTION_COLLATION, Ex, is_ci, text_literal
+from aurora_mysql.sql.query.comparison_keys import is_ci
+from aurora_mysql.sql.query.expression import CONNECTION_COLLATION, Ex, text_literal
 from aurora_mysql.sql.query.fulltext_query import (
     MAX_LENGTH,
     MIN_LENGTH,

@@ -12,6 +12,7 @@ from aurora_mysql.sql.functions.long_texts import ORDINARY_TEXT
 from aurora_mysql.sql.query import native, types
 from aurora_mysql.sql.query.casts import cast, in_charset
 from aurora_mysql.sql.query.collation_mix import IMPLICIT, check_mix, strength
+from aurora_mysql.sql.query.comparison_keys import is_ci
 from aurora_mysql.sql.query.expression import (
     CONNECTION_COLLATION,
     SESSION,
@@ -21,7 +22,6 @@ from aurora_mysql.sql.query.expression import (
     boolean,
     double,
     integer,
-    is_ci,
     number,
     once,
     text,

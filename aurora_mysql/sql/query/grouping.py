@@ -11,7 +11,8 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.aggregates import contains_aggregate, position_of
-from aurora_mysql.sql.query.expression import Ex, as_shown, by_bytes, collated, group_key, has_key
+from aurora_mysql.sql.query.comparison_keys import by_bytes, collated, group_key, has_key
+from aurora_mysql.sql.query.expression import Ex, as_shown
 from aurora_mysql.sql.query.scope import Grouping, Scope, same_names
 
 if TYPE_CHECKING:

@@ -6,7 +6,8 @@ import re
 
 from aurora_mysql.catalog.collation import collation_key
 from aurora_mysql.engine.letter_cases import OneCase, key_in_case
-from aurora_mysql.sql.query.expression import CONNECTION_COLLATION, by_bytes, text_literal
+from aurora_mysql.sql.query.comparison_keys import by_bytes
+from aurora_mysql.sql.query.expression import CONNECTION_COLLATION, text_literal
 
 #: What costs nothing to write twice.
 _COLUMN = re.compile(r'\w+\.(?:\w+|"[^"]*")')

@@ -16,7 +16,8 @@ from aurora_mysql.engine.letter_cases import key_in_case
 from aurora_mysql.sql.long_lists import CASE_OF_LIST, EACH, OF_LIST
 from aurora_mysql.sql.parse import LISTED, LISTED_ROWS
 from aurora_mysql.sql.query import long_conditions, operators, types
-from aurora_mysql.sql.query.expression import CONNECTION_COLLATION, Ex, by_bytes, collated, is_ci, number
+from aurora_mysql.sql.query.comparison_keys import by_bytes, collated, is_ci
+from aurora_mysql.sql.query.expression import CONNECTION_COLLATION, Ex, number
 from aurora_mysql.sql.query.scope import Scope
 from aurora_mysql.sql.query.sources import Converted
 

@@ -18,24 +18,20 @@ from aurora_mysql.sql.functions.temporal import number_to_datetime
 from aurora_mysql.sql.query import calendar, types, wide_decimals
 from aurora_mysql.sql.query.builder import Builder, date_rules
 from aurora_mysql.sql.query.collation_mix import common_collation, connection_collation, joined
+from aurora_mysql.sql.query.comparison_keys import by_bytes, folding, is_ci, is_common, uncollated
 from aurora_mysql.sql.query.expression import (
     WARN,
     Ex,
     blob,
     boolean,
-    by_bytes,
     cast_to,
     document,
     double,
-    folding,
-    is_ci,
-    is_common,
     moment,
     number,
     once,
     text,
     text_literal,
-    uncollated,
     unsigned,
     written_once,
 )

@@ -8,7 +8,8 @@ from aurora_mysql.catalog.model import HIDDEN_KEY
 from aurora_mysql.catalog.physical import quote
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.query.aggregates import position_of
-from aurora_mysql.sql.query.expression import Ex, sort_key
+from aurora_mysql.sql.query.comparison_keys import sort_key
+from aurora_mysql.sql.query.expression import Ex
 from aurora_mysql.sql.query.grouping import only_full_group_by
 from aurora_mysql.sql.query.scope import Relation, RelationColumn, Scope
 from aurora_mysql.sql.query.translator import Translator

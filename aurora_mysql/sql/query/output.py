@@ -12,7 +12,8 @@ from aurora_mysql.engine.letter_cases import OneCase
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.aggregates import contains_aggregate, contains_window
-from aurora_mysql.sql.query.expression import Ex, as_shown, cast_to, collated, is_ci, number
+from aurora_mysql.sql.query.comparison_keys import collated, is_ci
+from aurora_mysql.sql.query.expression import Ex, as_shown, cast_to, number
 from aurora_mysql.sql.query.extent import column_type
 from aurora_mysql.sql.query.scope import Relation, RelationColumn, any_chars
 from aurora_mysql.sql.query.types import T

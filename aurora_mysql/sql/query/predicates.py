@@ -10,16 +10,8 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.parse import LISTED, LISTED_ROWS
 from aurora_mysql.sql.query import listed, operators, types
 from aurora_mysql.sql.query.collation_mix import as_left, check_mix, compared, connection_collation, in_collation
-from aurora_mysql.sql.query.expression import (
-    Ex,
-    boolean,
-    is_ci,
-    is_common,
-    number,
-    text,
-    text_literal,
-    zero_literal,
-)
+from aurora_mysql.sql.query.comparison_keys import is_ci, is_common
+from aurora_mysql.sql.query.expression import Ex, boolean, number, text, text_literal, zero_literal
 from aurora_mysql.sql.query.like import folded_like, native_pattern
 from aurora_mysql.sql.query.parentheses import row_items, unwrap
 from aurora_mysql.sql.query.scope import Scope

@@ -17,7 +17,8 @@ from aurora_mysql.sql.query import operators, types
 from aurora_mysql.sql.query.aggregates import contains_aggregate
 from aurora_mysql.sql.query.builder import Builder, SessionCall, VirtualUse
 from aurora_mysql.sql.query.common_tables import with_clause
-from aurora_mysql.sql.query.expression import WARN, Ex, group_key, has_key, is_long
+from aurora_mysql.sql.query.comparison_keys import group_key, has_key
+from aurora_mysql.sql.query.expression import WARN, Ex, is_long
 from aurora_mysql.sql.query.extent import chars_of
 from aurora_mysql.sql.query.from_clause import FromClause
 from aurora_mysql.sql.query.grouping import Item, group_by, only_full_group_by

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.query.expression import Ex, group_key, has_key
+from aurora_mysql.sql.query.comparison_keys import group_key, has_key
+from aurora_mysql.sql.query.expression import Ex
 from aurora_mysql.sql.query.output import OutputColumn, Query, converted, unified
 from aurora_mysql.sql.query.parentheses import unwrap
 from aurora_mysql.sql.query.scope import Scope

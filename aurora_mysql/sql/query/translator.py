@@ -26,16 +26,8 @@ from aurora_mysql.sql.query import (
 from aurora_mysql.sql.query.builder import Builder, subtracts_signed
 from aurora_mysql.sql.query.casts import cast
 from aurora_mysql.sql.query.collation_mix import check_mix, in_collation
-from aurora_mysql.sql.query.expression import (
-    Ex,
-    boolean,
-    has_key,
-    is_ci,
-    is_common,
-    text_literal,
-    uncollated,
-    unsigned,
-)
+from aurora_mysql.sql.query.comparison_keys import has_key, is_ci, is_common, uncollated
+from aurora_mysql.sql.query.expression import Ex, boolean, text_literal, unsigned
 from aurora_mysql.sql.query.extent import Extents
 from aurora_mysql.sql.query.function_table import FUNCTIONS, NODE_FUNCTIONS, RAW_FUNCTIONS, call
 from aurora_mysql.sql.query.grouping import as_column, first_of_group

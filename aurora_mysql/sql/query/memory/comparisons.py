@@ -15,7 +15,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.functions.like import like
 from aurora_mysql.sql.query import types
-from aurora_mysql.sql.query.expression import is_ci, is_common
+from aurora_mysql.sql.query.comparison_keys import is_ci, is_common
 from aurora_mysql.sql.query.memory.computed import (
     Beyond,
     Part,
