@@ -311,6 +311,10 @@ def _in_type(part: Part, t: T) -> Part:
     if t.kind == "decimal" and t.shown is None and kind in ("bool", "int", "uint", "decimal"):
         unit = Decimal(1).scaleb(-t.scale)
         return changed(part, t, lambda value: Decimal(value).quantize(unit, context=EXACT))
+    if t.kind == kind == "decimal" and t.shown is not None:
+        # Beside a quotient: adding fills up to the digits that are shown, and takes none of those behind them.
+        zero = Decimal(0).scaleb(-t.shown)
+        return changed(part, t, lambda value: EXACT.add(value, zero))
     if t.kind == "double" and kind in ("bool", "int", "uint", "decimal", "double"):
         return changed(part, t, float)
     if t.kind == "datetime" and kind == "date":

@@ -24,3 +24,4 @@ SELECT d FROM u;
 INSERT INTO t (id, n, d, s) SELECT 2, j->'$.a', j->'$.y', b FROM t;
 INSERT INTO t (id, n) VALUES (3, JSON_EXTRACT('["7"]', '$[0]'));
 SELECT id, n, d, s FROM t ORDER BY id;
+SELECT LEAST(ABS(-22.5 / id), d) AS l, COALESCE(d, id / JSON_LENGTH('1', '$.b')) AS c FROM t WHERE id = 1;
