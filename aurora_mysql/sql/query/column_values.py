@@ -104,6 +104,11 @@ def called(node: exp.Expression, e: Ex) -> Ex:
         t = replace(types.of_column(kind), odd=e.t.kind == "string")
         sql = cast_to(e, t)
         return Ex(f"CAST({sql} AS FLOAT)" if t.kind == "float" else sql, replace(t, zero=t.zero and 2))
+    return given_to(e, target)
+
+
+def given_to(e: Ex, target: str) -> Ex:
+    """`e` as what has the kind `target` is to get it: a column, or a function's parameter."""
     if not changes(e.t, target):
         return e
     if e.t.kind == "json":

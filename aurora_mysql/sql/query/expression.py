@@ -362,6 +362,11 @@ def zero_literal(kind: str) -> str:
     return f"CAST('{as_duckdb(ZERO_DATETIME)}' AS TIMESTAMP)"
 
 
+def content(e: Ex) -> str:
+    """The text that is read as a date or a time: of a JSON string, what stands within its quotes."""
+    return document_digits(e, False).sql if e.t.kind == "json" else text(e)
+
+
 @written_once
 def real_moment(e: Ex) -> str:
     """As TIMESTAMP that calendar functions can work on: NULL when it is no date, or a zero date."""
@@ -373,7 +378,7 @@ def real_moment(e: Ex) -> str:
         return f"my_int_datetime({double(e)}, {WARN})"
     if e.dated:
         return calendar.only_real(moment(e), "datetime")
-    return native.moment_of_text(text(e), f"my_datetime({text(e)}, {WARN})")
+    return native.moment_of_text(content(e), f"my_datetime({content(e)}, {WARN})")
 
 
 @written_once
@@ -401,7 +406,7 @@ def moment(e: Ex, rules: DateRules = LOOSE_DATE) -> str:
         return f"my_number_moment({double(e)}, {rules.bits}, {WARN})"
     if e.dated:
         return f"my_made_moment({e.sql}, {TODAY}, {rules.bits}, {WARN})"
-    return native.moment_of_text(text(e), f"my_moment({text(e)}, {rules.bits}, {WARN})")
+    return native.moment_of_text(content(e), f"my_moment({content(e)}, {rules.bits}, {WARN})")
 
 
 def day(e: Ex, rules: DateRules = LOOSE_DATE) -> str:
@@ -425,7 +430,7 @@ def clock(e: Ex) -> str:
         return f"my_made_time({e.sql}, {WARN})"
     if e.t.numeric:
         return f"my_int_time({double(e)}, {WARN})"
-    return f"my_time({text(e)}, {WARN})"
+    return f"my_time({content(e)}, {WARN})"
 
 
 #: MySQL's numbers of types, by which a document tells what bytes were; all others were a VARCHAR.

@@ -17,6 +17,7 @@ from aurora_mysql.sql.query.expression import (
     WARN,
     Ex,
     clock,
+    content,
     double,
     integer,
     number,
@@ -160,7 +161,7 @@ def _added(tr: Any, e: Ex) -> str:
     if e.t.kind in ("date", "datetime") or (e.t.kind == "string" and e.is_literal and _is_moment(tr, e)):
         return "CAST(NULL AS INTERVAL)"
     if e.t.textual and not e.dated and not e.is_literal:
-        return f"my_added_time({text(e)}, {WARN})"
+        return f"my_added_time({content(e)}, {WARN})"
     return clock(e)
 
 

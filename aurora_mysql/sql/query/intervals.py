@@ -15,6 +15,7 @@ from aurora_mysql.sql.query.casts import signed
 from aurora_mysql.sql.query.expression import (
     WARN,
     Ex,
+    content,
     double,
     integer,
     literal_number,
@@ -119,7 +120,7 @@ def _shift(tr: Any, e: Ex, amount: Ex, unit: str, sign: int) -> Ex:
         moved_date = _shift(tr, Ex(f"CAST({text_literal(tr.constant(e))} AS DATE)", types.DATE), amount, unit, sign)
         return Ex(text(moved_date), types.STRING, dated=True)
     # What ADDTIME made may be a time, and is one of today.
-    source = text(Ex(moment(e), types.datetime(6)) if e.timed else e)
+    source = content(Ex(moment(e), types.datetime(6)) if e.timed else e)
     if e.t.numeric:
         source = f"my_number_digits({double(e)}, {WARN})"
     return Ex(f"my_date_add_text({source}, {how}, {end}", types.STRING, dated=True)

@@ -17,6 +17,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.functions.stored_calls import RESULT_TYPES, CallResults
 from aurora_mysql.sql.query import types
+from aurora_mysql.sql.query.column_values import given_to
 from aurora_mysql.sql.query.expression import Ex, as_shown, number, text
 from aurora_mysql.sql.query.scope import Scope
 from aurora_mysql.sql.query.sources import bind_sources
@@ -121,6 +122,8 @@ def stored_call(tr: Translator, called: exp.Anonymous, scope: Scope, database: s
         raise mysql_error(1318, "FUNCTION", full, len(program.parameters), len(nodes))
     arguments = [tr.expr(node, scope) for node in nodes]
     constant = all(e.is_literal for e in arguments)
+    kinds = [types.of_column(parameter.type).kind for parameter in program.parameters]
+    arguments = [e if e.t.numeric else given_to(e, kind) for e, kind in zip(arguments, kinds, strict=True)]
     # In a condition what is the same for all rows is computed once.
     once = routine.deterministic and constant and scope.clause in _CONDITIONS
     each_time = not is_pure(routine, pc.catalog) and not once

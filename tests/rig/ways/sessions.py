@@ -114,7 +114,7 @@ class Known(Way):
         return not any(table.numbered.lower() in words_of(sql.upper().partition("WHERE")[0]) for table in named)
 
 
-_PIECE = re.compile(r"'(?:[^'\\]|\\.|'')*'|\"(?:[^\"\\]|\\.)*\"|`[^`]*`|/\*.*?\*/|[\w.@$]+|[<>=!]+|\S", re.DOTALL)
+_PIECE = re.compile(r"'(?:[^'\\]|\\.|'')*'|\"(?:[^\"\\]|\\.)*\"|`[^`]*`|/\*.*?\*/|[\w.@$]+|->>?|[<>=!]+|\S", re.DOTALL)
 _LITERAL = re.compile(r"(\d{1,18})|(\d+\.\d+)|'([ -&(-\[\]-~]*)'")
 _COMPARISONS = frozenset(("=", "<", ">", "<=", ">=", "<>", "!=", "<=>", "LIKE", "BETWEEN", "LIMIT"))
 _BEHIND_VALUES = frozenset(("", ",", ")", "AND", "OR", "WHERE", "ORDER", "LIMIT", "FOR"))

@@ -25,3 +25,8 @@ INSERT INTO t (id, n, d, s) SELECT 2, j->'$.a', j->'$.y', b FROM t;
 INSERT INTO t (id, n) VALUES (3, JSON_EXTRACT('["7"]', '$[0]'));
 SELECT id, n, d, s FROM t ORDER BY id;
 SELECT LEAST(ABS(-22.5 / id), d) AS l, COALESCE(d, id / JSON_LENGTH('1', '$.b')) AS c FROM t WHERE id = 1;
+CREATE TABLE w (j JSON, e ENUM('b','a'), m DATETIME(2));
+INSERT INTO w VALUES ('{"at": "2020-01-02 03:04:05", "n": "12"}', 'a', '2020-01-02 03:04:05.5');
+SELECT DATE(j->'$.at') = '2020-01-02', HOUR(j->'$.at') = 3, j->'$.at' + INTERVAL 1 DAY = '2020-01-03 03:04:05', DATEDIFF(j->'$.at', '2020-01-01') = 1 FROM w;
+CREATE FUNCTION given(a INT, b INT, c DATE, d VARCHAR(30)) RETURNS TEXT DETERMINISTIC RETURN CONCAT_WS(' ', a, b, c, d);
+SELECT given(e, j->'$.n', JSON_EXTRACT('["2020-01-02"]', '$[0]'), m) = '2 12 2020-01-02 2020-01-02 03:04:05.50' AS same FROM w;
