@@ -15,7 +15,8 @@ class ResultColumn:
 
     `type_code` is the protocol's field type (MYSQL_TYPE_*), `collation_id` 63 for binary and numbers,
     `length_bytes` the display length, `flags` the protocol's column flags (NOT_NULL 1, PRI_KEY 2, ...).
-    `in_latin1` is not sent: a binary column that stores these texts gets such bytes.
+    `in_latin1` is not sent: a binary column that stores these texts gets such bytes. Nor are `members`: those of
+    an ENUM or a SET, whose number a numeric column gets.
     """
 
     name: str
@@ -29,6 +30,7 @@ class ResultColumn:
     org_table: str = ""
     schema: str = ""
     in_latin1: bool = False
+    members: Sequence[str] = ()
 
 
 #: Room in front of each packed row, for its packet's header.

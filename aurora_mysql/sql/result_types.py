@@ -118,6 +118,7 @@ def from_type(name: str, column_type: ColumnType) -> ResultColumn:
         display_length(column_type),
         _flags(column_type),
         NOT_FIXED if collation_id != BINARY_COLLATION_ID else _decimals(column_type),
+        members=column_type.values,
     )
 
 

@@ -289,7 +289,7 @@ class InsertPlan:
         """Rows of the query, all of which are read before the first is written."""
         assert self.query is not None
         query = self.query
-        adapt = adapting(query.columns or (), self.targets, run.ctx.catalog_over(self.services.engine.catalog))
+        adapt = adapting(query.columns or (), self.targets)
         if isinstance(query, GivesColumns) and run.takes_columns and not self.more and not adapt:
             result: Any = await query.run_columns(run.ctx, run.tx, params)
         else:

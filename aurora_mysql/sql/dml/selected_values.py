@@ -11,7 +11,7 @@ from decimal import Decimal
 from functools import partial
 
 from aurora_mysql.catalog.latin1 import LATIN1
-from aurora_mysql.catalog.model import Catalog, Column
+from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.value_json import digits_of
 from aurora_mysql.catalog.value_text import format_datetime, format_time, to_text
 from aurora_mysql.catalog.wide_decimal import SCALE
@@ -20,7 +20,7 @@ from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.sql.functions.numeric import my_fstr
 from aurora_mysql.sql.query.types import of_column
 from aurora_mysql.sql.result import ResultColumn, Value
-from aurora_mysql.sql.result_types import ZEROFILL
+from aurora_mysql.sql.result_types import ENUM, ZEROFILL
 
 Adapt = Callable[[Value], Value]
 
@@ -29,7 +29,7 @@ _NUMBERS = INTEGER_TYPES | {"decimal", "float", "double", "bit", "year"}
 _FLOAT, _TIMESTAMP, _TIME, _DATETIME, _YEAR, _JSON, _DECIMAL = 4, 7, 11, 12, 13, 245, 246  # type codes of the protocol
 
 
-def adapting(given: Sequence[ResultColumn], targets: Sequence[Column], catalog: Catalog) -> dict[int, Adapt]:
+def adapting(given: Sequence[ResultColumn], targets: Sequence[Column]) -> dict[int, Adapt]:
     """What is to be done to the values of a query's columns before `targets` store them, by position."""
     found: dict[int, Adapt] = {}
     for at, (column, target) in enumerate(zip(given, targets, strict=False)):
@@ -40,12 +40,8 @@ def adapting(given: Sequence[ResultColumn], targets: Sequence[Column], catalog: 
             found[at] = _latin1_bytes
         elif column.type_code == _JSON and (target.type.name in _NUMBERS or of_column(target.type).temporal):
             found[at] = lambda value: digits_of(value) if isinstance(value, str) else value
-        elif target.type.name in _NUMBERS and column.org_table:
-            table = catalog.table(column.schema, column.org_table)
-            source = None if table is None else next((c for c in table.columns if c.name == column.org_name), None)
-            if source is not None and source.type.name in ("enum", "set"):
-                number = _enum_number if source.type.name == "enum" else _set_number
-                found[at] = partial(number, source.type.values)
+        elif target.type.name in _NUMBERS and column.members:
+            found[at] = partial(_enum_number if column.flags & ENUM else _set_number, column.members)
     return found
 
 

@@ -102,6 +102,16 @@ _JOINING: dict[str, slice] = {
 }  # fmt: skip
 
 
+def searched(e: Ex) -> Ex:
+    """`e`, where texts are searched: that of a JSON value minds case."""
+    return Ex(e.sql, T("string", collation="utf8mb4_bin")) if e.t.kind == "json" else e
+
+
+def as_compared(name: str, arguments: list[Ex]) -> list[Ex]:
+    """The arguments of the function `name`, see :func:`searched`."""
+    return [searched(e) for e in arguments] if name in _COMPARING and name != "field" else arguments
+
+
 def check_call(b: Builder, name: str, arguments: Sequence[Ex]) -> None:
     """Raise for strings that the function `name` can't compare."""
     places = _COMPARING.get(name)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.grammar.words import words
-from aurora_mysql.sql.query.collation_mix import check_call, of_call
+from aurora_mysql.sql.query.collation_mix import as_compared, check_call, of_call
 from aurora_mysql.sql.query.expression import Ex, bit_bytes
 from aurora_mysql.sql.query.scope import Scope
 
@@ -93,5 +93,6 @@ def call(tr: Translator, name: str, arguments: list[Ex], scope: Scope) -> Ex:
     del scope
     if name in _OF_STRINGS:
         arguments = [bit_bytes(e) if at < _OF_STRINGS[name] else e for at, e in enumerate(arguments)]
+    arguments = as_compared(name, arguments)
     check_call(tr.b, name, arguments)
     return of_call(tr.b, name, arguments, handler(tr, arguments))

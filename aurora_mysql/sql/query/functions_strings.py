@@ -11,7 +11,7 @@ from aurora_mysql.catalog.charsets import WIDE_CODECS
 from aurora_mysql.sql.functions.long_texts import ORDINARY_TEXT
 from aurora_mysql.sql.query import native, types
 from aurora_mysql.sql.query.casts import cast, in_charset
-from aurora_mysql.sql.query.collation_mix import IMPLICIT, check_mix, strength
+from aurora_mysql.sql.query.collation_mix import IMPLICIT, check_mix, searched, strength
 from aurora_mysql.sql.query.comparison_keys import is_ci
 from aurora_mysql.sql.query.expression import (
     CONNECTION_COLLATION,
@@ -559,7 +559,7 @@ def _bounds(tr: Any) -> str:
 
 @node("regexplike")
 def _regexp(tr: Any, n: exp.RegexpLike, scope: Scope) -> Ex:
-    a = [tr.expr(n.this, scope), tr.expr(n.expression, scope)]
+    a = [searched(tr.expr(n.this, scope)), tr.expr(n.expression, scope)]
     check_mix(tr.b, a, "regexp_like")
     flags = _flags(tr, a, None)
     plain = native.plain_pattern(a[1].value) if a[1].is_literal and isinstance(a[1].value, str) else None

@@ -9,7 +9,14 @@ from sqlglot import exp
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.parse import LISTED, LISTED_ROWS
 from aurora_mysql.sql.query import listed, operators, types
-from aurora_mysql.sql.query.collation_mix import as_left, check_mix, compared, connection_collation, in_collation
+from aurora_mysql.sql.query.collation_mix import (
+    as_left,
+    check_mix,
+    compared,
+    connection_collation,
+    in_collation,
+    searched,
+)
 from aurora_mysql.sql.query.comparison_keys import is_ci, is_common
 from aurora_mysql.sql.query.expression import Ex, boolean, number, text, text_literal, zero_literal
 from aurora_mysql.sql.query.like import folded_like, native_pattern
@@ -104,6 +111,8 @@ def between(tr: Translator, node: exp.Between, scope: Scope) -> Ex:
     if any(x.t.temporal for x in (e, low, high)) and any(x.t.numeric and not x.is_literal for x in (e, low, high)):
         # All three are compared as numbers.
         e, low, high = (number(x) if x.t.temporal else x for x in (e, low, high))
+    if e.t.kind == "json" and low.t.numeric and high.t.numeric:
+        e = number(e)  # BETWEEN compares no documents
     first = operators.compare(tr.b, ">=", e, low).sql
     return Ex(f"({first} AND {operators.compare(tr.b, '<=', e, high).sql})", types.BOOL)
 
@@ -141,7 +150,7 @@ def like(tr: Translator, node: exp.Expression, scope: Scope) -> Ex:
     if isinstance(node, exp.Escape):
         escape = str(tr.constant(tr.expr(node.expression, scope)) or "")
         node = node.this
-    e, pattern = tr.expr(node.this, scope), tr.expr(node.args["expression"], scope)
+    e, pattern = searched(tr.expr(node.this, scope)), tr.expr(node.args["expression"], scope)
     check_mix(tr.b, [e, pattern], "like")
     sensitive = not is_ci(operators.collation_of(e, pattern)) or "binary" in (e.t.kind, pattern.t.kind)
     sql = f"my_like({text(e)}, {text(pattern)}, {text_literal(escape)}, {str(sensitive).upper()})"

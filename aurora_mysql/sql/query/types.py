@@ -71,8 +71,8 @@ class T:
         return self.declared is not None and self.declared.name == "year"
 
     def plain(self) -> T:
-        """Without what only a bare column has."""
-        return replace(self, declared=None)
+        """Without what only a bare column has. A BIT keeps its width."""
+        return self if self.kind == "bit" else replace(self, declared=None)
 
     def as_number(self) -> T:
         """Of what is computed of it: only a bare column is filled with zeros."""
@@ -177,7 +177,7 @@ def unify(types: list[T]) -> T:
             return _doubles(known)
         if all(t.declared == first.declared for t in known):
             return first
-        return first.plain()
+        return replace(first, declared=None)
     if kinds <= NUMERIC:
         if kinds & {"double", "float"}:
             return _doubles(known)

@@ -161,7 +161,7 @@ class Variables:
             Column(name, _ANY if is_shown_otherwise(column) else self._named(("", name))[0] or _ANY)
             for name, column in zip(names, columns, strict=True)
         ]
-        (row,) = adapted([row], adapting(columns, targets, self._ctx.catalog_over(self._run_inner.catalog())))
+        (row,) = adapted([row], adapting(columns, targets))
         for name, value in zip(names, row, strict=True):
             self.assign(name, value)
 
