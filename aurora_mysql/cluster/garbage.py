@@ -11,6 +11,8 @@ to be very many, and are looked at once more: a long stop is better than the end
 from __future__ import annotations
 
 import gc
+import math
+import sys
 import time
 from typing import Any
 
@@ -24,6 +26,8 @@ _YOUNG_LOOKS = 4
 _LONG_S = 0.005
 #: Those that were passed over are counted after so many more, and looked at again if half as many have stayed.
 _MANY_OBJECTS = 4_000_000
+#: No statement keeps its objects for so long.
+_LASTING_S = 60.0
 
 
 class GarbageCollector:
@@ -34,6 +38,8 @@ class GarbageCollector:
         self._begun = False
         #: How many were alive at the last look at all of them, and about how many were passed over since.
         self._alive = self._passed_over = 0
+        #: The interpreter's blocks of memory when they were counted last, and since when there are many more.
+        self._blocks, self._grown_s = 0, math.inf
         #: How long everybody had to stop, at the most, since :meth:`begin`.
         self.longest_s = 0.0
 
@@ -55,17 +61,29 @@ class GarbageCollector:
             return
         self._passed_over += looks * _COLLECT_AFTER[0] * _COLLECT_AFTER[1]
         gc.freeze()
-        if self._passed_over > max(_MANY_OBJECTS, self._alive):
-            # Most have gone by their reference counts. To count the rest takes a tenth of a look at them.
-            self._passed_over = gc.get_freeze_count() - self._alive
-            if self._passed_over > max(_MANY_OBJECTS, self._alive) // 2:
+        many = max(_MANY_OBJECTS, self._alive)
+        if self._passed_over > many and self._has_grown_by(many // 2):
+            # To count those that are left takes a tenth of a look at them.
+            self._passed_over, self._blocks = gc.get_freeze_count() - self._alive, sys.getallocatedblocks()
+            if self._passed_over > many // 2:
                 self._look_at_all()
+
+    def _has_grown_by(self, blocks: int) -> bool:
+        """Whether there have been so many more objects of any kind for a while. Most that were passed over go by their
+        reference counts, and so do a large statement's at its end."""
+        now_s = time.monotonic()
+        if sys.getallocatedblocks() - self._blocks <= blocks:
+            self._grown_s = math.inf
+            return False
+        self._grown_s = min(self._grown_s, now_s)
+        return now_s - self._grown_s >= _LASTING_S
 
     def _look_at_all(self) -> None:
         gc.unfreeze()
         gc.collect()
         gc.freeze()
         self._alive, self._passed_over = gc.get_freeze_count(), 0
+        self._blocks = sys.getallocatedblocks()
 
     def _looked(self, phase: str, _: dict[str, Any]) -> None:
         now_s = time.perf_counter()

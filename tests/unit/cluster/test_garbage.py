@@ -1,0 +1,50 @@
+"""Objects that the collector has passed over are counted, which stops everybody, only when many have stayed."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from aurora_mysql.cluster import garbage
+
+
+@pytest.fixture
+def world(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
+    """An interpreter in which every look is long, and a second passes with each."""
+    found = SimpleNamespace(now_s=0.0, objects=1_000_000, gc=Mock(callbacks=[]))
+
+    def collect() -> None:
+        found.now_s += 1
+
+    found.gc.collect = collect
+    found.gc.get_count.return_value = (0, 0, 1000)
+    found.gc.get_freeze_count.side_effect = lambda: found.objects
+    monkeypatch.setattr(garbage, "gc", found.gc)
+    monkeypatch.setattr(garbage, "sys", SimpleNamespace(getallocatedblocks=lambda: found.objects))
+    clock = SimpleNamespace(monotonic=lambda: found.now_s, thread_time=lambda: found.now_s)
+    monkeypatch.setattr(garbage, "time", clock)
+    found.collector = garbage.GarbageCollector()
+    found.collector.begin()
+    found.gc.reset_mock()
+    return found
+
+
+def turn(world: SimpleNamespace, objects: int, seconds: int) -> None:
+    world.objects = objects
+    for _ in range(seconds):
+        world.collector.turn()
+
+
+def test_large_statements_make_nobody_count(world: SimpleNamespace) -> None:
+    for _ in range(10):
+        turn(world, 9_000_000, 20)
+        turn(world, 1_100_000, 20)
+    assert world.gc.freeze.called
+    assert not world.gc.get_freeze_count.called
+
+
+def test_what_stays_is_looked_at_once_more(world: SimpleNamespace) -> None:
+    turn(world, 9_000_000, 300)
+    assert world.gc.unfreeze.call_count == 1
