@@ -75,6 +75,9 @@ _SPECIAL = {**number_functions.SPECIAL, **moment_functions.SPECIAL}
 _OF_BYTES = words("length octet_length bit_length hex ascii ord md5 sha sha1 sha2 crc32 to_base64")
 #: Calls within calls that are computed on the event loop, for each of a thousand rows perhaps.
 _DEEPEST = 12
+#: The same in a query's own rows, where the work is counted and done in turns. DuckDB plans in a time that grows with
+#: the square of the depth.
+_DEEPEST_COUNTED = 400
 #: Expressions within the conditions of a statement that are tested on the event loop, for each of as many rows.
 _MOST_TESTED = 1000
 #: Integer literals of more digits are none that a plan for others fits.
@@ -119,6 +122,7 @@ class RowCompiler:
         self.inner: InnerPlanner | None = None
         #: Where aggregates are asked for: rows are those of groups then.
         self.groups: Groups | None = None
+        self.within_group = False
 
     @property
     def connection_collation(self) -> str:
@@ -199,11 +203,11 @@ class RowCompiler:
 
     def of_rows(self, node: exp.Expression) -> Part:
         """As :meth:`compile`, of what an aggregate is about: the rows of a group."""
-        groups, self.groups = self.groups, None
+        groups, self.groups, self.within_group = self.groups, None, True
         try:
             return self.compile(node)
         finally:
-            self.groups = groups
+            self.groups, self.within_group = groups, False
 
     def compiled(self, nodes: Sequence[exp.Expression]) -> list[Part]:
         return [self.compile(node) for node in nodes]
@@ -560,7 +564,8 @@ def _call(c: RowCompiler, node: exp.Anonymous) -> Part:
         return typed(c, node.expressions[0], kind)
     name = str(node.this).lower()
     special, make = _SPECIAL.get(name), _CALLS.get(name)
-    if c.calls >= _DEEPEST or (special is None and make is None):
+    deepest = _DEEPEST_COUNTED if c.constants is not None and c.groups is None and not c.within_group else _DEEPEST
+    if c.calls >= deepest or (special is None and make is None):
         raise Beyond
     if name in _OF_BYTES and c.pc.speaks_latin1:
         raise Beyond
