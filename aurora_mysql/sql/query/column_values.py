@@ -40,6 +40,8 @@ def for_column(node: exp.Expression, column: Column, table: Table | None = None)
         return _call(node, _FOR_COLUMN, target)
     if isinstance(node, _AS_THEY_ARE) or node.name.upper() in ("DEFAULT", "LAST_INSERT_ID"):
         return node
+    if isinstance(node, exp.Introducer) and str(node.this).lower() == "_binary":
+        return node
     if node.find(exp.Parameter) is not None:
         return node  # what assigns user variables is computed step by step, and knows no calls of ours
     variable = type_of(node) if isinstance(node, exp.Anonymous) else None
