@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.engine.waiting import Turn
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.session import constants as c
 from aurora_mysql.session import packets
 from aurora_mysql.session.charsets import LONG_BYTES, codec_of, codec_of_text, decode_long, with_plain_bytes
@@ -254,7 +254,7 @@ class CommandHandler:
             finish = self._finisher(result)
             try:
                 following = await anext(results, None)
-            except MySQLError:
+            except Exception:  # a fault of ours is told as an error, too
                 rest.append(finish(c.STATUS_MORE_RESULTS))
                 self.connection.write(b"".join(rest))
                 raise

@@ -183,6 +183,15 @@ def test_a_row_that_cannot_be_encoded(server: FakeServer, size: int) -> None:
     assert client.command(DO)[:1] == b"\0"
 
 
+def test_a_bug_behind_a_result_is_told_after_its_end(server: FakeServer) -> None:
+    server.executor.answers["SELECT n"] = lambda ctx: ResultSet([column("n", 8)], [(1,)])
+    client = client_with(server, c.CLIENT_DEPRECATE_EOF)
+    answers = [client.command(b"\x03SELECT n; BOOM")]
+    while answers[-1][:1] != b"\xff":
+        answers.append(client.read())
+    assert (len(answers), client.sequence) == (5, 5), "count, column, row, end, error"
+
+
 def test_a_stream_that_fails_midway(server: FakeServer) -> None:
     async def rows() -> AsyncIterator[list[tuple[int]]]:
         yield [(1,), (2,)]
