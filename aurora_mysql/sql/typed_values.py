@@ -12,6 +12,15 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.lexer import TokenCursor
 
 _PREFIX = "_AS_"
+#: Types whose values are other numbers or texts than the literals that they are written as.
+_UNLIKE_LITERALS = frozenset(("enum", "set", "bit", "float", "date", "datetime", "timestamp", "time"))
+#: No variable is declared with more; a client may write the call itself.
+_WIDEST, _MOST_DECIMALS = 255, 30
+
+
+def needs_call(kind: ColumnType) -> bool:
+    """Whether a literal alone would be taken for something else."""
+    return kind.name in _UNLIKE_LITERALS or kind.zerofill
 
 
 @lru_cache(maxsize=256)
@@ -33,6 +42,7 @@ def _type_of(name: str) -> ColumnType | None:
     from aurora_mysql.sql.ddl.parse_column import parse_type
 
     try:
-        return parse_type(TokenCursor.of(bytes.fromhex(name.removeprefix(_PREFIX)).decode()))
+        kind = parse_type(TokenCursor.of(bytes.fromhex(name.removeprefix(_PREFIX)).decode()))
     except (ValueError, MySQLError):
         return None  # a client's own function
+    return kind if needs_call(kind) and (kind.length or 0) <= _WIDEST and (kind.scale or 0) <= _MOST_DECIMALS else None

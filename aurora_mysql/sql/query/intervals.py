@@ -58,7 +58,7 @@ def _shift(tr: Any, e: Ex, amount: Ex, unit: str, sign: int) -> Ex:
         t = types.STRING if not e.t.temporal else types.DATE if whole_days else types.datetime(e.t.scale)
         return Ex(f"CAST(NULL AS {types.duckdb_type(t)})", t)
     if amount.t.temporal:
-        amount = number(amount)
+        amount = Ex(text(amount), types.STRING) if "_" in unit else number(amount)
     elif amount.t.kind == "json" or (amount.t.declared is not None and amount.t.declared.name in ("enum", "set")):
         amount = amount if "_" in unit else literal_number(amount, whole=unit != "SECOND")
     elif amount.t.kind == "uint" and types.as_decimal(amount.t)[0] > _SIGNED_DIGITS:

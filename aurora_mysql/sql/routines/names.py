@@ -12,7 +12,7 @@ from aurora_mysql.memo import remembered
 from aurora_mysql.sql.grammar.words import SELECT_MODIFIERS, words
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statement import Statement, bound
-from aurora_mysql.sql.typed_values import call_for
+from aurora_mysql.sql.typed_values import call_for, needs_call
 
 #: Words behind which a value may stand. Behind any other one, as behind a value, a name is an alias or the like.
 _BEFORE_VALUES = frozenset(
@@ -41,9 +41,7 @@ _COMPUTING = _HEADED | {"SET", "DO"}
 
 _COMPARES = words("= <=> <> != < <= > >= LIKE")
 _OF_NUMBERS = words("+ - * / % DIV MOD & | ^ << >> AS")
-_CLAUSES = words("SELECT WHERE ON SET UPDATE VALUES")
-#: Types whose values are other numbers or texts than the literals that they are written as.
-_UNLIKE_LITERALS = words("enum set bit float date datetime timestamp time")
+_CLAUSES = words("SELECT WHERE ON SET UPDATE VALUES LIMIT")
 
 #: Gives the type and the value of a name, and of (row, column); no type of a name that is no variable's.
 Lookup = Callable[[str], tuple[ColumnType | None, Value]]
@@ -110,8 +108,7 @@ def _dressed(statement: Statement, at: int, declared: ColumnType, value: Value) 
             return value, ["_binary"], []
         if declared.name == "json":
             return value, ["CAST", "("], ["AS", "JSON", ")"]
-        is_special = (declared.name in _UNLIKE_LITERALS or declared.zerofill) and not isinstance(value, ZeroDate)
-        if is_special and not _is_searched(statement, at):
+        if needs_call(declared) and not isinstance(value, ZeroDate) and not _is_searched(statement, at):
             return repr(value) if isinstance(value, float) else value, [call_for(declared), "("], [")"]
     if isinstance(value, str) and not _is_sought(statement, at):
         charset = ["USING", f"`{declared.charset}`", ")"]
@@ -123,8 +120,8 @@ def _dressed(statement: Statement, at: int, declared: ColumnType, value: Value) 
 
 
 def _is_searched(statement: Statement, at: int) -> bool:
-    """Whether the name at `at` stands in a condition over tables, and is not taken for a number there. A plain literal
-    means the same then, and keys find and lock rows by it."""
+    """Whether the name at `at` stands in a condition over tables, and is not taken for a number there; or in a LIMIT. A
+    plain literal means the same then, and keys find and lock rows by it."""
     pieces = statement.pieces
     behind = at + 3 if pieces[at + 1 : at + 2] == ["."] else at + 1
     if any(piece.upper() in _OF_NUMBERS for piece in (pieces[at - 1], *pieces[behind : behind + 1])):
@@ -133,7 +130,7 @@ def _is_searched(statement: Statement, at: int) -> bool:
         if 0 < other < len(pieces) and pieces[sign] in _COMPARES and pieces[other][0].isdigit():
             return False
     clauses = (piece.upper() for piece in reversed(pieces[:at]) if piece.upper() in _CLAUSES)
-    return next(clauses, "") in ("WHERE", "ON")
+    return next(clauses, "") in ("WHERE", "ON", "LIMIT")
 
 
 def _with_digits(value: Value, declared: ColumnType) -> Value:

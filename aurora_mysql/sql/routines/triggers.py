@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from collections.abc import Callable, Hashable
 from functools import partial
-from typing import TYPE_CHECKING
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, ColumnType, Table, Trigger
 from aurora_mysql.catalog.values import Converter, converter
@@ -23,10 +23,6 @@ from aurora_mysql.sql.routines.interpreter import Interpreter
 from aurora_mysql.sql.routines.local_values import names_in
 from aurora_mysql.sql.routines.program import entered, trigger_program
 from aurora_mysql.sql.routines.variables import RowAccess
-
-if TYPE_CHECKING:
-    import datetime as dt
-
 
 _MOST_CONVERTERS = 256
 #: Rights of definers that are remembered for a table; most are of older catalogs.
@@ -156,7 +152,7 @@ class _Rows(RowAccess):
         position = self._position(row, column)
         self._need("SELECT", column)
         value = values[position]
-        if self._table.columns[position].type.name == "timestamp" and value is not None:
+        if self._table.columns[position].type.name == "timestamp" and isinstance(value, dt.datetime):
             return _local(value, self._zone)
         return value
 
@@ -192,6 +188,4 @@ class _Rows(RowAccess):
 
 
 def _local(value: dt.datetime, to: dt.tzinfo | None) -> dt.datetime:
-    from datetime import UTC
-
-    return value if to is None else value.replace(tzinfo=UTC).astimezone(to).replace(tzinfo=None)
+    return value if to is None else value.replace(tzinfo=dt.UTC).astimezone(to).replace(tzinfo=None)
