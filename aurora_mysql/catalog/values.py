@@ -47,6 +47,8 @@ INTEGER_RANGES: dict[tuple[str, bool], tuple[int, int]] = {
     for unsigned in (False, True)
 }
 
+#: Of more digits than Python's decimals take.
+_ENDLESS_EXPONENT = re.compile(r"[eE]([+-]?)0*[1-9]\d{17,}")
 _NUMBER = re.compile(r"\s*([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)")
 #: Numbers of fewer digits are integers of 64 bits.
 _SURE_DIGITS = 19
@@ -107,7 +109,7 @@ def _number_of(value: Any, kind: str, problems: Problems, row: int, warn: Warn) 
         return 0
     if text[match.end() :].strip():
         problems.truncated(row, warn)
-    return Decimal(match.group(1))
+    return Decimal(_ENDLESS_EXPONENT.sub(r"e\g<1>999999999", match.group(1)))
 
 
 def _integer(column: Column, strict: bool) -> Converter:

@@ -46,9 +46,14 @@ def string_number(text: str, warn: int) -> float:
 _FAR = 100
 
 
+def _has_endless_exponent(number: str) -> bool:
+    """One of more digits than Python's decimals take; MySQL's are 0 then."""
+    return len(number.lower().partition("e")[2].lstrip("+-0")) > 17
+
+
 def _decimal_of(number: str) -> Decimal:
     """`number`, but no larger or smaller than matters for a DECIMAL: '1e999999999' has a gigabyte of digits."""
-    value = Decimal(number)
+    value = Decimal(0) if _has_endless_exponent(number) else Decimal(number)
     if value.adjusted() > _FAR and value:
         return Decimal(1).scaleb(_FAR).copy_sign(value)
     return value if value and value.adjusted() >= -_FAR else Decimal(0)
@@ -65,7 +70,7 @@ def leading_decimal(text: str, precision: int, scale: int, warn: int) -> str:
     """CAST(string AS DECIMAL(p,s)) as text: rounded half up, clamped to the range."""
     found = _LEADING_NUMBER.match(text)
     value = _decimal_of(found.group(1)) if found else Decimal(0)
-    if found is None or text[found.end() :].strip():
+    if found is None or text[found.end() :].strip() or _has_endless_exponent(found.group(1)):
         conversion_warning(warn, 1292, f"Truncated incorrect DECIMAL value: '{text[:128]}'")
     with localcontext() as exact:
         exact.prec = 120

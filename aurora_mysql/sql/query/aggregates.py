@@ -14,6 +14,7 @@ from aurora_mysql.sql.query.comparison_keys import collated, folding, group_key,
 from aurora_mysql.sql.query.expression import (
     WARN,
     Ex,
+    as_shown,
     document,
     double,
     integer,
@@ -132,8 +133,8 @@ def _aggregate(tr: Translator, name: str, node: exp.Expression, scope: Scope) ->
     match name:
         case "count":
             if len(items) == 1:
-                return Ex(f"count({distinct}{group_key(e) if distinct else _null_typed(e)})", types.INT)
-            row = ", ".join(group_key(i) for i in items)
+                return Ex(f"count({distinct}{group_key(as_shown(e)) if distinct else _null_typed(e)})", types.INT)
+            row = ", ".join(group_key(as_shown(i)) for i in items)
             present = " AND ".join(f"{i.sql} IS NOT NULL" for i in items)
             return Ex(f"count(DISTINCT CASE WHEN {present} THEN ROW({row}) END)", types.INT)
         case "min" | "max":

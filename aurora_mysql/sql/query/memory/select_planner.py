@@ -126,7 +126,13 @@ class _Inner:
         if _is_too_deep(self._pc):
             return None
         pc = replace(self._pc, params=[*self._pc.params, *[0] * more]) if more else self._pc
-        return memory_select(query, pc, Unanswered(), None)
+        found = memory_select(query, pc, Unanswered(), None)
+        # The further values change from row to row: no plan may hang on one.
+        further = range(len(self._pc.params), len(pc.params))
+        if pc.baked.isdisjoint(further):
+            return found
+        pc.baked.difference_update(further)
+        return None
 
     def names_of(self, query: exp.Expression) -> NamedColumns:
         names = _names(query, self._pc) if isinstance(query, exp.Select) else None
