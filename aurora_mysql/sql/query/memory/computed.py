@@ -282,9 +282,7 @@ def number_of(part: Part) -> Part:
     """As an exact number or a double."""
     if part.t.kind == "bool":
         return replace(part, t=T("int", precision=1))
-    if part.t.kind == "null":
-        return replace(part, t=types.WHOLE_DOUBLE)
-    if part.t.kind not in ("int", "uint", "decimal", "double"):
+    if part.t.kind not in ("int", "uint", "decimal", "double", "null"):
         raise Beyond
     return part if part.t.declared is None else replace(part, t=part.t.as_number())
 

@@ -464,6 +464,8 @@ def _negated(c: RowCompiler, node: exp.Neg) -> Part:
 
 def _computed(op: str, a: Part, b: Part) -> Part:
     kinds = {a.t.kind, b.t.kind}
+    if "null" in kinds:
+        return Part(types.NULL, lambda row, params, ctx: None, constant=True)
     if any(part.t.shown is not None for part in (a, b)):
         raise Beyond
     if "double" in kinds:
