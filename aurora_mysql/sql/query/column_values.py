@@ -18,6 +18,8 @@ IN_LATIN1 = "in_latin1"
 #: In that of the calls: the type that the value has, and the kind of column that it goes to.
 _OF_COLUMN, _FOR_COLUMN = "of_column", "for_column"
 _NO_TEXTS = types.NUMERIC | {"date", "datetime", "time"}
+#: Functions whose value is one of their arguments.
+_CHOOSING = ("coalesce", "ifnull", "nullif", "if", "any_value", "values")
 _AS_THEY_ARE = (exp.Literal, exp.Null, exp.Boolean, exp.HexString, exp.BitString, exp.Var)
 
 
@@ -57,16 +59,21 @@ def for_column(node: exp.Expression, column: Column, table: Table | None = None)
 
 
 def _may_be_other(node: exp.Expression) -> bool:
-    """Whether it may be a member of an ENUM, or a JSON value. What is plainly computed is spared the call."""
+    """Whether it may be a member of an ENUM, or a JSON value. The call tells by the type; it is spared only where
+    something is plainly computed."""
+    from aurora_mysql.sql.query.function_table import FUNCTIONS, RAW_FUNCTIONS
+
     inner = node.unnest()
-    if isinstance(inner, exp.If | exp.Case | exp.Query):
-        return any(map(_makes_document, inner.walk()))
-    return _makes_document(inner) or isinstance(inner, exp.Column | exp.Cast)
-
-
-def _makes_document(node: exp.Expr) -> bool:
-    is_call = isinstance(node, exp.Anonymous) and node.name.lower().startswith("json_")
-    return is_call or isinstance(node, exp.JSONExtract)
+    if isinstance(inner, exp.Anonymous):
+        name = inner.name.lower()
+        if name in _CHOOSING:
+            return any(map(_may_be_other, inner.expressions))
+        return name.startswith("json_") or (name not in FUNCTIONS and name not in RAW_FUNCTIONS)
+    if isinstance(inner, exp.Case):
+        return any(map(_may_be_other, (*inner.args["ifs"], inner.args.get("default") or exp.Null())))
+    if isinstance(inner, exp.If):
+        return any(_may_be_other(branch) for part in ("true", "false") if (branch := inner.args.get(part)))
+    return isinstance(inner, exp.Column | exp.Cast | exp.Query | exp.Dot | exp.JSONExtract)
 
 
 def changes(t: T, target: str) -> bool:
@@ -106,7 +113,14 @@ def called(node: exp.Expression, e: Ex) -> Ex:
         t = replace(types.of_column(kind), odd=e.t.kind == "string")
         sql = cast_to(e, t)
         return Ex(f"CAST({sql} AS FLOAT)" if t.kind == "float" else sql, replace(t, zero=t.zero and 2))
-    return given_to(e, target)
+    is_text = target in types.NUMERIC and e.t.kind == "string" and not is_member(node.expressions[0])
+    return e if is_text else given_to(e, target)
+
+
+def is_member(node: exp.Expression) -> bool:
+    """Whether a column gets the number of `node`, should that be of an ENUM: of a stored function it gets the text."""
+    inner = node.unalias().unnest()
+    return isinstance(inner, exp.Column) or (isinstance(inner, exp.Anonymous) and type_of(inner) is not None)
 
 
 def given_to(e: Ex, target: str) -> Ex:

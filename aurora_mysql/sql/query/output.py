@@ -41,6 +41,8 @@ class OutputColumn:
     one_case: OneCase | None = None
     #: It is an expression of this query, no column of what the query reads.
     computed: bool = False
+    #: A column that gets a member of an ENUM from it gets the text.
+    loses_number: bool = False
     #: Tells how long its values can be, which few ask.
     chars: Callable[[], int] = any_chars
 
@@ -64,7 +66,7 @@ class OutputColumn:
         if self.column is None or self.table is None:
             found = from_type(self.name, types.result_type(self.t))
             found.flags |= (0 if self.nullable else NOT_NULL) | (BINARY if self.computed and self.t.numeric else 0)
-            return found
+            return replace(found, members=()) if self.loses_number else found
         found = table_column(self.column, self.table, alias=self.alias, name=self.name)
         if self.nullable:
             found.flags &= ~NOT_NULL

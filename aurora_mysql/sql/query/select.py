@@ -13,7 +13,7 @@ from aurora_mysql.engine.odd_values import Odd
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.heading import LONGEST_HEADING
 from aurora_mysql.sql.plan import PlanContext
-from aurora_mysql.sql.query import operators, types
+from aurora_mysql.sql.query import column_values, operators, types
 from aurora_mysql.sql.query.aggregates import contains_aggregate
 from aurora_mysql.sql.query.builder import Builder, SessionCall, VirtualUse
 from aurora_mysql.sql.query.common_tables import with_clause
@@ -329,6 +329,7 @@ class SelectTranslator:
             exes.append((e, name))
             out.chars = partial(chars_of, e) if item is None else partial(tr.extents.chars, item)
             out.computed = e.origin is None and not isinstance(item, exp.Column | None)
+            out.loses_number = out.computed and item is not None and not column_values.is_member(item)
             if scope.group is not None and scope.group.rollup:
                 out.nullable = not isinstance(item, exp.Count)
             elif item is not None and e.origin is None:
@@ -413,10 +414,11 @@ class SelectTranslator:
         if len(query.columns) != 1:
             raise mysql_error(1241, 1)
         column = query.columns[0]
+        t = column.t.of_subquery()
         if unwrap(node).meta.get("ignore"):
             alone = f"CASE WHEN my_is_one_row(count(*), {WARN}) THEN first(c1) END"
-            return Ex(f"(SELECT {alone} FROM ({query.sql}) AS {self.b.alias('v')})", column.t)
-        return Ex(f"({query.sql})", column.t, collated=column.collated)
+            return Ex(f"(SELECT {alone} FROM ({query.sql}) AS {self.b.alias('v')})", t)
+        return Ex(f"({query.sql})", t, collated=column.collated)
 
     def exists(self, node: exp.Expression, scope: Scope) -> Ex:
         unwrap(node).meta[_NAMELESS] = True

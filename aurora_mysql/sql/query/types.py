@@ -74,6 +74,10 @@ class T:
         """Without what only a bare column has. A BIT keeps its width."""
         return self if self.kind == "bit" else replace(self, declared=None)
 
+    def of_subquery(self) -> T:
+        """As the value of a subquery: a member of an ENUM or SET is a text like any other there."""
+        return replace(self, declared=None) if self.declared is not None and self.declared.values else self
+
     def as_number(self) -> T:
         """Of what is computed of it: only a bare column is filled with zeros."""
         if self.declared is None or not self.declared.zerofill:

@@ -88,7 +88,7 @@ async def call(
         if parameter.mode != "IN" and not (asked[number - 1] or _assignable(source, caller)):
             raise mysql_error(1414, number, f"{database}.{name}")
         if parameter.mode != "OUT":
-            value = await evaluator.value_for(source, parameter.type)
+            value = await evaluator.value(source, parameter.type)
             variable.value = None if value is None else variable.assign(value, number, ctx.warn)
     run = Interpreter(run_inner, ctx, tx, parameters)
     key = ("PROCEDURE", database, routine.name)

@@ -131,7 +131,7 @@ class Interpreter(Variables):
         elif isinstance(node, Diagnostics):
             await self._diagnostics(node)
         elif isinstance(node, Return):
-            raise Returned(await self.value_for(node.value, self._returns))
+            raise Returned(await self.value(node.value, self._returns))
         else:
             raise _Jumped(node)
 
@@ -140,7 +140,7 @@ class Interpreter(Variables):
         self._scopes.append(scope)
         try:
             for declared in block.variables:
-                value = await self.value_for(declared.default, declared.type)
+                value = await self.value(declared.default, declared.type)
                 for name in declared.names:
                     variable = scope.variables[name] = variable_of(name, declared.type, self._ctx)
                     variable.value = None if value is None else variable.assign(value, 1, self._ctx.warn)
@@ -229,7 +229,7 @@ class Interpreter(Variables):
         self._assign_row(targets, rows[0], result.columns)
 
     async def _assign(self, node: Assign) -> None:
-        value = await self.value_for(node.value, self._named((node.row.lower(), node.name.lower()))[0])
+        value = await self.value(node.value, self._named((node.row.lower(), node.name.lower()))[0])
         if node.row:
             assert self._rows is not None
             await self._rows.set_new(node.name, value)

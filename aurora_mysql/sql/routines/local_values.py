@@ -12,6 +12,7 @@ from aurora_mysql.memo import remembered
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.lexer import tokenize
 from aurora_mysql.sql.plan import PlanContext
+from aurora_mysql.sql.query.column_values import for_column
 from aurora_mysql.sql.query.memory.row_expression import RowFunction, compile_row_expression
 from aurora_mysql.sql.routines.names import ROWS
 
@@ -43,24 +44,28 @@ def local_function(
     kinds: Sequence[ColumnType | None],
     ctx: SessionContext,
     context: Callable[[], PlanContext],
+    target: ColumnType | None = None,
 ) -> RowFunction | None:
     """A function of the values of :func:`names_in`, or None when DuckDB must compute the expression. Where it raises
     Doubt, DuckDB must do so this time.
 
-    `kinds` are their types in the order of :func:`names_in`, None for what has no value.
+    `kinds` are their types in the order of :func:`names_in`, None for what has no value; `target` is that of what is to
+    get the result.
     """
     get = ctx.variables.get
     settings = (get("collation_connection"), get("time_zone"), get("sql_mode"))
-    key = (source, ansi_quotes, *settings, tuple(map(id, kinds)))
+    key = (source, ansi_quotes, *settings, tuple(map(id, (*kinds, target))))
     found = _compiled.get(key)
     if found is None:
         if len(_compiled) >= _KEPT:
             _compiled.clear()
-        found = _compiled[key] = (_compile(source, ansi_quotes, kinds, context()), kinds)
+        found = _compiled[key] = (_compile(source, ansi_quotes, kinds, target, context()), (*kinds, target))
     return found[0]
 
 
-def _compile(source: str, ansi: bool, kinds: Sequence[ColumnType | None], pc: PlanContext) -> RowFunction | None:
+def _compile(
+    source: str, ansi: bool, kinds: Sequence[ColumnType | None], target: ColumnType | None, pc: PlanContext
+) -> RowFunction | None:
     from aurora_mysql.sql.parse import parse_one_mysql
 
     if ansi:
@@ -80,7 +85,9 @@ def _compile(source: str, ansi: bool, kinds: Sequence[ColumnType | None], pc: Pl
         Column(f"#{n}", ColumnType("int")) if kind is None else Column(_in_row(row, name) if row else name, kind)
         for n, ((row, name), kind) in enumerate(zip(names_in(source, ansi), kinds, strict=True))
     ]
-    return compile_row_expression(tree.expressions[0].unalias(), Table(0, "", "", tuple(columns)), pc, certain=False)
+    node, table = tree.expressions[0].unalias(), Table(0, "", "", tuple(columns))
+    given = node if target is None else for_column(node, Column("", target), table)
+    return compile_row_expression(given, table, pc, certain=False)
 
 
 def _in_row(row: str, name: str) -> str:

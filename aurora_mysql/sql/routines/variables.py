@@ -10,7 +10,6 @@ from functools import lru_cache
 from typing import Protocol
 
 from aurora_mysql.catalog.model import Column, ColumnType
-from aurora_mysql.catalog.value_json import digits_of
 from aurora_mysql.catalog.values import Converter, converter
 from aurora_mysql.catalog.zero_date import DateRules
 from aurora_mysql.engine.transaction import Transaction
@@ -22,6 +21,7 @@ from aurora_mysql.sql.functions.numeric import leading_number
 from aurora_mysql.sql.instance_services import RunInner
 from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.query.memory.row_expression import Doubt
+from aurora_mysql.sql.query.types import of_column
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 from aurora_mysql.sql.routines.local_values import Name, local_function, names_in
 from aurora_mysql.sql.routines.names import with_values
@@ -30,11 +30,9 @@ from aurora_mysql.sql.routines.tree import (
 )
 from aurora_mysql.sql.statement import Statement, query_for_value
 
-_CLOCK_WITH_DIGITS = re.compile(r"(NOW|SYSDATE|TIME|TIMESTAMP)\s*\(\s*[1-6]\s*\)", re.IGNORECASE)
 _LONE_NAME = re.compile(r"\s*[\w$`]+(\s*\.\s*[\w$`]+)?\s*")
 #: A type that takes any value as it is, like a user variable.
 _ANY = ColumnType("json")
-_NUMBERS = ("tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "float", "double")
 
 
 @dataclass(slots=True)
@@ -127,41 +125,25 @@ class Variables:
             statement, lambda name: self._named(("", name)), None if self._rows is None else self._of_row
         )
 
-    async def value(self, source: str) -> Value:
-        """The value of an expression. Raises 1242 and whatever it does."""
+    async def value(self, source: str, target: ColumnType | None = None) -> Value:
+        """The value of an expression, for what has the type `target`: a value alone doesn't tell all that it converts
+        to. Raises 1242 and whatever the expression does."""
         variable = self.variable(source.strip("`").lower())
-        if variable is not None:
+        if variable is not None and (target is None or target == variable.kind):
             return variable.value
         ansi_quotes = "ANSI_QUOTES" in str(self._ctx.variables.get("sql_mode", ""))
         named = [self._named(name) for name in names_in(source, ansi_quotes)]
-        local = local_function(source, ansi_quotes, [kind for kind, _ in named], self._ctx, self._context)
+        local = local_function(source, ansi_quotes, [kind for kind, _ in named], self._ctx, self._context, target)
         if local is not None:
             with suppress(Doubt):
                 return local(tuple([value for _, value in named]), (), self._ctx)
-        return await value_of(self._bound(_asking(source, ansi_quotes)), self._run_inner, self._ctx, self._tx)
-
-    async def value_for(self, source: str, target: ColumnType | None) -> Value:
-        """As :meth:`value`, for what has the type `target`: a value alone doesn't tell all that it converts to."""
-        if target is not None and (target.charset is not None or target.name in _NUMBERS):
-            kinds = [kind for name in names_in(source, False) if (kind := self._named(name)[0]) is not None]
-            if target.charset is None:
-                if any(kind.name in ("enum", "set") for kind in kinds) and _LONE_NAME.fullmatch(source):
-                    source = f"{source} + 0"
-                elif "->" in source or "json_" in source.lower() or any(kind.name == "json" for kind in kinds):
-                    value = await self.value(source)
-                    return digits_of(value) if isinstance(value, str) else value
-            elif any(kind.scale and "time" in kind.name for kind in kinds) or _CLOCK_WITH_DIGITS.search(source):
-                source = f"CONCAT({source}\n)"
-        return await self.value(source)
+        if target is not None and of_column(target).numeric and _LONE_NAME.fullmatch(source):
+            is_member = any(kind is not None and kind.name in ("enum", "set") for kind, _ in named)
+            source = f"{source} + 0" if is_member else source
+        return await value_of(self._bound(_asking(source, ansi_quotes)), self._run_inner, self._ctx, self._tx, target)
 
     def _assign_row(self, names: Sequence[str], row: Sequence[Value], columns: Sequence[ResultColumn]) -> None:
-        """A query's row goes into variables as it would into columns of their types, but for numbers: they are as they
-        are, not as they are shown."""
-        targets = [
-            Column(name, _ANY if is_shown_otherwise(column) else self._named(("", name))[0] or _ANY)
-            for name, column in zip(names, columns, strict=True)
-        ]
-        (row,) = adapted([row], adapting(columns, targets))
+        row = _for_variables(row, columns, [self._named(("", name))[0] for name in names])
         for name, value in zip(names, row, strict=True):
             self.assign(name, value)
 
@@ -184,12 +166,31 @@ class Variables:
         return bool(value)
 
 
-async def value_of(statement: Statement, run_inner: RunInner, ctx: SessionContext, tx: Transaction | None) -> Value:
-    """The one value that a query gives, NULL without a row. Raises 1242 for more rows, and whatever the query does."""
+def _for_variables(
+    row: Sequence[Value], columns: Sequence[ResultColumn], kinds: Sequence[ColumnType | None]
+) -> Sequence[Value]:
+    """A query's row goes into variables as it would into columns of their types, but for numbers: they are as they
+    are, not as they are shown."""
+    targets = [
+        Column("", _ANY if is_shown_otherwise(column) else kind or _ANY)
+        for column, kind in zip(columns, kinds, strict=True)
+    ]
+    return adapted([row], adapting(columns, targets))[0]
+
+
+async def value_of(
+    statement: Statement,
+    run_inner: RunInner,
+    ctx: SessionContext,
+    tx: Transaction | None,
+    target: ColumnType | None = None,
+) -> Value:
+    """The one value that a query gives, for what has the type `target`; NULL without a row. Raises 1242 for more rows,
+    and whatever the query does."""
     result = await run_inner(ctx, statement, tx)
     assert isinstance(result, ResultSet)
     rows = await all_rows(result, 2)
-    value = rows[0][0] if rows else None
+    value = _for_variables(rows[0][:1], result.columns[:1], [target])[0] if rows else None
     return int(value) if isinstance(value, bool) else value
 
 

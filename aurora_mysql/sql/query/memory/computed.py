@@ -296,6 +296,8 @@ def truth_of(part: Part) -> RowFunction:
 
 def in_common_type(parts: Sequence[Part]) -> tuple[list[Part], T]:
     """Branches of CASE, IF and COALESCE in the type that they have together."""
+    if any(part.t.kind == "null" and not part.literal for part in parts):
+        raise Beyond  # NULL + 1 is always NULL, but has a type, which the other branches take on
     t = types.unify([part.t for part in parts])
     if t.kind == "string":
         t = T("string", collation=collation_of(parts))
