@@ -11,6 +11,8 @@ from typing import Any
 _PIECE = 200_000
 #: So many levels of objects are gone through here, and the first array: its items are short where a document is long.
 _LEVELS = 2
+#: Items of an array that are read at once: one by one they take ten times as long.
+_NUMBERS = re.compile(r"(?:[-+.\deE]{1,40}, ?){8,10000}")
 _SPACE = re.compile(r"[ \t\n\r]*")
 
 
@@ -43,6 +45,9 @@ def _value(scan: Callable[[str, int], tuple[Any, int]], text: str, at: int, leve
     if text[at] == close:
         return members if is_object else items, at + 1
     while True:
+        if not is_object and (run := _NUMBERS.match(text, at)) is not None:
+            items += scan(f"[{run[0].rstrip().removesuffix(',')}]", 0)[0]
+            at = _after_space(text, run.end())
         if is_object:
             if text[at] != '"':
                 raise StopIteration(at)

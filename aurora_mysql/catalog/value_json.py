@@ -14,6 +14,8 @@ from aurora_mysql.errors import mysql_error
 
 _ESCAPED = re.compile(r'["\\\x00-\x1f]')
 _PIECE = 1_000_000
+#: Of an array: joining them, and freeing their texts, leaves other threads no turn.
+_ITEMS_AT_ONCE = 50_000
 _ESCAPES = {'"': '\\"', "\\": "\\\\", "\b": "\\b", "\f": "\\f", "\n": "\\n", "\r": "\\r", "\t": "\\t"}
 
 _MESSAGES = {
@@ -182,7 +184,10 @@ def dump_json(value: Any) -> str:
     if isinstance(value, Decimal):
         return format(value, "f")
     if isinstance(value, list | tuple):
-        return "[" + ", ".join(map(dump_json, value)) + "]"
+        if len(value) <= _ITEMS_AT_ONCE:
+            return "[" + ", ".join(map(dump_json, value)) + "]"
+        starts = range(0, len(value), _ITEMS_AT_ONCE)
+        return f"[{', '.join([', '.join(map(dump_json, value[at : at + _ITEMS_AT_ONCE])) for at in starts])}]"
     if isinstance(value, dict):
         keys = sorted(value, key=lambda k: (len(raw := k.encode("utf-8", "surrogatepass")), raw))
         return "{" + ", ".join(f"{dump_json(k)}: {dump_json(value[k])}" for k in keys) + "}"

@@ -67,12 +67,20 @@ def opened(statement: Statement) -> tuple[list[str], Literals]:
     """The pieces and the literals of `statement`, each literal by itself."""
     pieces: list[str] = []
     literals: Literals = {}
-    for at, piece in enumerate(statement.pieces):
+    given = enumerate(statement.pieces)
+    for at, piece in given:
         kind, value = statement.literals.get(at, ("", None))
         if kind[:1] != "*":
             if kind:
                 literals[len(pieces)] = (kind, value)
             pieces.append(piece)
+            continue
+        if pieces[-1].upper() == "WHEN":
+            _, (results_at, _) = next(given), next(given)
+            for key, result in zip(cast("Any", value), cast("Any", statement.literals[results_at][1]), strict=True):
+                literals[len(pieces)], literals[len(pieces) + 2] = ("i", key), ("i", result)
+                pieces += (str(key), "THEN", str(result), "WHEN")
+            pieces.pop()
             continue
         for one in cast("tuple[Any, ...]", value):
             literals[len(pieces)] = (kind[1], one)
@@ -192,6 +200,9 @@ class _Gatherer:
     def _case(self, at: int) -> int:
         given = self._given
         begin = at + self._length(at, "WHEN")
+        if begin > at + 1 and self._literals.get(begin + 1, ("",))[0] == "*i":
+            lists = [self._literals[begin + 1]], [self._literals[begin + 3]]
+            return self._case_of_lists(at, begin + 4, given[at + 1 : begin], *lists)
         stride = self._length(begin, "WHEN") if begin > at else 0
         if not stride or begin + stride - 1 not in self._literals or given[begin + stride - 2].upper() != "THEN":
             return at + 1
@@ -206,7 +217,14 @@ class _Gatherer:
         if count < MANY_LISTED or end >= len(given) or given[end].upper() not in ("ELSE", "END"):
             return end
         keys, results = (self._listed(begin, stride, [slot], count) for slot in slots)
-        made = [CASE_OF_LIST, "(", *unit.columns[0], ",", *keys, ",", *results, ","]
+        return self._case_of_lists(at, end, unit.columns[0], keys, results)
+
+    def _case_of_lists(
+        self, at: int, end: int, column: Sequence[str], keys: Sequence[_Made], results: Sequence[_Made]
+    ) -> int:
+        """The CASE at `at`, whose ELSE or END is at `end`."""
+        given = self._given
+        made = [CASE_OF_LIST, "(", *column, ",", *keys, ",", *results, ","]
         if given[end].upper() == "END":
             self._replace(at, end + 1, [*made, "NULL", ")"])
             return end + 1

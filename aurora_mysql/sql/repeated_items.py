@@ -1,4 +1,4 @@
-"""A SELECT of very many names and integers runs with one of each kind, and its result is spread over all of them."""
+"""A SELECT of very many names and plain literals runs with one of each kind; its result is spread over all of them."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ MANY_ITEMS = 1_000
 _SLICE = 10_000
 
 _NAME = r"(?:[A-Za-z_]\w*|`\w+`)"
-_ITEM = rf"(?>{_NAME}(?:\.{_NAME})?|[1-9]\d{{0,17}}|0)"
+#: One that heads its column as it is.
+_TEXT = r"'[!-&(-\[\]-~][ -&(-\[\]-~]{0,199}'"
+_ITEM = rf"(?>{_NAME}(?:\.{_NAME})?|[1-9]\d{{0,17}}|0|{_TEXT})"
+_EACH = re.compile(_ITEM, re.ASCII)
 _HEAD = re.compile(r"\s*SELECT\s+", re.IGNORECASE | re.ASCII)
 _ITEMS = re.compile(rf"(?:{_ITEM}\s*,\s*){{1,{_SLICE}}}", re.ASCII)
 _LAST = re.compile(rf"({_ITEM})(?=\s+FROM\b|\s*\Z)", re.IGNORECASE | re.ASCII)
@@ -33,8 +36,8 @@ _Rows = Sequence[Sequence[Value]]
 
 @dataclass(frozen=True, slots=True)
 class RepeatedItems:
-    """`narrow` is the statement with each name once, and one integer of each length. For each of the `items` as they
-    are written, `places` has the column of its result that is like it."""
+    """`narrow` is the statement with each name once, and one integer or text of each length. For each of the `items`
+    as they are written, `places` has the column of its result that is like it."""
 
     narrow: str
     items: list[str]
@@ -47,19 +50,29 @@ class RepeatedItems:
 
     def _columns(self, narrow: Sequence[ResultColumn]) -> list[ResultColumn]:
         return [
-            replace(narrow[place], name=item) if item.isdigit() else narrow[place]
+            narrow[place] if _value(item) is None else replace(narrow[place], name=item.strip("'"))
             for item, place in zip(self.items, self.places, strict=True)
         ]
 
     async def _rows(self, result: ResultSet) -> AsyncIterator[_Rows]:
-        # Behind a narrow row's own values stand the items as numbers.
-        numbers = [int(item) if item.isdigit() else None for item in self.items]
-        width, step = len(result.columns), max(1, _SLICE // len(numbers))
-        taken = itemgetter(*[place if numbers[at] is None else width + at for at, place in enumerate(self.places)])
+        # Behind a narrow row's own values stand the items that are literals.
+        given = [_value(item) for item in self.items]
+        width, step = len(result.columns), max(1, _SLICE // len(given))
+        taken = itemgetter(*[place if given[at] is None else width + at for at, place in enumerate(self.places)])
         async for batch in _batches(result.rows):
             for at in range(0, len(batch), step):
-                yield [taken([*row, *numbers]) for row in batch[at : at + step]]
+                yield [taken([*row, *given]) for row in batch[at : at + step]]
                 await asyncio.sleep(0)
+
+
+def _value(item: str) -> int | str | None:
+    """None of a name."""
+    return int(item) if item.isdigit() else item[1:-1] if item[0] == "'" else None
+
+
+def _like(item: str) -> str:
+    """What stands for all items of its type."""
+    return "9" * len(item) if item.isdigit() else f"'{'?' * (len(item) - 2)}'" if item[0] == "'" else item
 
 
 async def _batches(rows: _Rows | AsyncIterator[_Rows]) -> AsyncIterator[_Rows]:
@@ -78,7 +91,7 @@ def repeated_items(sql: str) -> RepeatedItems | None:
     items: list[str] = []
     at = head.end()
     while (run := _ITEMS.match(sql, at)) is not None:
-        items += "".join(run[0].split()).split(",")[:-1]
+        items += _EACH.findall(run[0])
         at = run.end()
     last = _LAST.match(sql, at)
     if last is None or len(items) < MANY_ITEMS or len(sql) - last.end() > _LONGEST_REST:
@@ -88,7 +101,7 @@ def repeated_items(sql: str) -> RepeatedItems | None:
         return None
     items.append(last[1])
     kinds: dict[str, int] = {}
-    places = [kinds.setdefault("9" * len(item) if item.isdigit() else item, len(kinds)) for item in items]
-    if 2 * len(kinds) > len(items):
-        return None
+    places = [kinds.setdefault(_like(item), len(kinds)) for item in items]
+    if 2 * len(kinds) > len(items) or ("ORDER" in rest.upper() and any(kind[0] == "'" for kind in kinds)):
+        return None  # an order may name a text by its heading
     return RepeatedItems(f"{head[0]}{', '.join(kinds)}{rest}", items, places)

@@ -16,7 +16,7 @@ from typing import Any
 
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.lexer import double, syntax_error, unescape, whole_number
-from aurora_mysql.sql.literal_runs import literal_run
+from aurora_mysql.sql.literal_runs import branch_run, literal_run
 from aurora_mysql.sql.long_pieces import SLICE_CHARS, sliced
 from aurora_mysql.sql.plain_stretches import plain_stretch
 from aurora_mysql.sql.result import Value
@@ -76,7 +76,7 @@ class Statement:
         text: the source (for headings, messages, and statements parsed by hand).
         pieces: source pieces; a literal's is its text.
         literals: piece index -> (kind, value). Kinds: s string, i integer below 19 digits, I longer, d decimal,
-            f double, p a ``?`` not bound yet; ``*i`` and ``*s`` a whole list of them behind IN.
+            f double, p a ``?`` not bound yet; ``*i`` and ``*s`` a whole list of them, behind IN, WHEN or THEN.
         verb: the first word, upper case.
         asked: pieces that are bound to a ``?`` of the text.
         is_first_row: the pieces of an INSERT of many rows are of its first row only.
@@ -170,6 +170,12 @@ def split(
                 pieces.append(sql[start:at])
                 continue
         if kind == "word":
+            if plain_from < length and _branches(current, text) and (branches := branch_run(sql, start)) is not None:
+                keys, results, at = branches
+                head, word, last = sql[start + len(text) : at].strip().rsplit(None, 2)
+                current.literals |= {len(pieces) + 1: ("*i", keys), len(pieces) + 3: ("*i", results)}
+                pieces += (text, head, word, last)
+                continue
             if text in ("N", "n") and sql.startswith("'", at):
                 # N'...' is a text in utf8mb3: Unicode like every other.
                 continue
@@ -250,6 +256,15 @@ def _lists(statement: Statement) -> bool:
     """Whether a list of literals may begin behind the parenthesis that `statement` ends with."""
     pieces = statement.pieces
     return len(pieces) > 1 and pieces[-2].upper() == "IN" and statement.verb in _LISTING
+
+
+def _branches(statement: Statement, word: str) -> bool:
+    """Whether `word` is the first WHEN of a CASE that compares a column."""
+    if len(word) != len("WHEN") or word.upper() != "WHEN" or statement.verb not in _LISTING:
+        return False
+    pieces = statement.pieces
+    before = len(pieces) - (4 if pieces[-2:-1] == ["."] else 2)
+    return before >= 0 and pieces[before].upper() == "CASE" and pieces[-1].strip("`").isidentifier()
 
 
 #: Statements whose long lists may be one literal. (An INSERT's literals are its rows.)

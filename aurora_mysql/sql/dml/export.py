@@ -23,9 +23,15 @@ from aurora_mysql.sql.statement import Statement, split
 _TEMPORAL = (7, 10, 11, 12)
 
 
+#: A look at one piece takes as long as one at so many characters of a text.
+_CHARS_OF_PIECE = 50
+
+
 def is_export(statement: Statement) -> bool:
     """Whether a query's rows go to a file."""
-    pieces = statement.pieces
+    pieces, text = statement.pieces, statement.text
+    if len(text) < _CHARS_OF_PIECE * len(pieces) and "FILE" not in text.upper() and not statement.asked:
+        return False
     return any(
         len(piece) == 4 and piece.upper() == "INTO" and pieces[at + 1].upper() in ("OUTFILE", "DUMPFILE")
         for at, piece in enumerate(pieces[:-2])

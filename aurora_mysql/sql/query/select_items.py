@@ -12,14 +12,14 @@ from aurora_mysql.sql.lexer import quoted_end
 _ENDS = ["FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "UNION", "EXCEPT", "INTERSECT", "INTO", "FOR", "LOCK"]
 _ENDS += ["WINDOW", "PROCEDURE"]
 _COMMENT = r"/\*|--(?=[\s\x00-\x1f]|\Z)|\#"
+_SIGN = rf"""(?P<quote>['"`])|(?P<comment>{_COMMENT})|[()]"""
 _MARK = re.compile(
-    rf"""(?P<quote>['"`])|(?P<comment>{_COMMENT})|[(),;]|(?<![\w$@.])(?:SELECT|{"|".join(_ENDS)})(?![\w$])""",
+    # The look ahead passes over most places with one test.
+    rf"""(?=[^\s\d])(?:(?<![\w$@.])(?:SELECT|{"|".join(_ENDS)})(?![\w$])|(?=\W)(?:{_SIGN}|[,;]))""",
     re.IGNORECASE,
 )
 #: The same where no select list is being read.
-_OTHER_MARK = re.compile(
-    rf"""(?P<quote>['"`])|(?P<comment>{_COMMENT})|[()]|(?<![\w$@.])SELECT(?![\w$])""", re.IGNORECASE
-)
+_OTHER_MARK = re.compile(rf"{_SIGN}|(?<![\w$@.])SELECT(?![\w$])", re.IGNORECASE)
 _BLANKS = re.compile(r"(?:\s+|/\*.*?\*/|--(?=[\s\x00-\x1f]|\Z)[^\n]*|\#[^\n]*)*+", re.DOTALL)
 _MODIFIERS = re.compile(rf"(?:{_BLANKS.pattern}(?:{'|'.join(SELECT_MODIFIERS)})(?![\w$]))*", re.IGNORECASE | re.DOTALL)
 _SELECT = re.compile("SELECT", re.IGNORECASE)

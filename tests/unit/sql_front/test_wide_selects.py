@@ -46,9 +46,21 @@ def test_repeated_items_are_spread(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     assert repeated_items.repeated_items(sql).narrow.count(",") - rest.count(",") == 7
 
 
+def test_texts_are_spread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    sql = "SELECT " + ", ".join(["'a, b '", "'c, d.'", "'7'", "'x'", "id", "'\"?'"] * 8) + " FROM t WHERE id = 2"
+    changes = (repeated_items, "MANY_ITEMS", 10), (executor, "LONG_TEXT", 100)
+    long_way, short_way = answers_with(tmp_path, monkeypatch, sql, *changes)
+    assert short_way == long_way
+    assert repeated_items.repeated_items(sql).narrow.count(",") == 3
+
+
 @pytest.mark.parametrize(
     "sql",
     [
+        "SELECT {}, 's' FROM t ORDER BY s",
+        "SELECT {}, 'a' 'b'",
+        "SELECT {}, 'a''b'",
+        "SELECT {}, _latin1'a'",
         "SELECT {} FROM t ORDER BY 2",
         "SELECT {} FROM t ORDER BY id, (2)",
         "SELECT {} FROM t GROUP BY id",

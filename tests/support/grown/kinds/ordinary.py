@@ -37,6 +37,7 @@ _BORROWED = {
     "INSERT of rows (CONCAT())": 100_000,
     "select items (columns)": 40_000,
     "select items (numbers)": 40_000,
+    "select items (texts)": 40_000,
 }
 #: By name: what stands before and behind each level, and how many there are.
 _NESTED = {
@@ -48,6 +49,8 @@ _NESTED = {
 }
 _BLOBS = (*FRESH, "CREATE TABLE w (id INT PRIMARY KEY, v LONGBLOB)")
 _ONE_ROW = "INSERT INTO w VALUES (1, '')"
+_DOCUMENTS = (*FRESH, "CREATE TABLE w (id INT PRIMARY KEY, v JSON)", "INSERT INTO w VALUES (1, '[]')")
+_DOCUMENT_WRITE = "UPDATE w SET v = '[%s1]' WHERE id = 1"
 _BLOB_WRITES = {
     "an UPDATE": "UPDATE w SET v = _binary X'%s' WHERE id = 1",
     "an upsert": "INSERT INTO w VALUES (1, _binary X'%s') ON DUPLICATE KEY UPDATE v = VALUES(v), id = 1",
@@ -92,6 +95,7 @@ def kinds() -> list[Kind]:
             text_kind(f"a BLOB in {name}", lambda n, sql=sql: sql % ("fe" * n), 30_000_000, *_BLOBS, _ONE_ROW)
             for name, sql in _BLOB_WRITES.items()
         ),
+        text_kind("a JSON array in an UPDATE", lambda n: _DOCUMENT_WRITE % ("1, " * n), 3_000_000, *_DOCUMENTS),
         text_kind("LENGTH of a text", lambda n: f"SELECT LENGTH('{'a' * n}')", 60_000_000),
         text_kind(
             "columns of a table",
