@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 from zlib import crc32
@@ -78,8 +79,46 @@ class Batch:
             return self
         return Batch(self.epoch, lsn + 1, self.records[lsn + 1 - self.first_lsn :], self.vdl)
 
+    @staticmethod
+    def joined(batches: Sequence[Batch]) -> Batch:
+        """Batches that follow each other, as one."""
+        first = batches[0]
+        if len(batches) == 1:
+            return first
+        records = tuple([record for batch in batches for record in batch.records])
+        return Batch(first.epoch, first.first_lsn, records, batches[-1].vdl)
+
+    def unsealed(self) -> tuple[bytes, bytes]:
+        """Header and body, for whoever knows the segment's seed."""
+        self._settle()
+        return self._header, self._body
+
     def encode(self, seed: int) -> tuple[bytes, bytes]:
         """Header and body, as they follow each other in a segment with this seed."""
         if not self.settled:
             self._settle()
         return sealed_header(self._header, seed), self._body
+
+
+class RecentBatches:
+    """The last batches that became durable, up to `most_bytes`. A copy on another machine is filled more slowly than
+    commits come: it would never have them all, but for these."""
+
+    #: What a batch takes in memory beside its body.
+    _OVERHEAD_BYTES = 512
+
+    def __init__(self, most_bytes: int) -> None:
+        self._most_bytes, self._bytes = most_bytes, 0
+        self._batches: deque[Batch] = deque()
+
+    def add(self, batch: Batch) -> None:
+        self._batches.append(batch)
+        self._bytes += batch.body_bytes + self._OVERHEAD_BYTES
+        while self._bytes > self._most_bytes:
+            self._bytes -= self._batches.popleft().body_bytes + self._OVERHEAD_BYTES
+
+    def after(self, lsn: int) -> list[Batch]:
+        """Those with records above `lsn`; none if these are not all here."""
+        if not self._batches or self._batches[0].first_lsn > lsn + 1:
+            return []
+        return [batch for batch in self._batches if batch.last_lsn > lsn]

@@ -7,6 +7,7 @@ import struct
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
+from pathlib import Path
 from zlib import crc32
 
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
@@ -17,6 +18,8 @@ from aurora_mysql.storage.membership import Membership
 FORMAT_VERSION = 1
 #: Of an epoch history that says who the copies are.
 MEMBERSHIP_VERSION = 2
+#: Of one that has copies on other machines.
+MACHINES_VERSION = 3
 #: Of a segment that was made ahead.
 AHEAD_VERSION = 2
 
@@ -164,6 +167,8 @@ def decode_body(header: BatchHeader, body: bytes) -> Iterator[Record]:
 
 def encode_history(history: EpochHistory) -> bytes:
     version = FORMAT_VERSION if history.membership is None else MEMBERSHIP_VERSION
+    if history.membership is not None and any(place.machine for place in history.membership.places(Path())):
+        version = MACHINES_VERSION
     body = _HISTORY.pack(b"AEH1", version, 0, len(history.entries))
     body += b"".join(_ENTRY.pack(*entry) for entry in history.entries)
     if history.membership is not None:
@@ -177,7 +182,7 @@ def decode_history(data: bytes) -> EpochHistory:
     if len(data) < _HISTORY.size + 4 or data[:4] != b"AEH1" or _CRC.unpack(data[-4:])[0] != crc32(data[:-4]):
         raise CorruptRecordError("epoch history fails its checksum")
     _, version, _, count = _HISTORY.unpack_from(data)
-    check_version(version, MEMBERSHIP_VERSION)
+    check_version(version, MACHINES_VERSION)
     entries = tuple(_ENTRY.unpack_from(data, _HISTORY.size + n * _ENTRY.size) for n in range(count))
     if version < MEMBERSHIP_VERSION:
         return EpochHistory(entries)

@@ -7,10 +7,8 @@ has a name, may have redo beside the file, and stays until it is deleted.
 from __future__ import annotations
 
 import dataclasses
-import fcntl
 import heapq
 import logging
-import os
 import re
 import time
 from collections import Counter
@@ -20,13 +18,18 @@ from pathlib import Path, PurePosixPath
 
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import StorageError
+from aurora_mysql.network.roster import ZONE_QUORUM
 from aurora_mysql.storage.chunk_codec import ChunkCodec, chunks_with
-from aurora_mysql.storage.chunks import CHUNK_BYTES, ZONE_QUORUM, ChunkStore, ChunkTally
+from aurora_mysql.storage.chunks import CHUNK_BYTES, ChunkStore, ChunkTally
+from aurora_mysql.storage.custody import LocalCustody
 from aurora_mysql.storage.database_file import Counted, open_database, read_pieces, write_pieces
 from aurora_mysql.storage.hydrating_file import HydratingFile
 from aurora_mysql.storage.manifest import Checkpoint, encode_manifest, read_manifest
 from aurora_mysql.storage.medium import ChunkMedium
-from aurora_mysql.storage.pins import Pins
+from aurora_mysql.storage.places import Place, level_of
+from aurora_mysql.storage.reach import reach_of
+from aurora_mysql.storage.remote.custody import SharedCustody
+from aurora_mysql.storage.remote.wire import UnreachableError
 from aurora_mysql.storage.retention import NEWEST_KEPT, Point, Retention, choose_kept
 
 __all__ = ["NEWEST_KEPT", "Checkpoint", "CheckpointStore"]
@@ -42,7 +45,7 @@ class CheckpointStore:
     """Manifests ``checkpoints/<lsn>.json`` and ``snapshots/<name>.json`` beside the chunks, in every place.
 
     Publishing is atomic: a manifest appears only after all its chunks are durable. One process publishes checkpoints at
-    a time, others may pin meanwhile; whoever collects is alone (file locks). Collection removes manifests before
+    a time, others may pin meanwhile; whoever collects is alone (custody.py). Collection removes manifests before
     chunks, and only chunks that no manifest, snapshot or pin names: a crash at any point leaves chunks too many, never
     too few. Blocking; call it from a worker thread.
 
@@ -67,9 +70,7 @@ class CheckpointStore:
     ) -> None:
         self._places = medium.places(volume_dir)
         self._quorum = min(ZONE_QUORUM, len(self._places))
-        self._lock_path = volume_dir / "checkpoints.lock"
-        self._turn_path = volume_dir / "publishing.lock"
-        self._pins = Pins(volume_dir / "pins")
+        self._directory = volume_dir
         self._retention = retention or Retention()
         self._log_floor = log_floor
         self._root = root
@@ -86,8 +87,9 @@ class CheckpointStore:
             StorageError: fewer than two places could take it; earlier checkpoints stay.
         """
         # Two at once could leave different manifests of one LSN in different places, and the chunks of only one.
-        with _locked(self._turn_path, fcntl.LOCK_EX):
-            with self._beside_others():  # backtracks and clones pin states meanwhile: a large file takes long
+        with self._custody().locked("publishing"):
+            # Backtracks and clones pin states meanwhile: a large file takes long.
+            with self._custody().locked("beside_others") as check:
                 pieces = Counted(read_pieces(file, self._root, CHUNK_BYTES))
                 digests = tuple(self.chunks.put_all(pieces))
                 now_us = time.time_ns() // 1000
@@ -95,10 +97,10 @@ class CheckpointStore:
                 checkpoint = Checkpoint(
                     lsn, pieces.bytes, now_us, self.cluster_id, digests, time_us, root=root_id, proved=True
                 )
-                self._write(_CHECKPOINTS, f"{lsn:020d}", checkpoint)
-            with self._alone():
+                self._write_new(_CHECKPOINTS, f"{lsn:020d}", checkpoint, check)
+            with self._alone() as check:
                 self._thin_out(now_us)
-                self._collect_chunks()
+                self._collect_chunks(check)
         return checkpoint
 
     def all(self) -> list[Checkpoint]:
@@ -120,7 +122,7 @@ class CheckpointStore:
             try:
                 found.update(int(stem) for where in place.names(_CHECKPOINTS) if (stem := _name_of(where)).isdigit())
             except OSError as error:
-                log.warning("%s not listed in %s: %s", _CHECKPOINTS, place, error)
+                log.log(level_of(error), "%s not listed in %s: %s", _CHECKPOINTS, place, error)
         return found
 
     def oldest_lsn(self) -> int:
@@ -128,7 +130,7 @@ class CheckpointStore:
         checkpoints were proved to be whole, so that what there is of the log stays until there is something to fall
         back on."""
         with self._alone():
-            kept, pinned = self.all(), self._pins.active()
+            kept, pinned = self.all(), self._custody().pins()
         if sum(checkpoint.proved for checkpoint in kept) < NEWEST_KEPT:
             return 0
         return min([kept[-1].lsn, *(checkpoint.lsn for checkpoint in pinned)])
@@ -241,6 +243,30 @@ class CheckpointStore:
             self.chunks.scrub(names, tally)
             return names[-1] if len(names) < len(wanted) else ""
 
+    def spread(self) -> None:
+        """Have every state in every place: a zone has come to another machine.
+
+        Raises:
+            StorageError, OSError: a place, or a chunk, is not to be had.
+        """
+        done: set[str] = set()
+        with self._custody().locked("beside_others") as check:
+            self._spread(done, check)
+        with self._alone() as check:  # and what was being published meanwhile
+            self._spread(done, check)
+
+    def _spread(self, done: set[str], check: Callable[[], None]) -> None:
+        for kind, cluster_id in ((_CHECKPOINTS, self.cluster_id), (_SNAPSHOTS, None)):
+            for name, state in self._listed(kind, cluster_id, certain=True).items():
+                for chunk in set(state.all_chunks) - done:
+                    self.chunks.spread(chunk)
+                    done.add(chunk)
+                check()
+                where, document = f"{kind}/{name}.json", encode_manifest(state)
+                for place in self._places:
+                    if place.read(where) != document:
+                        place.write(where, document)
+
     def adopt(self, checkpoint: Checkpoint) -> None:
         """Make a state whose chunks are already here a checkpoint of this cluster."""
         with self._alone():
@@ -279,7 +305,7 @@ class CheckpointStore:
         """
         self.check_new_name(name)
         counted = Counted(pieces)
-        with self._alone():
+        with self._alone() as check:
             self.check_new_name(name)
             redo = tuple(self.chunks.put_all(counted))
             lsn, time_us = end()
@@ -293,7 +319,7 @@ class CheckpointStore:
                 name=name,
                 root=self.chunks.codec.root_id,
             )
-            self._write(_SNAPSHOTS, name, snapshot)
+            self._write_new(_SNAPSHOTS, name, snapshot, check)
         return snapshot
 
     def copy_snapshot(
@@ -306,12 +332,12 @@ class CheckpointStore:
         """
         old, new = self.chunks.with_codec(source), self.chunks.with_codec(target)
         # A collection by somebody else waits meanwhile; one after a crash here drops what no manifest names.
-        with self._alone():
+        with self._alone() as check:
             self.check_new_name(name)
             copy = dataclasses.replace(
                 recoded(snapshot, old, new, progress), name=name, created_us=time.time_ns() // 1000
             )
-            self._write(_SNAPSHOTS, name, copy)
+            self._write_new(_SNAPSHOTS, name, copy, check)
         return copy
 
     def take_in(
@@ -340,11 +366,11 @@ class CheckpointStore:
         Raises:
             StorageError: there is none of that name.
         """
-        with self._alone():
+        with self._alone() as check:
             if not _NAME.fullmatch(name) or not self._has_snapshot(name):
                 raise StorageError(f"there is no snapshot {name!r}")
             self._drop(_SNAPSHOTS, lambda where: where == f"{_SNAPSHOTS}/{name}.json")
-            return self._collect_chunks()
+            return self._collect_chunks(check)
 
     # -- pins ---------------------------------------------------------------------------------------------------
 
@@ -352,14 +378,12 @@ class CheckpointStore:
     def pinned(self, choose: Callable[[Sequence[Checkpoint]], Checkpoint]) -> Iterator[Checkpoint]:
         """The state that `choose` takes of the checkpoints (newest first): its chunks, and the redo after it, stay as
         long as the context lasts, or this process lives."""
-        with self._beside_others():
-            checkpoint = choose(self.all())
-            descriptor, path = self._pins.add(checkpoint)
-        try:
+        custody = self._custody()
+        with ExitStack() as pin:
+            with custody.locked("beside_others"):
+                checkpoint = choose(self.all())
+                pin.enter_context(custody.pinned(checkpoint))
             yield checkpoint
-        finally:
-            path.unlink(missing_ok=True)
-            os.close(descriptor)
 
     # -- inside -------------------------------------------------------------------------------------------------
 
@@ -376,7 +400,17 @@ class CheckpointStore:
         return True
 
     def _has_snapshot(self, name: str) -> bool:
-        return any(place.has(f"{_SNAPSHOTS}/{name}.json") for place in self._places)
+        return any(f"{_SNAPSHOTS}/{name}.json" in _names(place, _SNAPSHOTS) for place in self._places)
+
+    def _write_new(self, kind: str, name: str, state: Checkpoint, check: Callable[[], None]) -> None:
+        """The manifest of chunks that were just put. It stays only if nobody can have collected them meanwhile."""
+        check()
+        self._write(kind, name, state)
+        try:
+            check()
+        except StorageError:
+            self._drop(kind, lambda where: where == f"{kind}/{name}.json")
+            raise
 
     def _write(self, kind: str, name: str, checkpoint: Checkpoint) -> None:
         document = encode_manifest(checkpoint)
@@ -388,7 +422,7 @@ class CheckpointStore:
                     place.write(where, document)
                 stored += 1
             except OSError as error:
-                log.warning("manifest not stored in %s: %s", place, error)
+                log.log(level_of(error), "manifest not stored in %s: %s", place, error)
         if stored < self._quorum:
             raise StorageError(f"only {stored} of {len(self._places)} places could store the manifest")
 
@@ -405,7 +439,7 @@ class CheckpointStore:
             try:
                 documents = {where: place.read(where) for where in place.names(kind) if where.endswith(".json")}
             except OSError as error:
-                log.warning("%s not read in %s: %s", kind, place, error)
+                log.log(level_of(error), "%s not read in %s: %s", kind, place, error)
                 continue
             answered += 1
             for where, document in documents.items():
@@ -426,7 +460,7 @@ class CheckpointStore:
                 for where in [found for found in place.names(kind) if unwanted(found)]:
                     place.remove(where)
             except OSError as error:
-                log.warning("manifests not removed in %s: %s", place, error)
+                log.log(level_of(error), "manifests not removed in %s: %s", place, error)
 
     def _thin_out(self, now_us: int) -> None:
         known = self._listed(_CHECKPOINTS, self.cluster_id, certain=True).values()
@@ -435,37 +469,23 @@ class CheckpointStore:
         wanted = {f"{_CHECKPOINTS}/{lsn:020d}.json" for lsn in kept}
         self._drop(_CHECKPOINTS, lambda where: where not in wanted)
 
-    def _collect_chunks(self) -> int:
+    def _collect_chunks(self, check: Callable[[], None]) -> int:
         """Drop chunks that nothing names. What can't be read might name some: then nothing goes."""
         checkpoints = self._listed(_CHECKPOINTS, self.cluster_id, certain=True)
         snapshots = self._listed(_SNAPSHOTS, None, certain=True)
         for place in self._places:
-            for where in place.names(_SNAPSHOTS):
+            for where in _names(place, _SNAPSHOTS):
                 if where.endswith(".json") and _name_of(where) not in snapshots:
                     log.warning("chunks are not collected, since %s in %s can't be read", where, place)
                     return 0
-        states = [*checkpoints.values(), *snapshots.values(), *self._pins.active()]
-        return self.chunks.keep_only(name for state in states for name in state.all_chunks)
+        states = [*checkpoints.values(), *snapshots.values(), *self._custody().pins()]
+        return self.chunks.keep_only((name for state in states for name in state.all_chunks), check)
 
-    def _alone(self) -> AbstractContextManager[None]:
-        """Nobody else publishes, pins or collects meanwhile."""
-        return _locked(self._lock_path, fcntl.LOCK_EX)
+    def _custody(self) -> LocalCustody | SharedCustody:
+        return reach_of(self._directory.parent).custody(self._directory)
 
-    def _beside_others(self) -> AbstractContextManager[None]:
-        """Nobody collects meanwhile: what is put stays until a manifest names it, what is chosen until it is pinned."""
-        return _locked(self._lock_path, fcntl.LOCK_SH)
-
-
-@contextmanager
-def _locked(path: Path, operation: int) -> Iterator[None]:
-    """The kernel frees the lock of a process that dies."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    try:
-        fcntl.flock(descriptor, operation)
-        yield
-    finally:
-        os.close(descriptor)
+    def _alone(self) -> AbstractContextManager[Callable[[], None]]:
+        return self._custody().locked("alone")
 
 
 def recoded(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress: Callable[[int], None]) -> Checkpoint:
@@ -485,6 +505,15 @@ def recoded(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress:
         redo=tuple(copies[name] for name in state.redo),
         root=target.codec.root_id,
     )
+
+
+def _names(place: Place, kind: str) -> list[str]:
+    """None on a machine that doesn't answer."""
+    try:
+        return list(place.names(kind))
+    except UnreachableError as error:
+        log.log(level_of(error), "%s not listed in %s: %s", kind, place, error)
+        return []
 
 
 def _name_of(where: str) -> str:

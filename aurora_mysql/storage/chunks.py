@@ -17,14 +17,12 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from aurora_mysql.errors import StorageError
+from aurora_mysql.network.roster import ZONE_QUORUM
 from aurora_mysql.storage.chunk_codec import CHUNK_BYTES, PLAIN_CHUNKS, ChunkCodec, KnownNames, is_intact
-from aurora_mysql.storage.places import Place
+from aurora_mysql.storage.places import Place, level_of
 
-__all__ = ["CHUNK_BYTES", "ZONE_QUORUM", "ChunkStore", "ChunkTally"]
+__all__ = ["CHUNK_BYTES", "ChunkStore", "ChunkTally"]
 log = logging.getLogger(__name__)
-
-#: Zones that must hold a chunk or a manifest before it counts (of a store with one place, that one).
-ZONE_QUORUM = 2
 
 _DIRECTORY = "chunks"
 
@@ -53,7 +51,7 @@ class ChunkStore:
     """
 
     def __init__(self, places: Sequence[Place], codec: ChunkCodec = PLAIN_CHUNKS) -> None:
-        self._places = list(places)
+        self._places = places
         self._quorum = min(ZONE_QUORUM, len(places))
         self.codec = codec
         self._names = KnownNames(codec)
@@ -112,7 +110,7 @@ class ChunkStore:
                     place.write(where, packed)
                 stored += 1
             except OSError as error:
-                log.warning("chunk not stored in %s: %s", place, error)
+                log.log(level_of(error), "chunk not stored in %s: %s", place, error)
         if stored < self._quorum:
             raise StorageError(f"only {stored} of {len(self._places)} places could store a chunk")
 
@@ -155,19 +153,19 @@ class ChunkStore:
         """
         return self._first(name, self.codec.unpack)
 
-    def get_packed(self, name: str) -> bytes:
+    def get_packed(self, name: str, *, repair: bool = True) -> bytes:
         """As :meth:`get`, but as it is stored, and checked without any key."""
-        return self._first(name, _intact)
+        return self._first(name, _intact, repair=repair)
 
-    def _first(self, name: str, good: Callable[[bytes, str], bytes | None]) -> bytes:
+    def _first(self, name: str, good: Callable[[bytes, str], bytes | None], *, repair: bool = True) -> bytes:
         bad: list[Place] = []
-        for place in self._places:
+        for place in sorted(self._places, key=lambda place: place.requests):  # the nearest first
             packed = _read(place, name)
             found = None if packed is None else good(packed, name)
             if packed is None or found is None:
                 bad.append(place)
                 continue
-            for other in bad:
+            for other in bad if repair else ():
                 _repair(other, name, packed)
             return found
         raise StorageError(f"chunk {name} is whole in no place")
@@ -202,16 +200,24 @@ class ChunkStore:
         tally.lost += lost
         return lost
 
-    def keep_only(self, names: Iterable[str]) -> int:
-        """Delete every chunk that is not in `names`, and what interrupted writes left; returns how many objects."""
+    def spread(self, name: str) -> None:
+        """Have the chunk in every place. Raises OSError or StorageError where that can't be done."""
+        for place in self._places:
+            if not place.has(_where(name)):
+                place.write(_where(name), self.get_packed(name, repair=False))
+
+    def keep_only(self, names: Iterable[str], check: Callable[[], None] = lambda: None) -> int:
+        """Delete every chunk that is not in `names`, and what interrupted writes left; returns how many objects.
+        `check` raises when others may be putting by now."""
         keep, gone = {_where(name) for name in names}, 0
         for place in self._places:
             try:
                 for where in [found for found in place.names(_DIRECTORY) if found not in keep]:
+                    check()
                     place.remove(where)
                     gone += 1
             except OSError as error:  # what stays is taken by the next collection
-                log.warning("chunks not collected in %s: %s", place, error)
+                log.log(level_of(error), "chunks not collected in %s: %s", place, error)
         return gone
 
 
@@ -224,7 +230,7 @@ def _read(place: Place, name: str) -> bytes | None:
     try:
         return place.read(_where(name))
     except OSError as error:
-        log.warning("chunk not read in %s: %s", place, error)
+        log.log(level_of(error), "chunk not read in %s: %s", place, error)
         return None
 
 
@@ -237,11 +243,11 @@ def _repair(place: Place, name: str, packed: bytes) -> None:
         place.write(_where(name), packed)
         log.warning("chunk %s repaired in %s", name, place)
     except OSError as error:
-        log.warning("chunk %s not repaired in %s: %s", name, place, error)
+        log.log(level_of(error), "chunk %s not repaired in %s: %s", name, place, error)
 
 
 def _remove(place: Place, name: str) -> None:
     try:
         place.remove(_where(name))
     except OSError as error:
-        log.warning("chunk %s not removed in %s: %s", name, place, error)
+        log.log(level_of(error), "chunk %s not removed in %s: %s", name, place, error)

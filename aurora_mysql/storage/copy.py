@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Protocol
 
 from aurora_mysql.errors import CorruptRecordError, FencedError, StorageError, VolumeFormatError
 from aurora_mysql.storage.binary import (
@@ -28,6 +29,9 @@ from aurora_mysql.storage.layout import CopyLayout, Record, file_in
 from aurora_mysql.storage.segment import SegmentFile, SegmentName
 
 _LOCK_WAIT_S = 1.0
+#: Of a segment on a disk that is nearly full.
+_LEAST_SEGMENT_BYTES = 1 << 20
+_PROBE = bytes(4096)
 
 
 class MissingCopyError(StorageError):
@@ -37,6 +41,8 @@ class MissingCopyError(StorageError):
 class LocalCopy:
     """Everything about a copy but appending to it (see copy_writer.py). Methods raise OSError when the disk fails."""
 
+    is_remote = False
+
     def __init__(self, layout: CopyLayout, cluster_id: str | None, disk: Disk = LOCAL_DISK) -> None:
         self.disk = disk
         self.layout = layout
@@ -45,6 +51,12 @@ class LocalCopy:
         self.cluster_id = cluster_id
 
     # -- identity -----------------------------------------------------------------------------------------------
+
+    def prepare(self) -> None:
+        """Make its directory. Raises StorageError when that has something in it."""
+        self.disk.make_directory(self.path)
+        if self.disk.names(self.path):
+            raise StorageError(f"{self.path} is not empty")
 
     def format(self, cluster_id: str, history: EpochHistory, fence: Fence, *, refilling_for: int | None) -> None:
         """Make the directory a copy without records. With `refilling_for` it is marked as not to be trusted yet.
@@ -89,6 +101,19 @@ class LocalCopy:
             raise VolumeFormatError(f"{self.path} belongs to cluster {cluster}, not to {self.cluster_id}")
         if number != self.id:
             raise VolumeFormatError(f"{self.path} is copy {number}, but the layout says copy {self.id}")
+
+    def describe(self) -> tuple[EpochHistory, bool]:
+        """Its history, and whether it is complete. Raises as :meth:`check_identity` and :meth:`read_history`."""
+        self.check_identity()
+        return self.read_history(), self.is_complete()
+
+    def probe(self) -> None:
+        """A small synced write, for whoever wants to know how long one takes."""
+        file = self.disk.open(file_in(self.path, "probe"), "create")
+        try:
+            file.write_synced((_PROBE,), 0)
+        finally:
+            file.close()
 
     def mark_refilling(self, epoch: int) -> None:
         """From now on, until mark_complete, the copy may lack what it acknowledged before."""
@@ -218,6 +243,14 @@ class LocalCopy:
         if scl is None:
             scl = names[0].start_lsn - 1
         return scl, last_cpl, damaged or scl < promised
+
+    def named_vdl(self, history: EpochHistory) -> int:
+        """The VDL that its last batch names; 0 without any."""
+        for name in reversed(self.segments(history)):
+            with contextlib.suppress(CorruptRecordError), self._open_segment(name) as segment:
+                if (header := segment.last_header()) is not None:
+                    return header.vdl
+        return 0
 
     def _scan(self, name: SegmentName, history: EpochHistory) -> tuple[int, int, bool, bool]:
         with self._open_segment(name) as segment:
@@ -394,6 +427,18 @@ class LocalCopy:
         if name.writer_epoch <= fence.epoch:
             self.disk.remove(file_in(self.path, name.file_name()))
 
+    def go_on(self, epoch: int, history: EpochHistory, start_lsn: int, need: int, usual: int) -> tuple[File, int, int]:
+        """The segment that follows those there are: open, its seed, and its bytes. These are `usual` and at least
+        `need`, or few where the disk has no room."""
+        previous = max((name.start_lsn for name in self.segments(history) if name.start_lsn < start_lsn), default=0)
+        size, least = max(usual, need), max(_LEAST_SEGMENT_BYTES, need)
+        try:
+            return *self.new_segment(epoch, start_lsn, previous, size), size
+        except OSError as error:
+            if error.errno not in NO_SPACE or least >= size:
+                raise
+            return *self.new_segment(epoch, start_lsn, previous, least), least
+
     def new_segment(self, writer_epoch: int, start_lsn: int, previous_start: int, size: int) -> tuple[File, int]:
         """Create a preallocated segment file, durably; returns it, open, and its seed. The caller closes it."""
         header = SegmentHeader(writer_epoch, start_lsn, previous_start, self.new_seed())
@@ -426,6 +471,23 @@ class LocalCopy:
                 self.disk.remove(temporary)
             raise
         return file, temporary
+
+
+class Fenced(Protocol):
+    """A copy, wherever it is."""
+
+    id: int
+
+    def read_fence(self) -> Fence: ...
+
+
+def check_fence(copy: Fenced, fence: Fence) -> None:
+    """Raises FencedError when `copy` is promised to a later writer, OSError or StorageError when it can't be told."""
+    held = copy.read_fence()
+    if held.epoch > fence.epoch or (held.epoch == fence.epoch and held != fence):
+        raise FencedError(f"copy {copy.id} is promised to epoch {held.epoch}")
+    if held.epoch < fence.epoch:
+        raise CorruptRecordError(f"the fence of copy {copy.id} went back to epoch {held.epoch}")
 
 
 def _decode_fence(file: File, *, unreadable_is_none: bool) -> Fence | None:

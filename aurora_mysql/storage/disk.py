@@ -37,6 +37,8 @@ _FLAGS: dict[OpenMode, int] = {
 _BLOCK_BYTES = 4096
 #: Larger writes go through the page cache.
 _DIRECT_BYTES = 256 << 10
+#: More is written in pieces, then synced: one call may take only a part.
+_ONE_CALL_BYTES = 1 << 20
 
 
 class Watch(Protocol):
@@ -364,6 +366,14 @@ def write_all(file: File, data: bytes, at: int) -> None:
     while view:
         done = file.write_at(view, at)
         view, at = view[done:], at + done
+
+
+def write_durable(file: File, header: bytes, body: bytes, at: int) -> None:
+    """Write and sync, by one call where that can be."""
+    size = len(header) + len(body)
+    if size > _ONE_CALL_BYTES or file.write_synced((header, body), at) != size:
+        write_all(file, header + body, at)
+        file.sync()
 
 
 def write_atomically(disk: Disk, path: Path, data: bytes) -> None:

@@ -132,6 +132,10 @@ class FaultyDisk:
     def __init__(self, disk: Disk, board: FaultBoard) -> None:
         self._disk, self._board = disk, board
 
+    def strike(self, directory: Path) -> None:
+        """For a copy in `directory` that another machine's disk has."""
+        self._board.strike(f"{directory}/")
+
     def open(self, path: Path, mode: OpenMode) -> File:
         self._board.strike(str(path), takes_space=mode in ("create", "replace"))
         return FaultyFile(self._disk.open(path, mode), str(path), self._board)

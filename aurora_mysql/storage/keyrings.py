@@ -10,11 +10,10 @@ import logging
 from collections.abc import Sequence
 from pathlib import Path
 
+from aurora_mysql.durable_files import write_durably
 from aurora_mysql.encryption.keyring import Keyring
 from aurora_mysql.errors import CorruptRecordError, StorageError
-from aurora_mysql.storage.chunks import ZONE_QUORUM
-from aurora_mysql.storage.medium import ZONES
-from aurora_mysql.storage.places import write_durably
+from aurora_mysql.network.roster import ZONE_QUORUM, ZONES
 
 log = logging.getLogger(__name__)
 

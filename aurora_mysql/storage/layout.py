@@ -22,11 +22,16 @@ def file_in(directory: Path, name: str) -> Path:
 
 @dataclass(frozen=True, slots=True)
 class CopyLayout:
-    """Where one copy of the redo log lives."""
+    """Where one copy of the redo log lives. Without `machine` it is where the volume was made."""
 
     id: int
     az: str
     path: Path
+    machine: str = ""
+
+    def under(self, root: Path) -> CopyLayout:
+        """With its path as it is found from the data directory `root`."""
+        return CopyLayout(self.id, self.az, file_in(root, str(self.path)), self.machine)
 
 
 def default_layout(data_dir: Path | str) -> list[CopyLayout]:
@@ -93,7 +98,7 @@ class CopyStatus:
     """One copy as `status` shows it; `scl` is its highest gap-free LSN, `bytes` what its segments hold on disk,
     `filled_percent` how far a copy is that is being filled from its peers (100: it isn't), `latency_ms` what a synced
     write took lately (None: nothing was written), `free_bytes` what its disk has left (None: it does not tell), `tail`
-    whether it is to keep only the end of the log."""
+    whether it is to keep only the end of the log, `machine` where it is, if the cluster has several."""
 
     id: int
     az: str
@@ -105,6 +110,7 @@ class CopyStatus:
     latency_ms: float | None = None
     free_bytes: int | None = None
     tail: bool = False
+    machine: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,12 +7,25 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
+from aurora_mysql.network.roster import ZONES
 from aurora_mysql.storage.object_place import ObjectPlace
-from aurora_mysql.storage.places import LocalPlace, Place
+from aurora_mysql.storage.places import Place
+from aurora_mysql.storage.reach import reach_of
 
-#: Directories of the volume, one per availability zone.
-ZONES = ("az-a", "az-b", "az-c")
+
+class _Zones(Sequence[Place]):
+    """Each where it is kept now."""
+
+    def __init__(self, volume_dir: Path) -> None:
+        self._directory, self._reach = volume_dir, reach_of(volume_dir.parent)
+
+    def __len__(self) -> int:
+        return len(ZONES)
+
+    def __getitem__(self, at: Any) -> Any:
+        return self._reach.place(self._directory, ZONES[at])
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +46,7 @@ class ChunkMedium:
 
     def places(self, volume_dir: Path) -> Sequence[Place]:
         """Raises ConfigError when the store can't be set up; nothing is asked of it yet."""
-        return [self._objects()] if self.url else [LocalPlace(volume_dir / zone) for zone in ZONES]
+        return [self._objects()] if self.url else _Zones(volume_dir)
 
     def claim(self, cluster_id: str) -> None:
         """Make an object store's path this cluster's. Raises ConfigError: it is another's, or it can't be used."""

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from aurora_mysql.errors import StorageError
-from aurora_mysql.storage.layout import CopyLayout, file_in
+from aurora_mysql.storage.layout import CopyLayout
 from aurora_mysql.storage.quorum import READ_QUORUM, WRITE_QUORUM
 
 Phase = Literal["stable", "replacing", "settling"]
@@ -77,7 +77,7 @@ class Membership:
 
     # -- changes ------------------------------------------------------------------------------------------------
 
-    def replacing(self, leaving: int, az: str | None, path: Path) -> Membership:
+    def replacing(self, leaving: int, az: str | None, path: Path, machine: str = "") -> Membership:
         """Copy `leaving` is to be replaced by a new one at `path`.
 
         Raises:
@@ -89,7 +89,7 @@ class Membership:
         if not seats:
             known = ", ".join(str(place.id) for place in self.copies)
             raise StorageError(f"there is no copy {leaving}; there are {known}")
-        candidate = CopyLayout(self.next_id, az or self.copies[seats[0]].az, path)
+        candidate = CopyLayout(self.next_id, az or self.copies[seats[0]].az, path, machine)
         return dataclasses.replace(
             self, number=self.number + 1, next_id=self.next_id + 1, phase="replacing", seat=seats[0], other=candidate
         )
@@ -125,7 +125,7 @@ class Membership:
     def places(self, root: Path) -> Iterator[CopyLayout]:
         """Every copy that is named, with its path as it is found from the data directory `root`."""
         for place in (*self.copies, *([] if self.other is None else [self.other])):
-            yield CopyLayout(place.id, place.az, file_in(root, str(place.path)))
+            yield place.under(root)
 
     def ids(self) -> set[int]:
         return {place.id for place in (*self.copies, *([] if self.other is None else [self.other]))}
@@ -205,12 +205,14 @@ class MembershipChange:
 
 
 def place_to_json(place: CopyLayout) -> dict[str, Any]:
-    return {"id": place.id, "az": place.az, "path": str(place.path)}
+    document = {"id": place.id, "az": place.az, "path": str(place.path)}
+    return {**document, "machine": place.machine} if place.machine else document
 
 
 def place_from_json(document: dict[str, Any]) -> CopyLayout:
     """Raises KeyError, TypeError or ValueError when it is none."""
-    return CopyLayout(int(document["id"]), str(document["az"]), Path(str(document["path"])))
+    path, machine = Path(str(document["path"])), str(document.get("machine", ""))
+    return CopyLayout(int(document["id"]), str(document["az"]), path, machine)
 
 
 def _inside(path: Path, root: Path) -> Path:

@@ -10,12 +10,12 @@ from typing import Protocol, TypeVar
 
 from aurora_mysql.errors import FencedError, QuorumLostError, StorageError, VolumeFormatError
 from aurora_mysql.storage.binary import Fence
-from aurora_mysql.storage.copy import LocalCopy
 from aurora_mysql.storage.disk import Disk
 from aurora_mysql.storage.history import EpochHistory
 from aurora_mysql.storage.layout import CopyLayout
 from aurora_mysql.storage.membership import Membership
 from aurora_mysql.storage.quorum import READ_QUORUM
+from aurora_mysql.storage.reach import Copy, Reach
 from aurora_mysql.storage.recovery import CopyExtent, CopyReport, Decision, authoritative_history, decide
 from aurora_mysql.storage.runtime import Runtime
 
@@ -29,12 +29,14 @@ class Recovered:
     """What a writer begins with. `trusted` copies have everything they ever acknowledged; `scls` is how far each goes
     that was read."""
 
-    copies: tuple[LocalCopy, ...]
+    copies: tuple[Copy, ...]
     fence: Fence
     decision: Decision
     membership: Membership
     trusted: frozenset[int]
     scls: Mapping[int, int]
+    disk: Disk
+    reach: Reach
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,10 +63,14 @@ class Opening:
         root: the data directory. initial: the copies the volume was made with.
     """
 
-    def __init__(self, root: Path, initial: Membership, cluster_id: str, disk: Disk, runtime: Runtime) -> None:
+    def __init__(
+        self, root: Path, initial: Membership, cluster_id: str, disk: Disk, runtime: Runtime, reach: Reach
+    ) -> None:
         self._root, self._initial, self._cluster_id = root, initial, cluster_id
-        self._disk, self._runtime = disk, runtime
+        self._disk, self._runtime, self._reach = disk, runtime, reach
         self._refused: dict[CopyLayout, VolumeFormatError] = {}
+        #: Where the volume was made, and no copy is expected any more.
+        self._replaced: set[CopyLayout] = set()
 
     def run(self, hints: Iterable[CopyLayout], min_epoch: int) -> Recovered:
         """Fence earlier writers and recover, with an epoch of at least `min_epoch`.
@@ -73,7 +79,8 @@ class Opening:
             QuorumLostError: too few complete copies. VolumeFormatError: another cluster's or a newer format.
             FencedError: another writer opened at the same time and won.
         """
-        hinted = (CopyLayout(place.id, place.az, self._root / place.path) for place in hints)
+        hinted = [place.under(self._root) for place in hints]
+        self._replaced = set(self._initial.places(self._root)) - set(hinted) if hinted else set()
         start = list(dict.fromkeys([*self._initial.places(self._root), *hinted]))
         found = self._everywhere(start, _look)
         places = self._named_by(found.values())
@@ -89,13 +96,14 @@ class Opening:
         reports = [fenced[place] for place in places if place in fenced]
         history = authoritative_history([*reports, *_strangers(fenced, places)], self._initial)
         trusted = frozenset(report.id for report in reports if report.trusted)
-        copies = tuple(LocalCopy(place, self._cluster_id, self._disk) for place in places)
+        copies = tuple(self._reach.copy(place, self._cluster_id, self._disk) for place in places)
         extents = self._ask(
             lambda copy: _extent(copy, history), [copy for copy in copies if copy.id in trusted], READ_QUORUM
         )
         decision = decide(extents, history, fence.epoch, self._initial)
         scls = {extent.id: extent.scl for extent in extents}
-        return Recovered(copies, fence, decision, history.membership or self._initial, trusted, scls)
+        membership = history.membership or self._initial
+        return Recovered(copies, fence, decision, membership, trusted, scls, self._disk, self._reach)
 
     def _newest(self, answers: Iterable[_Answer]) -> Membership:
         histories = [answer.history for answer in answers if answer.history is not None]
@@ -111,14 +119,14 @@ class Opening:
                 raise self._refused[place]
         return places
 
-    def _everywhere(self, start: Sequence[CopyLayout], work: Callable[[LocalCopy], A | None]) -> dict[CopyLayout, A]:
+    def _everywhere(self, start: Sequence[CopyLayout], work: Callable[[Copy], A]) -> dict[CopyLayout, A]:
         """The answers of the copies at `start`, and of those that the answers name, and so on."""
         answers: dict[CopyLayout, A] = {}
         asked: set[CopyLayout] = set()
         places, enough = list(start), READ_QUORUM
         while places:
             asked.update(places)
-            copies = [LocalCopy(place, self._cluster_id, self._disk) for place in places]
+            copies = [self._reach.copy(place, self._cluster_id, self._disk) for place in places]
             got = self._ask(lambda copy: self._paired(copy, work), copies, enough)
             answers.update({copy.layout: answer for copy, answer in got})
             named = (
@@ -130,15 +138,19 @@ class Opening:
             places, enough = [place for place in dict.fromkeys(named) if place not in asked], 0
         return answers
 
-    def _paired(self, copy: LocalCopy, work: Callable[[LocalCopy], A | None]) -> tuple[LocalCopy, A] | None:
+    def _paired(self, copy: Copy, work: Callable[[Copy], A]) -> tuple[Copy, A] | None:
         try:
-            answer = work(copy)
+            return copy, work(copy)
         except VolumeFormatError as error:
             self._refused[copy.layout] = error
-            return None
-        return None if answer is None else (copy, answer)
+        except FencedError:
+            raise
+        except (StorageError, OSError) as error:
+            level = logging.DEBUG if copy.layout in self._replaced else logging.WARNING
+            log.log(level, "copy %d can't be opened: %s", copy.id, error)
+        return None
 
-    def _ask(self, work: Callable[[LocalCopy], T | None], asked: Sequence[LocalCopy], enough: int) -> list[T]:
+    def _ask(self, work: Callable[[Copy], T | None], asked: Sequence[Copy], enough: int) -> list[T]:
         """The answers of all, or of enough while the others keep us waiting."""
         return [answer for answer in self._runtime.each(work, asked, enough, _GRACE_S) if answer is not None]
 
@@ -149,15 +161,9 @@ def _strangers(reports: dict[CopyLayout, CopyReport], places: Sequence[CopyLayou
     return [report for report in reports.values() if report.id not in ids]
 
 
-def _look(copy: LocalCopy) -> _Found | None:
-    try:
-        copy.check_identity()
-        held = copy.read_fence().epoch
-    except VolumeFormatError:
-        raise
-    except (StorageError, OSError) as error:
-        log.warning("copy %d can't be opened: %s", copy.id, error)
-        return None
+def _look(copy: Copy) -> _Found:
+    copy.check_identity()
+    held = copy.read_fence().epoch
     try:
         return _Found(held, copy.read_history())
     except VolumeFormatError:
@@ -167,19 +173,13 @@ def _look(copy: LocalCopy) -> _Found | None:
         return _Found(held, None)
 
 
-def _fence_copy(copy: LocalCopy, fence: Fence) -> CopyReport | None:
-    try:
-        copy.check_identity()
-        copy.raise_fence(fence)
-        return CopyReport(copy.id, copy.is_complete(), copy.read_history())
-    except (VolumeFormatError, FencedError):
-        raise
-    except (StorageError, OSError) as error:
-        log.warning("copy %d can't be fenced: %s", copy.id, error)
-        return None
+def _fence_copy(copy: Copy, fence: Fence) -> CopyReport:
+    copy.check_identity()
+    copy.raise_fence(fence)
+    return CopyReport(copy.id, copy.is_complete(), copy.read_history())
 
 
-def _extent(copy: LocalCopy, history: EpochHistory) -> CopyExtent | None:
+def _extent(copy: Copy, history: EpochHistory) -> CopyExtent | None:
     try:
         scl, last_cpl, damaged = copy.extent(history)
     except (StorageError, OSError) as error:

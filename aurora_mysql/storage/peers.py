@@ -8,11 +8,11 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol
 
 from aurora_mysql.errors import CorruptRecordError, FencedError, StorageError
-from aurora_mysql.storage.copy import LocalCopy
 from aurora_mysql.storage.history import EpochHistory
 from aurora_mysql.storage.layout import CopyState, Record
 from aurora_mysql.storage.membership import Membership
 from aurora_mysql.storage.quorum import READ_QUORUM
+from aurora_mysql.storage.reach import Copy
 
 log = logging.getLogger(__name__)
 
@@ -27,7 +27,7 @@ class Peer(Protocol):
     @property
     def state(self) -> CopyState: ...
     @property
-    def copy(self) -> LocalCopy: ...
+    def copy(self) -> Copy: ...
     @property
     def scl(self) -> int: ...
     @property
@@ -145,7 +145,7 @@ class Peers:
             and w.id != without
             and w.state in ("repairing", "behind", "full", "slow")
         ]
-        return live + rest
+        return sorted(live, key=lambda writer: writer.copy.is_remote) + rest
 
     def read(
         self, from_lsn: int, to_lsn: int, without: int, opened: Callable[[Record], Record] | None = None

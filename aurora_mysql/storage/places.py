@@ -7,14 +7,21 @@ on, so that an object store can stand for a disk (storage/object_place.py).
 from __future__ import annotations
 
 import errno
+import logging
 import os
-import secrets
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Protocol
 
+from aurora_mysql.durable_files import sync_directory, write_durably
+
 #: A link can't be made here (another file system, a file system without links, too many): copy instead.
 _NO_LINK = (errno.EXDEV, errno.EPERM, errno.EMLINK, errno.ENOTSUP, errno.ENOSYS)
+
+
+def level_of(error: OSError) -> int:
+    """How a place's failure is logged. That a machine doesn't answer is told once, by the supervisor."""
+    return logging.DEBUG if error.errno == errno.EHOSTUNREACH else logging.WARNING
 
 
 class Place(Protocol):
@@ -101,28 +108,3 @@ class LocalPlace:
     def settle(self, prefix: str) -> None:
         for directory, _, _ in os.walk(self._root / prefix):
             sync_directory(Path(directory))
-
-
-def write_durably(path: Path, data: bytes) -> None:
-    """Write a file (its directory is made) so that after a crash it is the old one, the new one, or not there."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    temporary = path.with_name(f"{path.name}.{secrets.token_hex(4)}.tmp")
-    try:
-        with temporary.open("wb") as file:
-            file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
-        temporary.rename(path)
-    except OSError:
-        temporary.unlink(missing_ok=True)
-        raise
-    sync_directory(path.parent)
-
-
-def sync_directory(path: Path) -> None:
-    """Names in the directory are durable."""
-    directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 from collections import deque
 from collections.abc import Iterator
@@ -10,14 +11,14 @@ from pathlib import Path
 
 from aurora_mysql.encryption.redo_cipher import PLAIN_REDO, RedoCipher
 from aurora_mysql.errors import CorruptRecordError, QuorumLostError, VolumeFormatError
-from aurora_mysql.storage.copy import LocalCopy, MissingCopyError
+from aurora_mysql.storage.copy import MissingCopyError
 from aurora_mysql.storage.disk import LOCAL_DISK, Disk
 from aurora_mysql.storage.history import EpochHistory
-from aurora_mysql.storage.layout import CopyLayout, Record, default_layout, file_in
+from aurora_mysql.storage.layout import CopyLayout, Record, default_layout
 from aurora_mysql.storage.membership import Membership
 from aurora_mysql.storage.quorum import READ_QUORUM
+from aurora_mysql.storage.reach import Copy, Reach, reach_of
 from aurora_mysql.storage.recovery import CopyExtent, CopyReport, authoritative_history, decide
-from aurora_mysql.storage.segment import SegmentFile
 from aurora_mysql.storage.whereabouts import Whereabouts, WhereaboutsFile
 
 log = logging.getLogger(__name__)
@@ -27,7 +28,7 @@ log = logging.getLogger(__name__)
 class _Found:
     """A copy that can be read, as it is now."""
 
-    copy: LocalCopy
+    copy: Copy
     history: EpochHistory
     complete: bool
 
@@ -51,7 +52,9 @@ class VolumeReader:
         disk: Disk = LOCAL_DISK,
         cipher: RedoCipher = PLAIN_REDO,
         whereabouts: Whereabouts | None = None,
+        reach: Reach | None = None,
     ) -> None:
+        self._reach = reach or reach_of(Path(data_dir))
         self._disk, self._root, self._cluster_id = disk, Path(data_dir), cluster_id
         self._cipher = cipher
         layout = layout or default_layout(data_dir)
@@ -64,14 +67,13 @@ class VolumeReader:
         Raises:
             QuorumLostError: too few of them are complete. VolumeFormatError: one is another cluster's or newer.
         """
-        hinted = (CopyLayout(place.id, place.az, self._root / place.path) for place in self._whereabouts.known())
+        hinted = (place.under(self._root) for place in self._whereabouts.known())
         waiting = deque(dict.fromkeys([*self._initial.places(self._root), *hinted]))
         asked, found, refused = set(waiting), dict[CopyLayout, _Found](), dict[CopyLayout, VolumeFormatError]()
         while waiting:
-            copy = LocalCopy(waiting.popleft(), self._cluster_id, self._disk)
+            copy = self._reach.copy(waiting.popleft(), self._cluster_id, self._disk)
             try:
-                copy.check_identity()
-                one = found[copy.layout] = _Found(copy, copy.read_history(), copy.is_complete())
+                one = found[copy.layout] = _Found(copy, *copy.describe())
             except VolumeFormatError as error:
                 refused[copy.layout] = error
                 continue
@@ -109,7 +111,7 @@ class VolumeReader:
         good = {one.copy.layout for one in usable if one.complete}
         return [place for place in self._members(newest).places(self._root) if place not in good]
 
-    def _readable(self) -> tuple[list[LocalCopy], EpochHistory, bool]:
+    def _readable(self) -> tuple[list[Copy], EpochHistory, bool]:
         """The copies in the order to read them, the history, and whether a write quorum has it.
 
         A writer puts its history on four copies before it acknowledges anything, so three complete ones include it.
@@ -117,7 +119,7 @@ class VolumeReader:
         """
         usable, newest = self._find()
         having = {one.copy.id for one in usable if one.complete and one.history.entries == newest.entries}
-        ordered = sorted(usable, key=lambda one: not one.complete)
+        ordered = sorted(usable, key=lambda one: (not one.complete, one.copy.is_remote))
         return [one.copy for one in ordered], newest, self._members(newest).can_write(having)
 
     def last_known_vdl(self) -> int:
@@ -125,22 +127,9 @@ class VolumeReader:
         copies, history, settled = self._readable()
         vdl = history.start_lsn - 1 if settled else 0
         for copy in copies:
-            vdl = max(vdl, self._named_vdl(copy, history))
+            with contextlib.suppress(OSError):  # it fails just now; the others know, too
+                vdl = max(vdl, copy.named_vdl(history))
         return vdl
-
-    def _named_vdl(self, copy: LocalCopy, history: EpochHistory) -> int:
-        try:
-            for name in reversed(copy.segments(history)):
-                try:
-                    with SegmentFile(file_in(copy.path, name.file_name()), self._disk) as segment:
-                        header = segment.last_header()
-                except CorruptRecordError:
-                    continue
-                if header is not None:
-                    return header.vdl
-        except OSError:
-            pass  # it fails just now; the others know, too
-        return 0
 
     def settled_vdl(self) -> int:
         """The VDL that a recovery would find now. Meant for a volume that nobody writes; of one in use it may name

@@ -11,10 +11,10 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from aurora_mysql.errors import CorruptRecordError, StorageError
-from aurora_mysql.storage.copy import LocalCopy
 from aurora_mysql.storage.history import EpochHistory
 from aurora_mysql.storage.layout import ScrubStatus, VolumeOptions
 from aurora_mysql.storage.peers import Peers
+from aurora_mysql.storage.reach import Copy
 from aurora_mysql.storage.runtime import Runtime, Worker
 
 log = logging.getLogger(__name__)
@@ -34,7 +34,7 @@ class Scrubbed(Protocol):
     @property
     def scl(self) -> int: ...
     @property
-    def copy(self) -> LocalCopy: ...
+    def copy(self) -> Copy: ...
 
 
 class Scrubbing(Protocol):

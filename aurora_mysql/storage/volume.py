@@ -11,7 +11,7 @@ from typing import Any
 
 from aurora_mysql.encryption.redo_cipher import PLAIN_REDO, RedoCipher, RedoSealer
 from aurora_mysql.errors import FencedError, QuorumLostError, StorageError
-from aurora_mysql.storage.batch import Batch
+from aurora_mysql.storage.batch import Batch, RecentBatches
 from aurora_mysql.storage.collector import Collector
 from aurora_mysql.storage.copy import LocalCopy, create_volume
 from aurora_mysql.storage.copy_health import CopyHealth
@@ -29,11 +29,14 @@ from aurora_mysql.storage.layout import (
     VolumeState,
     VolumeStatus,
 )
+from aurora_mysql.storage.local_writer import LocalCopyWriter
 from aurora_mysql.storage.membership import Membership, MembershipChange
 from aurora_mysql.storage.next_segment import Cuts
 from aurora_mysql.storage.opening import Opening, Recovered
 from aurora_mysql.storage.peers import Peers
 from aurora_mysql.storage.quorum import READ_QUORUM, QuorumTracker
+from aurora_mysql.storage.reach import Copy, Reach, reach_of
+from aurora_mysql.storage.remote.copy_writer import RemoteCopyWriter
 from aurora_mysql.storage.runtime import THREADS, Runtime
 from aurora_mysql.storage.scrubber import Scrubber
 from aurora_mysql.storage.tails import tail_copies
@@ -69,8 +72,8 @@ class Volume:
         self.epoch = recovered.fence.epoch
         self._cipher, self._seal = cipher, None if sealer is None else sealer.seal
         self.history: EpochHistory = decision.history
-        self._root, self._cluster_id, self._fence = root, cluster_id, recovered.fence
-        self._disk = recovered.copies[0].disk
+        self._root, self._cluster_id, self.fence = root, cluster_id, recovered.fence
+        self._disk, self._reach = recovered.disk, recovered.reach
         self._options, self._on_vdl, self._on_state, self._whereabouts = options, on_vdl, on_state, whereabouts
         self._runtime = runtime
         self._lock = runtime.lock()
@@ -94,6 +97,7 @@ class Volume:
         self._health = CopyHealth(options.slow)
         self._retained: deque[Batch] = deque()
         self._held_bytes = 0
+        self._recent: RecentBatches | None = None
         self._fenced = ""
         self._closed = False
         self._opened = False
@@ -106,8 +110,11 @@ class Volume:
         self.peers = Peers(self)
         self._collector = Collector(self, options)
 
-    def _writer_of(self, copy: LocalCopy, read_scl: int | None = None) -> CopyWriter:
-        return CopyWriter(copy, self._cluster_id, self._fence, self._options, self, self._runtime, read_scl)
+    def _writer_of(self, copy: Copy, read_scl: int | None = None) -> CopyWriter[Any]:
+        if isinstance(copy, LocalCopy):
+            return LocalCopyWriter(copy, self._cluster_id, self.fence, self._options, self, self._runtime, read_scl)
+        self._recent = self._recent or RecentBatches(self._options.copy_queue_bytes // 4)
+        return RemoteCopyWriter(copy, self._cluster_id, self.fence, self._options, self, self._runtime, read_scl)
 
     @classmethod
     def open_for_writing(
@@ -124,6 +131,7 @@ class Volume:
         runtime: Runtime = THREADS,
         cipher: RedoCipher = PLAIN_REDO,
         whereabouts: Whereabouts | None = None,
+        reach: Reach | None = None,
     ) -> Volume:
         """Fence earlier writers, recover the VDL, make the truncation durable and open a new epoch.
 
@@ -139,7 +147,7 @@ class Volume:
             FencedError: another writer opened at the same time and won.
         """
         root, whereabouts = Path(data_dir), whereabouts or WhereaboutsFile(layout)
-        opening = Opening(root, Membership.initial(layout, root), cluster_id, disk, runtime)
+        opening = Opening(root, Membership.initial(layout, root), cluster_id, disk, runtime, reach or reach_of(root))
         recovered = opening.run(whereabouts.known(), min_epoch)
         sealer, wanted = cipher.sealer(disk.entropy), options or VolumeOptions()
         volume = cls(root, cluster_id, recovered, on_vdl, on_state, wanted, whereabouts, runtime, cipher, sealer)
@@ -296,6 +304,7 @@ class Volume:
                 self._health.latency_ms(w.id),
                 room.get(w.id, _UNSEEN)[1],
                 w.id in tails,
+                self._reach.machine_of(w.copy.layout) if self._reach.site.exists else "",
             )
             for w in self._writers.values()
         )
@@ -377,8 +386,9 @@ class Volume:
         """The version in force."""
         return self._change.in_force
 
-    def replace_copy(self, leaving: int, path: Path, az: str | None = None) -> int:
-        """Begin to replace copy `leaving` by a new one in the empty directory `path`; returns the new copy's id.
+    def replace_copy(self, leaving: int, path: Path, az: str | None = None, machine: str | None = None) -> int:
+        """Begin to replace copy `leaving` by a new one in the empty directory `path`; returns the new copy's id. Zone
+        and machine are those of the old one, unless they are named.
 
         Writes go on. When the new copy has everything, it takes the old one's place by itself; until then the change
         can be taken back. A writer that takes over goes on with it.
@@ -387,33 +397,37 @@ class Volume:
             StorageError: there is no such copy, a change is under way, or `path` can't be used. Nothing was changed.
         """
         with self._lock:
-            self._propose_at(path, leaving, az)  # would it do?
+            candidate = self._propose_at(path, leaving, az, machine).other  # would it do?
+        assert candidate is not None
         directory = self._root / path
         try:
-            self._disk.make_directory(directory)
-            if self._disk.names(directory):
-                raise StorageError(f"{directory} is not empty")
+            self._reach.copy(candidate.under(self._root), self._cluster_id, self._disk).prepare()
         except OSError as error:
             raise StorageError(f"{directory} can't be used: {error.strerror or error}") from None
-        self._note_places(self._propose_at(path, leaving, az))
+        self._note_places(self._propose_at(path, leaving, az, machine))
         with self._lock:
-            proposed = self._propose_at(path, leaving, az)
+            proposed = self._propose_at(path, leaving, az, machine)
             self._propose(proposed)
         assert proposed.other is not None
-        log.warning("%s, in %s", proposed.describe(), directory)
+        log.warning(
+            "%s, in %s", proposed.describe(), f"{path} on {candidate.machine}" if candidate.machine else directory
+        )
         return proposed.other.id
 
-    def _propose_at(self, path: Path, leaving: int, az: str | None) -> Membership:
+    def _propose_at(self, path: Path, leaving: int, az: str | None, machine: str | None) -> Membership:
         if self._fenced or self._closed or not self._opened:
             raise StorageError(self._fenced or "the volume is not open")
         if self._change.proposed is not None:
             raise StorageError("the last change of the copies is still under way")
         inside = path.relative_to(self._root) if path.is_relative_to(self._root) else path
-        for place in self._change.in_force.places(self._root):
+        places = list(self._change.in_force.places(self._root))
+        if machine is None:
+            machine = next((place.machine for place in places if place.id == leaving), "")
+        for place in (place for place in places if place.machine == machine):
             other = self._root / place.path
             if other.is_relative_to(self._root / path) or (self._root / path).is_relative_to(other):
                 raise StorageError(f"{self._root / path} is where copy {place.id} is")
-        return self._change.in_force.replacing(leaving, az, inside)
+        return self._change.in_force.replacing(leaving, az, inside, machine)
 
     def cancel_replacement(self) -> int:
         """The copy that was to be replaced stays, the new one goes; returns the id of the one that stays.
@@ -446,7 +460,7 @@ class Volume:
             writer.begin()
             writer.wake()
 
-    def recorded(self, writer: CopyWriter) -> None:
+    def recorded(self, writer: CopyWriter[Any]) -> None:
         """`writer`'s copy takes part and has `writer.history` durably, proved after the sync."""
         with self._lock:
             history, candidate = writer.history, self._change.in_force.other
@@ -477,7 +491,7 @@ class Volume:
         kept = {copy: writer for copy, writer in self._writers.items() if copy in wanted}
         for copy, place in wanted.items():
             if copy not in kept:
-                kept[copy] = self._writer_of(LocalCopy(place, self._cluster_id, self._disk))
+                kept[copy] = self._writer_of(self._reach.copy(place, self._cluster_id, self._disk))
                 kept[copy].start()
         self._health.forget(self._writers.keys() - wanted.keys())
         self._writers = {copy: kept[copy] for copy in wanted}
@@ -490,7 +504,7 @@ class Volume:
 
     # -- called by the scrubber -----------------------------------------------------------------------------------
 
-    def writers(self) -> Sequence[CopyWriter]:
+    def writers(self) -> Sequence[CopyWriter[Any]]:
         return tuple(self._writers.values())
 
     def take_out(self, copy: int, reason: str) -> bool:
@@ -540,7 +554,10 @@ class Volume:
     def _release(self) -> int:
         vdl = self._tracker.vdl
         while self._retained and self._retained[0].last_lsn <= vdl:
-            self._held_bytes -= self._retained.popleft().plain_bytes
+            batch = self._retained.popleft()
+            self._held_bytes -= batch.plain_bytes
+            if self._recent is not None:
+                self._recent.add(batch)
         if not self._retained or self._tracker.complete_lsn >= self._packed_lsn:
             self._pack()
         return vdl
@@ -551,14 +568,15 @@ class Volume:
                 self._announced = vdl
                 self._on_vdl(vdl)
 
-    def join(self, writer: CopyWriter, scl: int) -> bool:
+    def join(self, writer: CopyWriter[Any], scl: int) -> bool:
         """Let a filled copy take part from scl+1 on; False when it must fill further first."""
         with self._lock:
-            if scl < self.target_lsn or writer.history is not self.history:
+            missed = [] if self._recent is None else self._recent.after(scl)
+            if (scl < self.target_lsn and not missed) or writer.history is not self.history:
                 return False
             writer.queue.clear()
             writer.queued_bytes = 0
-            for batch in self._retained:
+            for batch in (*missed, *self._retained):
                 if batch.last_lsn > scl:
                     rest = batch.after(scl)
                     writer.queue.append(rest)
@@ -573,7 +591,7 @@ class Volume:
         self._report_state()
         return True
 
-    def lost(self, writer: CopyWriter, reason: str) -> None:
+    def lost(self, writer: CopyWriter[Any], reason: str) -> None:
         """`writer`'s copy can't be written: it counts no more until it is refilled."""
         with self._lock:
             if self._writers.get(writer.id) is not writer:
@@ -584,7 +602,7 @@ class Volume:
             log.warning("copy %d of the volume is lost: %s", writer.id, reason)
         self._report_state()
 
-    def _withdraw(self, writer: CopyWriter) -> None:
+    def _withdraw(self, writer: CopyWriter[Any]) -> None:
         """Under the lock."""
         writer.live = False
         writer.queue.clear()
@@ -612,7 +630,7 @@ class Volume:
         """Whether the copies that take part are to say how long small writes take."""
         return self._health.asks
 
-    def stays_out(self, writer: CopyWriter) -> bool:
+    def stays_out(self, writer: CopyWriter[Any]) -> bool:
         """Whether the others can do without `writer`'s copy, which is slow."""
         with self._lock:
             if self._can_write([other.id for other in self._writers.values() if other.live]):
@@ -620,7 +638,7 @@ class Volume:
         log.warning("copy %d of the volume is slow, but needed", writer.id)
         return False
 
-    def probed(self, writer: CopyWriter, seconds: float) -> None:
+    def probed(self, writer: CopyWriter[Any], seconds: float) -> None:
         """A small write of `writer`'s copy took so long."""
         with self._lock:
             fast = self._health.probed(writer.id, seconds, self._runtime.now_s())

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from aurora_mysql.storage.segment import SegmentName
 from tests.simulation.drives import Drive, Inode
 from tests.simulation.kernel import Process
+from tests.simulation.network import MACHINES, NOWHERE
 
 if TYPE_CHECKING:
     from aurora_mysql.storage.volume import Volume
@@ -94,6 +95,8 @@ class Director:
         for writer in self.world.writers:
             if writer.process.alive:
                 self.kernel.kill(writer.process)
+        for machine in MACHINES if self.world.network is not None else ():
+            self.world.network.restart(machine)
         for drive in self.drives:
             drive.lose_power(self.kernel)
 
@@ -243,6 +246,61 @@ class Director:
             self.world.note(f"drive {drive.id} fails {drive.error_rate:.0%} of its calls")
             self._later(lambda drive=drive: setattr(drive, "error_rate", 0.0))  # type: ignore[misc]
 
+    # -- the network --------------------------------------------------------------------------------------------
+
+    def _for_a_while(self, undo: Callable[[], None]) -> None:
+        self._later(undo)
+        self.world.let_commit(3)
+
+    def lossy(self) -> None:
+        """Connections break; what they were carrying is lost, or comes late, after what was sent behind it."""
+        network = self.world.network
+        if network is not None and not self.silent:
+            self.world.note("connections break")
+            network.break_rate = self.random.choice((0.02, 0.1, 0.3))
+            self._for_a_while(lambda: setattr(network, "break_rate", 0.0))
+            self.kernel.pause(0.1 * self.random.random())
+
+    def far(self) -> None:
+        network = self.world.network
+        if network is not None and not self.silent:
+            machine = self.random.choice(MACHINES)
+            self.world.note(f"{machine} is far away")
+            network.delays_s[machine] = self.random.choice((1e-3, 1e-2))
+            self._for_a_while(network.delays_s.clear)
+
+    def one_way(self) -> None:
+        """A machine hears nothing, or is not heard."""
+        network = self.world.network
+        if network is not None and not self.silent:
+            machine, deaf = self.random.choice(MACHINES), self.random.random() < 0.5
+            self.world.note(f"{machine} is {'deaf' if deaf else 'mute'}")
+            network.cuts |= {(machine, other) if not deaf else (other, machine) for other in (*MACHINES, NOWHERE)}
+            self._for_a_while(network.cuts.clear)
+
+    def partition(self) -> None:
+        """The writer's machine is alone, and the others choose another: soon, or after all leases have ended."""
+        network, writer = self.world.network, self.world.current()
+        if network is None or writer is None or self.silent:
+            return
+        self.kernel.pause(self.random.choice((0.0, 1.0)))
+        home = network.home_of(writer.process)
+        self.world.note(f"{home} is cut off")
+        others = [machine for machine in MACHINES if machine != home]
+        network.cuts |= {way for other in others for way in ((home, other), (other, home))}
+        network.next_home = self.random.choice(others)
+        self.world.start_writer()
+        self.world.let_commit(3)
+        self.kernel.pause(self.random.choice((0.02, 0.3, 1.0)))
+        network.cuts.clear()
+
+    def restart_service(self) -> None:
+        network = self.world.network
+        if network is not None and not self.silent:
+            machine = self.random.choice(MACHINES)
+            self.world.note(f"the service of {machine} restarts")
+            network.restart(machine)
+
     # -- damage -------------------------------------------------------------------------------------------------
 
     def _may_damage(self, drive: Drive, limit: int) -> bool:
@@ -282,6 +340,8 @@ class Director:
         if not self.world.recoverable([drive]):
             return
         if any(d.offline or d.cut_off or d.error_rate or d.latency_factor != 1.0 for d in self.drives):
+            return
+        if self.world.network is not None and not self.world.network.is_well:
             return
         # A file whose name a loss of power may take would be more damage than one bit.
         lasting = drive.directory.lasting()
@@ -473,7 +533,14 @@ FAULTS: dict[str, Callable[[Director], None]] = {
     "collect": Director.collect,
     "look": Director.look,
     "shorten": Director.shorten,
+    "lossy": Director.lossy,
+    "far": Director.far,
+    "one_way": Director.one_way,
+    "partition": Director.partition,
+    "restart_service": Director.restart_service,
 }
 
+#: With one of these the zones are machines.
+OF_NETWORK = ("lossy", "far", "one_way", "partition", "restart_service")
 #: Came later. Not drawn among the others, so that the schedules of known seeds stay as they are.
-NOT_DRAWN = ("drag", "shorten")
+NOT_DRAWN = ("drag", "shorten", *OF_NETWORK)

@@ -14,9 +14,13 @@ from aurora_mysql.storage.copy import LocalCopy
 from aurora_mysql.storage.copy_health import CopyHealth
 from aurora_mysql.storage.copy_writer import CopyWriter
 from aurora_mysql.storage.history import EpochHistory
+from aurora_mysql.storage.local_writer import LocalCopyWriter
 from aurora_mysql.storage.membership import Membership, MembershipChange
 from aurora_mysql.storage.peers import Peers
 from aurora_mysql.storage.recovery import CopyExtent, CopyReport, Decision
+from aurora_mysql.storage.remote import copy_service, tenure
+from aurora_mysql.storage.remote.copy_end import CopyEnd
+from aurora_mysql.storage.remote.tenure import Tenure
 from aurora_mysql.storage.scrubber import Scrubber
 from aurora_mysql.storage.segment import SegmentFile
 from tests.simulation.drives import SimFile
@@ -48,8 +52,9 @@ def _read_quorum_of_two(patch: Patch) -> None:
 
 
 def _no_fence_check_after_sync(patch: Patch) -> None:
-    patch(CopyWriter, "_prove", lambda self: None)
-    patch(CopyWriter, "sees_own_fence", lambda self: True)
+    patch(LocalCopyWriter, "_prove", lambda self: None)
+    patch(LocalCopyWriter, "sees_own_fence", lambda self: True)
+    patch(CopyEnd, "check", lambda self: None)
 
 
 def _acknowledged_before_the_sync(patch: Patch) -> None:
@@ -107,8 +112,8 @@ def _commits_end_anywhere(patch: Patch) -> None:
 def _nonce_ignored(patch: Patch) -> None:
     patch(Fence, "__eq__", lambda self, other: isinstance(other, Fence) and self.epoch == other.epoch)
     patch(Fence, "__hash__", lambda self: hash(self.epoch))
-    patch(CopyWriter, "_prove", CopyWriter._prove_by_path)
-    patch(CopyWriter, "sees_own_fence", lambda self: Fence.decode(self._watch.read()) == self._fence)
+    patch(LocalCopyWriter, "_prove", LocalCopyWriter._prove_by_path)
+    patch(LocalCopyWriter, "sees_own_fence", lambda self: Fence.decode(self._watch.read()) == self._fence)
 
 
 def _nobody_scrubs(patch: Patch) -> None:
@@ -232,6 +237,24 @@ def _shortened_without_a_checkpoint(patch: Patch) -> None:
     patch(Collector, "_shorten", lambda self, needed_from, below_lsn: whole(self, needed_from, self._volume.vdl + 1))
 
 
+def _earlier_leases_ignored(patch: Patch) -> None:
+    patch(Tenure, "outlast_earlier", Tenure.holds)
+
+
+def _leases_forgotten_at_a_restart(patch: Patch) -> None:
+    whole = copy_service.CopyService.__init__
+
+    def begin(self: copy_service.CopyService, *arguments: Any) -> None:
+        whole(self, *arguments)
+        self._leases.clear()
+
+    patch(copy_service.CopyService, "__init__", begin)
+
+
+def _one_lease_is_enough(patch: Patch) -> None:
+    patch(tenure, "quorum_until_s", lambda membership, leases: max(leases.values(), default=0.0))
+
+
 MUTATIONS = (
     Mutation("write quorum of three", _write_quorum_of_three, ("race_apart", "cut", "failover", "az_plus_one"), (7,)),
     Mutation("read quorum of two", _read_quorum_of_two, ("relay", "slow"), (66,)),
@@ -270,4 +293,28 @@ MUTATIONS = (
         "shortened without a checkpoint", _shortened_without_a_checkpoint, ("shorten", "kill"), (1, 5), "to be whole"
     ),
     Mutation("history before the fill", _history_before_the_fill, ("relay", "lose"), (22,)),
+)
+
+#: Rules that there are only between machines.
+OF_MACHINES = (
+    Mutation("earlier leases ignored", _earlier_leases_ignored, ("partition",), (), "answers a read"),
+    Mutation(
+        "leases forgotten", _leases_forgotten_at_a_restart, ("partition", "restart_service"), (), "answers a read"
+    ),
+    Mutation("one lease is enough", _one_lease_is_enough, ("partition",), (), "answers a read"),
+)
+#: Rules of all volumes that are broken once more across machines, and a seed that notices it there.
+_SEEDS_APART = {
+    "no fence check after the sync": 3, "acknowledged before the sync": 0, "undecided tails stay": 44,
+    "recovered tail shown at once": 1, "recovered tail not synced": 0, "lost copies rejoin empty": 0,
+    "shortest log wins": 0, "commits end anywhere": 9, "nonce ignored": 0, "nobody scrubs": 2,
+    "slow copies don't catch up": 14, "only the new copies counted": 2, "change takes effect at once": 2,
+    "replaced copies still count": 2, "joined whatever came meanwhile": 6, "zombies clean up": 56,
+    "slow copies stay out": 0, "slow copies never needed": 0, "every copy a tail": 1,
+    "shortened without a checkpoint": 1, "history before the fill": 30, "refilling copies trusted": 77,
+}  # fmt: skip
+APART = tuple(
+    dataclasses.replace(one, name=f"{one.name}, apart", faults=(*one.faults, "far"), seeds=(_SEEDS_APART[one.name],))
+    for one in MUTATIONS
+    if one.name in _SEEDS_APART
 )

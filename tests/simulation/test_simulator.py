@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulation.mutations import MUTATIONS, Mutation
+from tests.simulation.mutations import APART, MUTATIONS, OF_MACHINES, Mutation
 from tests.simulation.run import run_seed
-from tests.simulation.world import World
+from tests.simulation.world import FIRST_APART, World
 
 
 @pytest.mark.parametrize("first", range(0, 100, 20))
 def test_no_schedule_breaks_a_promise(first: int) -> None:
     for seed in range(first, first + 20):
+        run_seed(seed)
+
+
+def test_no_schedule_with_a_network_breaks_a_promise() -> None:
+    for seed in range(FIRST_APART, FIRST_APART + 40):
         run_seed(seed)
 
 
@@ -21,11 +26,11 @@ def test_a_seed_replays_to_the_last_step() -> None:
         world.run()
         return world.events, world.kernel.steps, world.truth.log
 
-    for seed in (3, 11):
+    for seed in (3, 11, FIRST_APART):
         assert trace(seed) == trace(seed)
 
 
-@pytest.mark.parametrize("mutation", MUTATIONS, ids=lambda mutation: mutation.name)
+@pytest.mark.parametrize("mutation", (*MUTATIONS, *OF_MACHINES, *APART), ids=lambda mutation: mutation.name)
 def test_a_broken_rule_is_noticed(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
     """The seeds that found it before come first; when the code has changed, others do."""
     mutation.apply(monkeypatch.setattr)

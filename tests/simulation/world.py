@@ -22,18 +22,24 @@ from aurora_mysql.storage.history import EpochHistory
 from aurora_mysql.storage.layout import CopyLayout, Record, VolumeOptions, VolumeState
 from aurora_mysql.storage.membership import Membership
 from aurora_mysql.storage.reader import VolumeReader
+from aurora_mysql.storage.remote.tenure import Tenure
 from aurora_mysql.storage.volume import Volume
-from tests.simulation.director import FAULTS, NOT_DRAWN, Director
+from tests.simulation.director import FAULTS, NOT_DRAWN, OF_NETWORK, Director
 from tests.simulation.drives import Drive, Drives, MediumDisk
 from tests.simulation.kernel import Actor, Kernel, Process, SimRuntime
+from tests.simulation.network import Network
 from tests.simulation.truth import Claim, Truth, Violation
 
 CLUSTER_ID = "simulated"
 HEAL_S = 40.0  # virtual
+#: From this seed on the zones are machines, whatever the faults.
+FIRST_APART = 1_000_000_000
 
 
-def layout() -> list[CopyLayout]:
-    return [CopyLayout(n, f"az-{'aabbcc'[n - 1]}", Path(f"/sim/{n}/copy")) for n in range(1, 7)]
+def layout(*, apart: bool = False) -> list[CopyLayout]:
+    """`apart`: each zone is a machine, of the same name."""
+    zones = enumerate((f"az-{letter}" for letter in "aabbcc"), 1)
+    return [CopyLayout(n, zone, Path(f"/sim/{n}/copy"), zone if apart else "") for n, zone in zones]
 
 
 @dataclass
@@ -111,17 +117,22 @@ class World:
         self.kernel = Kernel(seed)
         self.random = self.kernel.random
         self.plan = Plan.draw(self.random, only)
-        self.layout = layout()
+        apart = bool(set(only) & set(OF_NETWORK)) or seed >= FIRST_APART
+        self.layout = layout(apart=apart)
         self.drives = Drives(self.kernel, self.layout)
         self.drives.sync_s, self.drives.switch_rate = self.plan.sync_s, self.plan.switch_rate
         self.whereabouts = SimWhereabouts(self)
         self.truth = Truth()
         self.world = self.kernel.process("world")
         self.writers: list[Writer] = []
-        self.number = 0
+        self.number = self.answering_epoch = 0
         self.credit = 0  # commits that clients may still make
         self.clients: deque[Actor] = deque()
         self.events: list[str] = []
+        #: None: all copies are on the writers' machine.
+        self.network = Network(self.kernel, self.drives) if apart else None
+        if apart and not only:
+            self.plan.faults.update(dict.fromkeys(self.random.sample(OF_NETWORK, 3), 2.0))
         # Not drawn, so that the other seeds' schedules stay as they are.
         self.cipher: RedoCipher = PLAIN_REDO
         if seed % 4 == 3:
@@ -156,6 +167,8 @@ class World:
         self.drives.switch_rate, rate = 0.0, self.drives.switch_rate
         create_volume("/sim", self.layout, CLUSTER_ID, disk=self.drives.view(self.world))
         self.drives.switch_rate = rate
+        if self.network is not None:
+            self.network.start()
         director = Director(self)
         self.start_writer()
         for _ in range(self.plan.steps):
@@ -191,6 +204,7 @@ class World:
     def _write(self, writer: Writer) -> None:
         name = writer.process.name
         runtime = SimRuntime(writer.process)
+        reach = None if self.network is None else self.network.reach(writer.process)
         try:
             volume = Volume.open_for_writing(
                 "/sim",
@@ -203,11 +217,16 @@ class World:
                 runtime=runtime,
                 cipher=self.cipher,
                 whereabouts=self.whereabouts,
+                reach=reach,
             )
         except StorageError as error:
             self.note(f"{name} can't open: {error}")
             self.kernel.kill(writer.process)
             return
+        if reach is not None and "partition" in self.plan.faults:  # it doubles the steps of a schedule
+            self.kernel.spawn(
+                writer.process, lambda: self._answer_reads(writer, volume, Tenure(volume, reach, runtime))
+            )
         vdl = volume.vdl
         self.note(f"{name} opened epoch {volume.epoch} at {vdl}")
         self.truth.opened(name, volume.epoch, vdl)
@@ -222,6 +241,17 @@ class World:
         self.truth.vdl = max(self.truth.vdl, vdl)
         writer.announced, writer.epoch, writer.volume = vdl, volume.epoch, volume
         self._commit_for_ever(writer, volume)
+
+    def _answer_reads(self, writer: Writer, volume: Volume, tenure: Tenure) -> None:
+        """Once a writer may answer clients, no earlier one may."""
+        while not tenure.outlast_earlier(1.0):
+            pass
+        self.note(f"{writer.process.name} answers")
+        self.answering_epoch = max(self.answering_epoch, volume.epoch)
+        while True:
+            if tenure.holds() and volume.epoch < self.answering_epoch:
+                raise Violation(f"{writer.process.name} answers a read after epoch {self.answering_epoch} has begun")
+            self.kernel.pause(0.1 * self.random.random())
 
     def _options(self) -> VolumeOptions:
         """Tail copies are switched on and off between writers."""
@@ -285,8 +315,9 @@ class World:
                 drive.cut_off.append(process)
 
         def work() -> None:
+            reach = None if self.network is None else self.network.reach(process)
             reader = VolumeReader(
-                "/sim", self.layout, CLUSTER_ID, self.drives.view(process), self.cipher, self.whereabouts
+                "/sim", self.layout, CLUSTER_ID, self.drives.view(process), self.cipher, self.whereabouts, reach
             )
             try:
                 vdl = reader.last_known_vdl() if told is None else told
@@ -304,7 +335,7 @@ class World:
         """Have a copy replaced by one on a new drive."""
         az = next(place.az for place in volume.membership.copies if place.id == leaving)
         number = len(self.drives.all) + 1
-        place = CopyLayout(volume.membership.next_id, az, Path(f"/sim/{number}/copy"))
+        place = CopyLayout(volume.membership.next_id, az, Path(f"/sim/{number}/copy"), az if self.network else "")
         self.drives.add(place)
 
         def work() -> None:
@@ -407,6 +438,8 @@ class World:
         self.note("everything heals")
         for drive in self.drives.all:
             drive.heal()
+        if self.network is not None:
+            self.network.heal()
         for writer in self.writers:
             if writer.process.alive:
                 self.kernel.kill(writer.process)

@@ -118,7 +118,7 @@ def test_nothing_goes_while_the_store_can_t_be_read(
 
     monkeypatch.setattr(ObjectPlace, "read", no_answer)
     with pytest.raises(StorageError, match="only 0 of 1 places"):
-        store._collect_chunks()
+        store._collect_chunks(lambda: None)
     with pytest.raises(StorageError, match="only 0 of 1 places"):
         store._thin_out(0)
     assert objects.names(medium.url.rpartition("/")[2]) == before

@@ -15,6 +15,7 @@ from moto.server import ThreadedMotoServer
 from aurora_mysql.cluster.cluster_key import make_key, provider_apart_from
 from aurora_mysql.cluster.key_rotation import rotate
 from aurora_mysql.cluster.key_watch import KeyWatch
+from aurora_mysql.durable_files import write_durably
 from aurora_mysql.encryption.keyring import Keyring, KeyringFormatError, unlock
 from aurora_mysql.encryption.kms_key import KmsKey
 from aurora_mysql.encryption.local_key import create_key_file
@@ -22,7 +23,6 @@ from aurora_mysql.encryption.providers import open_provider
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, CorruptRecordError, KeyUnavailableError, KeyUnreachableError, StorageError
 from aurora_mysql.storage.keyrings import Keyrings
-from aurora_mysql.storage.places import write_durably
 
 ROOT = RootKey.generate()
 

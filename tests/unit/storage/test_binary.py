@@ -72,8 +72,8 @@ def test_a_newer_format_is_refused_and_not_repaired(
     name: str, data: bytes, decode: Callable[[bytes], object], value: object
 ) -> None:
     body = data.rstrip(b"\0") if name.startswith("segment") else data
-    newer = body[:4] + struct.pack("<H", 3) + body[6:-4]
-    with pytest.raises(VolumeFormatError, match="format 3"):
+    newer = body[:4] + struct.pack("<H", 4) + body[6:-4]
+    with pytest.raises(VolumeFormatError, match="format 4"):
         decode((newer + struct.pack("<I", crc32(newer))).ljust(len(data), b"\0"))
 
 

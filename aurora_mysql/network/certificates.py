@@ -1,0 +1,73 @@
+"""The cluster's own authority, and the certificates by which its machines know each other. Keys and certificates are
+PEM texts."""
+
+from __future__ import annotations
+
+import datetime
+import hashlib
+import ipaddress
+import ssl
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+#: A roster ends a certificate, not a clock: a machine whose clock jumps must stay in its cluster.
+_FROM = datetime.datetime(1970, 1, 2, tzinfo=datetime.UTC)
+_UNTIL = datetime.datetime(9999, 12, 31, tzinfo=datetime.UTC)
+_PEM = serialization.Encoding.PEM
+
+
+def new_key() -> str:
+    key = ec.generate_private_key(ec.SECP256R1())
+    return key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()).decode()
+
+
+def public_part(key: str) -> str:
+    return _private(key).public_key().public_bytes(_PEM, serialization.PublicFormat.SubjectPublicKeyInfo).decode()
+
+
+def new_authority(key: str, cluster_id: str) -> str:
+    private, name = _private(key), _name(f"aurora-mysql {cluster_id}")
+    usage = x509.KeyUsage(False, False, False, False, False, True, True, False, False)  # signs certificates and lists
+    builder = _begun(name, name, private.public_key()).add_extension(x509.BasicConstraints(True, 0), critical=True)
+    return builder.add_extension(usage, critical=True).sign(private, hashes.SHA256()).public_bytes(_PEM).decode()
+
+
+def issued(authority: str, authority_key: str, public_key: str, name: str, address: str) -> str:
+    """A machine's certificate, as a client and as a server. Raises ValueError for a key or address that is none."""
+    key, signer = serialization.load_pem_public_key(public_key.encode()), _private(authority_key)
+    if not isinstance(key, ec.EllipticCurvePublicKey):
+        raise ValueError("a machine's key is of an elliptic curve")
+    builder = _begun(_name(name), x509.load_pem_x509_certificate(authority.encode()).subject, key)
+    for extension in (
+        x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address(address))]),
+        x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]),
+        x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()),
+    ):
+        builder = builder.add_extension(extension, critical=False)
+    return builder.sign(signer, hashes.SHA256()).public_bytes(_PEM).decode()
+
+
+def fingerprint(certificate: str | bytes | None) -> str:
+    """Of a PEM text, or of what a TLS peer has shown; empty where it has shown nothing."""
+    if not certificate:
+        return ""
+    raw = ssl.PEM_cert_to_DER_cert(certificate) if isinstance(certificate, str) else certificate
+    return hashlib.sha256(raw).hexdigest()
+
+
+def _private(key: str) -> ec.EllipticCurvePrivateKey:
+    private = serialization.load_pem_private_key(key.encode(), None)
+    assert isinstance(private, ec.EllipticCurvePrivateKey)
+    return private
+
+
+def _name(text: str) -> x509.Name:
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
+
+
+def _begun(subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePublicKey) -> x509.CertificateBuilder:
+    builder = x509.CertificateBuilder(issuer, subject, key, x509.random_serial_number(), _FROM, _UNTIL)
+    return builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)

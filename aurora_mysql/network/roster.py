@@ -1,0 +1,179 @@
+"""The machines of a cluster, and which of them keeps which zone. Without I/O.
+
+A roster is a value. The writer's machine makes the next one, and of two that meet the higher version stays.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections import Counter
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from typing import Any
+
+from aurora_mysql.errors import ConfigError
+
+#: The availability zones of a volume: each has two copies of the redo, and all chunks.
+ZONES = ("az-a", "az-b", "az-c")
+#: So many of them are a majority.
+ZONE_QUORUM = 2
+#: Ports that a machine has, in a row.
+PORTS = 5
+_NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,39}")
+
+
+@dataclass(frozen=True, slots=True)
+class Machine:
+    """`port` is its gateway's, and the first of its ports. `certificate` is the fingerprint by which the others know
+    it. One that is `leaving` hands over what it keeps."""
+
+    name: str
+    address: str
+    port: int
+    zone: str
+    region: str
+    certificate: str
+    leaving: bool = False
+
+    @property
+    def storage_port(self) -> int:
+        return self.port + 1
+
+    @property
+    def etcd_ports(self) -> tuple[int, int]:
+        """For clients, and for its peers."""
+        return self.port + 2, self.port + 3
+
+    @property
+    def health_port(self) -> int:
+        return self.port + 4
+
+
+@dataclass(frozen=True, slots=True)
+class Roster:
+    """Machines in the order in which they joined.
+
+    Attributes:
+        version: how often the volume was made anew in another region, the term of who made this roster, and a count.
+        founder: where the volume was made; copies that name no machine are there.
+        region: the one that has the volume and the writer.
+        kept_by: for each zone, the machine that has its copies and chunks, or is getting them.
+        moves: how often that has changed.
+        invitations: digests of the secrets with which a machine may join, and until when (Unix seconds).
+    """
+
+    version: tuple[int, int, int]
+    founder: str
+    region: str
+    machines: tuple[Machine, ...]
+    kept_by: tuple[str, ...]
+    moves: int = 0
+    invitations: tuple[tuple[str, float], ...] = ()
+
+    def named(self, name: str) -> Machine | None:
+        return next((machine for machine in self.machines if machine.name == name), None)
+
+    def knows(self, certificate: str) -> Machine | None:
+        return next((machine for machine in self.machines if machine.certificate == certificate), None)
+
+    def home(self) -> list[Machine]:
+        """Those that may keep zones and have the writer; never none."""
+        return [machine for machine in self.machines if machine.region == self.region and not machine.leaving]
+
+    def keeper(self, zone: str) -> Machine:
+        return next(machine for machine in self.machines if machine.name == self.kept_by[ZONES.index(zone)])
+
+    def wanted(self, zone: str) -> Machine:
+        """Who should keep `zone`: its oldest machine, else the oldest of all."""
+        home = self.home()
+        return next((machine for machine in home if machine.zone == zone), home[0])
+
+    @property
+    def is_settled(self) -> bool:
+        """No zone is to move, and no machine to go."""
+        is_kept = all(self.keeper(zone) == self.wanted(zone) for zone in ZONES)
+        return is_kept and not any(machine.leaving for machine in self.machines)
+
+    def keepers(self) -> list[Machine]:
+        return list(dict.fromkeys(map(self.keeper, ZONES)))
+
+    def is_majority(self, names: Collection[str]) -> bool:
+        """Whether these machines keep most zones."""
+        return sum(self.keeper(zone).name in names for zone in ZONES) >= ZONE_QUORUM
+
+    def emptiest_zone(self, region: str) -> str:
+        counts = Counter(machine.zone for machine in self.machines if machine.region == region and not machine.leaving)
+        return min(ZONES, key=lambda zone: counts[zone])
+
+    # -- the next one: each raises ConfigError where it can't be ---------------------------------------------------
+
+    def following(self, term: int) -> Roster:
+        """This content as the next version, made in `term`."""
+        generation, before, count = self.version
+        return replace(self, version=(generation, max(term, before), count + 1))
+
+    def joined(self, new: Machine) -> Roster:
+        check_names(new.name, new.region, new.zone)
+        if self.named(new.name) is not None:
+            raise ConfigError(f"there is a machine {new.name} already: give another --name, or remove that one")
+        for other in self.machines:
+            if other.address == new.address and abs(other.port - new.port) < PORTS:
+                raise ConfigError(f"{new.address}:{new.port} is the address of {other.name}")
+        return replace(self, machines=(*self.machines, new))
+
+    def leaving(self, name: str) -> Roster:
+        if self.named(name) is None:
+            raise ConfigError(f"there is no machine {name}")
+        changed = replace(self, machines=tuple(replace(m, leaving=m.leaving or m.name == name) for m in self.machines))
+        if not changed.home():
+            raise ConfigError(f"{name} is the last machine of region {self.region}, which has the volume")
+        return changed
+
+    def handed_over(self, zone: str) -> Roster:
+        kept_by = tuple((self.wanted(one) if one == zone else self.keeper(one)).name for one in ZONES)
+        return replace(self, kept_by=kept_by, moves=self.moves + 1)
+
+    def without(self, names: Collection[str]) -> Roster:
+        return replace(self, machines=tuple(machine for machine in self.machines if machine.name not in names))
+
+    def switched(self, region: str) -> Roster:
+        changed = replace(self, region=region)
+        if not changed.home():
+            raise ConfigError(f"there is no machine in region {region}")
+        return changed
+
+    def detached(self, founder: Machine) -> Roster:
+        """The region of `founder` alone, with a volume that is made anew there."""
+        others = (m for m in self.machines if m.region == founder.region and m.name != founder.name)
+        machines = (replace(founder, leaving=False), *others)
+        return Roster((self.version[0] + 1, 0, 0), founder.name, founder.region, machines, (founder.name,) * len(ZONES))
+
+    def inviting(self, digest: str, until_s: float, now_s: float) -> Roster:
+        still = tuple(invitation for invitation in self.invitations if invitation[1] > now_s)
+        return replace(self, invitations=(*still, (digest, until_s)))
+
+    def invites(self, digest: str, now_s: float) -> bool:
+        return any(known == digest and now_s < until_s for known, until_s in self.invitations)
+
+    def to_json(self) -> dict[str, Any]:
+        return dataclasses.asdict(self)
+
+    @classmethod
+    def from_json(cls, document: dict[str, Any]) -> Roster:
+        """What a later release has added is left out. Raises KeyError, TypeError or ValueError when it is none."""
+        generation, term, count = map(int, document["version"])
+        fields = [field.name for field in dataclasses.fields(Machine)]
+        machines = tuple(Machine(*(machine[name] for name in fields)) for machine in document["machines"])
+        invitations = tuple((str(digest), float(until_s)) for digest, until_s in document["invitations"])
+        kept = tuple(document["kept_by"]), int(document["moves"])
+        return cls((generation, term, count), document["founder"], document["region"], machines, *kept, invitations)
+
+
+def check_names(name: str, region: str, zone: str) -> None:
+    """Raises ConfigError unless a machine can have them."""
+    for what, text in (("machine", name), ("region", region)):
+        if not _NAME.fullmatch(text):
+            raise ConfigError(f"{text!r} is no name for a {what}: at most 40 small letters, digits and '-'")
+    if zone not in ZONES:
+        raise ConfigError(f"there is no zone {zone!r}; there are {', '.join(ZONES)}")

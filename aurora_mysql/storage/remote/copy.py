@@ -1,0 +1,151 @@
+"""A copy on another machine: each verb of a copy is one request to that machine's storage service.
+
+A request that was not answered may still be carried out, later than those that follow it on other connections. So
+each request carries a generation, which goes up with every such doubt; the service refuses those of an earlier one.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from aurora_mysql.errors import StorageError
+from aurora_mysql.storage.batch import Batch
+from aurora_mysql.storage.binary import Fence
+from aurora_mysql.storage.disk import Disk
+from aurora_mysql.storage.faults import FaultyDisk
+from aurora_mysql.storage.history import EpochHistory
+from aurora_mysql.storage.layout import CopyLayout, Record
+from aurora_mysql.storage.remote.wire import Line, Link, UnreachableError, ask
+from aurora_mysql.storage.segment import SegmentName
+
+
+class RemoteCopy:
+    """See :class:`~aurora_mysql.storage.copy.LocalCopy` for what the verbs mean. They raise OSError also when the
+    machine doesn't answer.
+
+    Args:
+        where: its path as its machine knows it. disk: that of this machine's copies; the faults that an operator
+            simulates there strike here, too.
+    """
+
+    is_remote = True
+
+    def __init__(self, layout: CopyLayout, where: Path, cluster_id: str | None, link: Link, disk: Disk) -> None:
+        self._faults = disk if isinstance(disk, FaultyDisk) else None
+        self.layout, self.id, self.path = layout, layout.id, layout.path
+        self._address = (layout.id, layout.az, str(where), cluster_id, disk.entropy(8))
+        self._link = link
+        self._generation = 0
+
+    def _ask(self, verb: str, *arguments: Any, on: Line | None = None) -> Any:
+        if self._faults is not None:
+            self._faults.strike(self.path)
+        try:
+            return ask(on or self._link, "copy", self._address, self._generation, verb, arguments)
+        except UnreachableError:
+            self._generation += 1
+            raise
+
+    def prepare(self) -> None:
+        self._ask("prepare")
+
+    def format(self, cluster_id: str, history: EpochHistory, fence: Fence, *, refilling_for: int | None) -> None:
+        self._ask("format", cluster_id, history, fence, refilling_for)
+
+    def check_identity(self) -> None:
+        self._ask("check_identity")
+
+    def mark_complete(self, epoch: int) -> None:
+        self._ask("mark_complete", epoch)
+
+    def is_complete(self) -> bool:
+        return bool(self._ask("is_complete"))
+
+    def read_fence(self) -> Fence:
+        fence: Fence = self._ask("read_fence")
+        return fence
+
+    def raise_fence(self, fence: Fence) -> None:
+        self._ask("raise_fence", fence)
+
+    def read_history(self) -> EpochHistory:
+        history: EpochHistory = self._ask("read_history")
+        return history
+
+    def write_history(self, history: EpochHistory) -> None:
+        self._ask("write_history", history)
+
+    def describe(self) -> tuple[EpochHistory, bool]:
+        history, complete = self._ask("describe")
+        return history, complete
+
+    def segments(self, history: EpochHistory | None = None) -> list[SegmentName]:
+        return list(self._ask("segments", history))
+
+    def room(self) -> tuple[int, int | None]:
+        try:
+            used_bytes, free_bytes = self._ask("room")
+        except (OSError, StorageError):
+            return 0, None  # its state says so
+        return used_bytes, free_bytes
+
+    def segment_sizes(self, history: EpochHistory | None = None) -> list[tuple[int, int]]:
+        return list(self._ask("segment_sizes", history))
+
+    def extent(self, history: EpochHistory) -> tuple[int, int, bool]:
+        scl, last_cpl, damaged = self._ask("extent", history)
+        return scl, last_cpl, damaged
+
+    def named_vdl(self, history: EpochHistory) -> int:
+        return int(self._ask("named_vdl", history))
+
+    def scrub(self, history: EpochHistory, first_lsn: int, last_lsn: int) -> Iterator[int]:
+        """The bytes are checked where they are."""
+        with contextlib.closing(self._link.line()) as line:
+            while steps := self._ask("scrub", history, first_lsn, last_lsn, on=line):
+                yield from steps
+
+    def read(self, history: EpochHistory, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+        while from_lsn <= to_lsn and (page := self._ask("read", history, from_lsn, to_lsn)):
+            yield from (Record(*fields) for fields in page)
+            from_lsn = page[-1][0] + 1
+
+    def needed_from(self) -> int:
+        return int(self._ask("needed_from"))
+
+    def remove_below(self, lsn: int, history: EpochHistory) -> None:
+        self._ask("remove_below", lsn, history)
+
+    def shortened_to(self) -> int:
+        return int(self._ask("shortened_to"))
+
+    def shorten(self, lsn: int, history: EpochHistory) -> None:
+        self._ask("shorten", lsn, history)
+
+    def note_shortened(self, lsn: int) -> None:
+        self._ask("note_shortened", lsn)
+
+    def remove_void(self, history: EpochHistory, above_lsn: int, fence: Fence) -> None:
+        self._ask("remove_void", history, above_lsn, fence)
+
+    def probe(self) -> None:
+        self._ask("probe")
+
+    def begin(self, fence: Fence, history: EpochHistory, start_lsn: int, segment_bytes: int) -> None:
+        """What is appended from now on begins at `start_lsn`, in a new segment."""
+        self._ask("begin", fence, history, start_lsn, segment_bytes)
+
+    def append(self, fence: Fence, batch: Batch) -> int:
+        """Write, sync and look at the fence; returns the bytes that the segment has left.
+
+        Raises:
+            FencedError: the copy obeys a later writer. StorageError: the batch doesn't follow what the copy has.
+        """
+        return int(self._ask("append", fence, batch.first_lsn, batch.last_lsn, *batch.unsealed()))
+
+    def check_end(self, fence: Fence) -> None:
+        """Raises as :meth:`append` would."""
+        self._ask("check_end", fence)

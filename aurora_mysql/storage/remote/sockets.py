@@ -1,0 +1,268 @@
+"""Messages between machines over TLS, by threads that wait: a length of four bytes, then the message.
+
+The first message of either side lists the versions of the protocol that it speaks. An empty request asks for news.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import math
+import socket
+import ssl
+import struct
+import threading
+import time
+from collections.abc import Callable
+from typing import Protocol
+
+from aurora_mysql.network.certificates import fingerprint
+from aurora_mysql.network.site import PROTOCOL_VERSIONS, Site, tune
+from aurora_mysql.storage.remote.wire import UnreachableError
+from aurora_mysql.threads import NoThreadError, start_thread
+
+log = logging.getLogger(__name__)
+
+#: A machine that takes longer to tell its news is taken for silent.
+SILENCE_S = 1.0
+#: For a disk to answer. A machine that is gone is noticed sooner, by its silence.
+PATIENCE_S = 60.0
+_NEWS_EVERY_S = 0.1
+_HEAD = struct.Struct("<I")
+#: The machine's clock in Unix seconds, and how many seconds ago it last heard a writer.
+_NEWS = struct.Struct("<dd")
+_MOST_BYTES = 256 << 20
+_MOST_IDLE = 8
+#: Connections that a service has at a time, and of these such as have not shown a certificate yet.
+_MOST_LINES, _MOST_STRANGERS = 512, 64
+
+
+class SocketLine:
+    """One connection, for one thread at a time; any other may :meth:`abort` it."""
+
+    def __init__(self, connection: ssl.SSLSocket, peer: str, on_close: Callable[[SocketLine], None] | None) -> None:
+        self._socket, self._peer, self._on_close = connection, peer, on_close
+        self._reader = connection.makefile("rb")
+
+    def exchange(self, request: bytes, timeout_s: float | None = PATIENCE_S) -> bytes:
+        try:
+            self._socket.settimeout(timeout_s)
+            self.send(request)
+            return self.receive()
+        except (OSError, ValueError) as error:
+            self.close()
+            raise UnreachableError(f"{self._peer} does not answer: {error}") from None
+
+    def send(self, message: bytes) -> None:
+        self._socket.sendall(_HEAD.pack(len(message)) + message)
+
+    def receive(self) -> bytes:
+        (size,) = _HEAD.unpack(self._exactly(_HEAD.size))
+        if size > _MOST_BYTES:
+            raise ConnectionError(f"a message of {size} bytes")
+        return self._exactly(size)
+
+    def _exactly(self, size: int) -> bytes:
+        data = self._reader.read(size)
+        if len(data) < size:
+            raise ConnectionError("the connection has ended")
+        return data
+
+    def abort(self) -> None:
+        """Whoever waits on it wakes up."""
+        with contextlib.suppress(OSError):  # it has ended by itself
+            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        if self._on_close is not None:
+            self._on_close(self)
+        self._reader.close()
+        self._socket.close()
+
+
+class SocketLink:
+    """The way to the service of the machine `name`. A thread asks for its news all the time; while it is silent, what
+    is asked fails at once, and so does what was waiting.
+
+    Attributes:
+        clock_offset_s: how far its clock is ahead of ours, give or take `clock_doubt_s`.
+    """
+
+    def __init__(self, site: Site, name: str) -> None:
+        self._site, self._name = site, name
+        self._lock = threading.Lock()
+        self._open: set[SocketLine] = set()
+        self._idle: list[SocketLine] = []
+        self._silence = ""
+        self._answered_s = self._heard_writer_s = -math.inf
+        self.clock_offset_s, self.clock_doubt_s = 0.0, math.inf
+        start_thread(self._watch, f"link-{name}")
+
+    @property
+    def answers(self) -> bool:
+        return not self._silence and time.monotonic() - self._answered_s < SILENCE_S
+
+    @property
+    def unheard_s(self) -> float:
+        """For how long it had heard of no writer, when it last answered."""
+        return self._answered_s - self._heard_writer_s
+
+    def exchange(self, request: bytes, timeout_s: float | None = PATIENCE_S) -> bytes:
+        with self._lock:
+            line = self._idle.pop() if self._idle else None
+        line = line or self.line()
+        answer = line.exchange(request, timeout_s)
+        with self._lock:
+            if line in self._open and len(self._idle) < _MOST_IDLE:
+                self._idle.append(line)
+                return answer
+        line.close()
+        return answer
+
+    def line(self) -> SocketLine:
+        if self._silence:
+            raise UnreachableError(self._silence)
+        return self._connect()
+
+    def _connect(self) -> SocketLine:
+        machine = self._site.roster.named(self._name)
+        if machine is None:
+            raise UnreachableError(f"{self._name} is no machine of the cluster any more")
+        try:
+            with socket.create_connection((machine.address, machine.storage_port), SILENCE_S) as plain:
+                tune(plain)
+                connection = self._site.as_client.wrap_socket(plain)
+        except OSError as error:
+            raise UnreachableError(f"{self._name} does not answer: {error}") from None
+        line = SocketLine(connection, self._name, self._closed)
+        if fingerprint(connection.getpeercert(True)) != machine.certificate:
+            line.close()
+            raise UnreachableError(f"who answers at {machine.address} is not {self._name}")
+        if not set(line.exchange(bytes(PROTOCOL_VERSIONS), SILENCE_S)) & set(PROTOCOL_VERSIONS):
+            line.close()
+            raise UnreachableError(f"{self._name} runs a release that is too far from this one")
+        with self._lock:
+            self._open.add(line)
+        return line
+
+    def _closed(self, line: SocketLine) -> None:
+        with self._lock:
+            self._open.discard(line)
+
+    def _watch(self) -> None:
+        while True:
+            try:
+                line = self._connect()
+                while True:
+                    self._hear_news(line)
+                    time.sleep(_NEWS_EVERY_S)
+            except UnreachableError as error:
+                self._fall_silent(str(error.strerror))
+            time.sleep(_NEWS_EVERY_S)
+
+    def _hear_news(self, line: SocketLine) -> None:
+        began_s = time.monotonic()
+        clock_s, unheard_s = _NEWS.unpack(line.exchange(b"", SILENCE_S))
+        now_s = time.monotonic()
+        doubt_s = (now_s - began_s) / 2
+        offset_s = clock_s + doubt_s - time.time()
+        # The quickest answer tells most, until a clock has moved away from what it told.
+        if doubt_s <= self.clock_doubt_s or abs(offset_s - self.clock_offset_s) > doubt_s + self.clock_doubt_s:
+            self.clock_offset_s, self.clock_doubt_s = offset_s, doubt_s
+        self._heard_writer_s, self._answered_s, self._silence = now_s - unheard_s, now_s, ""
+
+    def _fall_silent(self, reason: str) -> None:
+        with self._lock:
+            self._silence = reason
+            idle, self._idle = self._idle, []
+            for line in self._open:
+                line.abort()
+            self._open.clear()
+        for line in idle:
+            line.close()
+
+
+class Conversation(Protocol):
+    """A service's end of one line."""
+
+    def answer(self, request: bytes) -> bytes: ...
+    def end(self) -> None: ...
+
+
+class LineServer:
+    """Serves the machines of the roster, each line by a thread. A line has one request at a time, so whoever sends
+    faster than a disk writes waits.
+
+    Raises:
+        OSError: the machine's address can't be had.
+    """
+
+    def __init__(self, site: Site, converse: Callable[[], Conversation], unheard_s: Callable[[], float]) -> None:
+        self._site, self._converse, self._unheard_s = site, converse, unheard_s
+        own = site.own
+        family = socket.AF_INET6 if ":" in own.address else socket.AF_INET
+        self._listener = socket.create_server((own.address, own.storage_port), family=family)
+        self._places = threading.BoundedSemaphore(_MOST_LINES)
+        self._lock = threading.Lock()
+        self._strangers: dict[ssl.SSLSocket, None] = {}
+
+    def serve(self) -> None:
+        """For ever."""
+        while True:
+            try:
+                plain, _ = self._listener.accept()
+                with plain:
+                    tune(plain)
+                    connection = self._site.as_server.wrap_socket(plain, True, do_handshake_on_connect=False)
+            except OSError as error:
+                log.warning("a connection was not accepted: %s", error)
+                time.sleep(_NEWS_EVERY_S)
+            else:
+                self._begin(connection)
+
+    def _begin(self, connection: ssl.SSLSocket) -> None:
+        if not self._places.acquire(blocking=False):
+            connection.close()
+            return
+        with self._lock:
+            self._strangers[connection] = None
+            if len(self._strangers) > _MOST_STRANGERS:  # the oldest goes: those that dawdle keep no machine out
+                oldest = next(iter(self._strangers))
+                del self._strangers[oldest]
+                with contextlib.suppress(OSError):
+                    socket.socket.shutdown(oldest, socket.SHUT_RDWR)
+        try:
+            start_thread(lambda: self._run(connection), "storage-line")
+        except NoThreadError:
+            self._end(connection)
+
+    def _run(self, connection: ssl.SSLSocket) -> None:
+        line, conversation = SocketLine(connection, "", None), self._converse()
+        try:
+            connection.settimeout(5 * SILENCE_S)
+            connection.do_handshake()
+            certificate = fingerprint(connection.getpeercert(True))
+            if self._site.roster.knows(certificate) is None:
+                return
+            with self._lock:
+                self._strangers.pop(connection, None)
+            line.receive()
+            line.send(bytes(PROTOCOL_VERSIONS))
+            connection.settimeout(None)
+            while True:
+                request = line.receive()
+                if self._site.roster.knows(certificate) is None:
+                    return
+                line.send(conversation.answer(request) if request else _NEWS.pack(time.time(), self._unheard_s()))
+        except OSError as error:
+            log.debug("a line has ended: %s", error)
+        finally:
+            conversation.end()
+            self._end(connection)
+            line.close()
+
+    def _end(self, connection: ssl.SSLSocket) -> None:
+        with self._lock:
+            self._strangers.pop(connection, None)
+        connection.close()
+        self._places.release()

@@ -1,0 +1,131 @@
+"""A network between three simulated machines, each of which runs the production storage service over its drives.
+
+A request is a thread of the service's process: it may be lost, be carried out without an answer, or arrive long after
+its sender has given up and asked other things. Within a connection nothing overtakes, as with TCP.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from pathlib import Path
+
+from aurora_mysql.storage.layout import CopyLayout
+from aurora_mysql.storage.reach import Reach
+from aurora_mysql.storage.remote import wire
+from aurora_mysql.storage.remote.copy_service import CopyService
+from aurora_mysql.storage.remote.service import StorageConversation
+from tests.simulation.drives import Drives
+from tests.simulation.kernel import Actor, Kernel, Process, SimRuntime
+
+MACHINES = ("az-a", "az-b", "az-c")
+#: The machine of a process that has no copy beside it.
+NOWHERE = "nowhere"
+_ROOT = Path("/sim")
+#: Until a silent machine is noticed.
+_SILENCE_S = 0.02
+
+
+class Network:
+    """`cuts` are the ways (from, to) on which nothing arrives."""
+
+    def __init__(self, kernel: Kernel, drives: Drives) -> None:
+        self.kernel, self.drives = kernel, drives
+        self.cuts: set[tuple[str, str]] = set()
+        self.delays_s: dict[str, float] = {}
+        self.break_rate = 0.0
+        self.next_home = ""
+        self.services: dict[str, tuple[Process, CopyService]] = {}
+        self._homes: dict[Process, str] = {}
+
+    @property
+    def is_well(self) -> bool:
+        return not (self.cuts or self.delays_s or self.break_rate)
+
+    def heal(self) -> None:
+        self.cuts.clear()
+        self.delays_s.clear()
+        self.break_rate = 0.0
+
+    def start(self) -> None:
+        for machine in MACHINES:
+            self.restart(machine)
+
+    def restart(self, machine: str) -> None:
+        if machine in self.services:
+            self.kernel.kill(self.services[machine][0])
+        process = self.kernel.process(f"service-{machine}")
+        self.services[machine] = process, CopyService(_ROOT, self.drives.view(process), SimRuntime(process))
+
+    def home_of(self, process: Process) -> str:
+        if process not in self._homes:
+            self._homes[process] = self.next_home or self.kernel.random.choice((*MACHINES, NOWHERE))
+            self.next_home = ""
+        return self._homes[process]
+
+    def reach(self, process: Process) -> SimReach:
+        return SimReach(self, process)
+
+
+class SimReach(Reach):
+    def __init__(self, network: Network, process: Process) -> None:
+        super().__init__(_ROOT)
+        self._network, self._process = network, process
+
+    def is_here(self, place: CopyLayout) -> bool:
+        return place.machine == self._network.home_of(self._process)
+
+    def link(self, machine: str) -> SimLink:
+        return SimLink(self._network, self._process, machine)
+
+
+class SimLink:
+    def __init__(self, network: Network, process: Process, machine: str) -> None:
+        self._way = network, process, machine
+
+    def exchange(self, request: bytes, timeout_s: float | None = None) -> bytes:
+        return self.line().exchange(request)
+
+    def line(self) -> SimLine:
+        return SimLine(*self._way)
+
+
+class SimLine:
+    def __init__(self, network: Network, process: Process, machine: str) -> None:
+        self._network, self._process, self._machine = network, process, machine
+        self._service, copies = network.services[machine]
+        self._conversation = StorageConversation(_ROOT, copies)
+
+    def exchange(self, request: bytes, timeout_s: float | None = None) -> bytes:
+        network, kernel, random = self._network, self._network.kernel, self._network.kernel.random
+        home, machine = network.home_of(self._process), self._machine
+        delay_s = 5e-5 + (network.delays_s.get(home, 0.0) + network.delays_s.get(machine, 0.0)) * (home != machine)
+        breaks = random.random() < network.break_rate
+        is_cut = (home != machine and (home, machine) in network.cuts) or self._is_drive_cut_off(request)
+        answers: list[bytes] = []
+        waiting: deque[Actor] = deque()
+
+        def serve() -> None:
+            kernel.pause(random.random() * (random.choice((delay_s, 0.05, 0.3)) if breaks else delay_s))
+            answer = self._conversation.answer(request)
+            kernel.pause(random.random() * delay_s)
+            answers.append(answer)
+            if waiting and not breaks:
+                kernel.wake(waiting.popleft())
+
+        if self._service.alive and not is_cut and not (breaks and random.random() < 0.3):
+            kernel.spawn(self._service, serve)
+            while not (answers or breaks) and self._service.alive:
+                kernel.block(waiting, 0.5)
+            if answers and (home == machine or (machine, home) not in network.cuts):
+                return answers[0]
+        kernel.pause(_SILENCE_S * random.random() * random.choice((0.01, 1.0)))
+        raise wire.UnreachableError(f"{machine} does not answer")
+
+    def _is_drive_cut_off(self, request: bytes) -> bool:
+        """As a drive that one process can't reach, on one machine."""
+        cut_off = [drive for drive in self._network.drives.all if self._process in drive.cut_off]
+        verb, arguments = wire.unpack(request) if cut_off else ("", ())
+        return verb == "copy" and any(_ROOT / arguments[0][2] == drive.layout.path for drive in cut_off)
+
+    def close(self) -> None:
+        """Nothing is held on it."""
