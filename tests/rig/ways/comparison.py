@@ -84,8 +84,11 @@ def history_of(seed: int, length: int, kind: str = "") -> list[str]:
     return [*steps, *history.reads()]
 
 
-def differing_history(cluster: Cluster, ways: Mapping[str, Way], steps: Sequence[str]) -> Iterator[str]:
-    """For each way, the first of `steps` that differs; and what `aurora-mysql verify` finds at its end."""
+def differing_history(
+    cluster: Cluster, ways: Mapping[str, Way], steps: Sequence[str], *, verify_each: bool = True
+) -> Iterator[str]:
+    """For each way, the first of `steps` that differs; and what `aurora-mysql verify` finds at its end, or at the
+    end of the last way only."""
     expected: list[Observation] = []
     for name, way in ways.items():
         way.prepare("ways")
@@ -96,6 +99,8 @@ def differing_history(cluster: Cluster, ways: Mapping[str, Way], steps: Sequence
             if found := unlike(answer, first, sql):
                 yield f"{name}, statement {number}: {sql}\n    {found[0].short()}"
                 break
+        if not verify_each and name != list(ways)[-1]:
+            continue
         for table, findings in verified(DataDir(cluster.data_dir), "admin", PASSWORD, ["ways"]):
             yield from (f"{name}, {table}: {finding}" for finding in findings)
 
