@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 from aurora_mysql.encryption.redo_cipher import PLAIN_REDO, RedoCipher
 from aurora_mysql.engine.commit_log import CommitLog
@@ -60,11 +60,12 @@ async def promote(
     disk: Disk = LOCAL_DISK,
     cipher: RedoCipher = PLAIN_REDO,
     on_fenced: Callable[[str], None],
+    before_writing: Callable[[Volume], Awaitable[None]] | None = None,
 ) -> Volume:
     """Open the volume for writing in an epoch of at least `min_epoch` and switch `engine` to it.
 
     The fence comes before the last catch-up, so nothing can become durable behind it. `on_fenced` is called on the
-    loop when a later writer takes over.
+    loop when a later writer takes over. `before_writing` runs beside the catch-up, and may refuse.
 
     Raises:
         StorageError: the volume can't be opened or read; the engine is a reader as before and follows whom it did.
@@ -88,7 +89,12 @@ async def promote(
     )
     try:
         volume = await asyncio.shield(opening)
-        await receiver.catch_up(volume.vdl)
+        waiting = None if before_writing is None else asyncio.ensure_future(before_writing(volume))
+        try:
+            await receiver.catch_up(volume.vdl)
+        finally:
+            if waiting is not None:
+                await waiting
         wiring.connect(engine.become_writer(volume))
     except BaseException:
         # Cancelled or failed: an open volume would hold its copies and its threads for good.

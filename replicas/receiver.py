@@ -7,7 +7,7 @@ import logging
 import socket
 import time
 import uuid
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from typing import Any, Protocol
 
 from aurora_mysql.engine.engine import Engine
@@ -15,7 +15,7 @@ from aurora_mysql.engine.give_way import give_way
 from aurora_mysql.errors import AuroraError, StorageError
 from aurora_mysql.redo.codec import CommitAssembler, takes_long
 from aurora_mysql.redo.frame_link import FrameLink
-from aurora_mysql.redo.frames import ACK, GONE, HEARTBEAT, HELLO, PROTOCOL_VERSION, REDO, WELCOME, frame
+from aurora_mysql.redo.frames import ACK, GONE, HEARTBEAT, HELLO, PROGRESS, PROTOCOL_VERSION, REDO, WELCOME, frame
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.layout import Record
 from replicas.lag import LagMeter
@@ -75,6 +75,8 @@ class Receiver:
         self.lag = lag
         self.session_id = str(uuid.uuid4())
         self.topology: Sequence[Sequence[Any]] = ()
+        #: The LSN that each reader has, as the writer of several machines last told.
+        self.progress: Mapping[str, int] = {}
         self.connected = False
 
     @property
@@ -233,6 +235,8 @@ class Receiver:
                     now_us = time.time_ns() // 1000
                     self.lag.heartbeat(vdl, sent_us, now_us, engine.visible_lsn)
                     transport.write(frame(ACK, [engine.visible_lsn, self.lag.lag_ms(now_us), self._cpu_percent()]))
+                elif kind == PROGRESS:
+                    self.progress = body
                 return None
 
             await link.serve(take, _SILENCE_S)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 #: Folders whose tests start clusters. Two at a time would disturb each other: they wait for things with deadlines.
-LIVE = ("tests/clients/", "tests/cluster/", "tests/faults/")
+LIVE = ("tests/clients/", "tests/cluster/", "tests/faults/", "tests/machines/")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

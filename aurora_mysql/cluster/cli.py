@@ -18,6 +18,7 @@ from aurora_mysql.cluster.config import ClusterConfig, load_config
 from aurora_mysql.cluster.control import ControlClient, ControlError
 from aurora_mysql.cluster.copy_commands import CopyCommands
 from aurora_mysql.cluster.data_dir import DataDir
+from aurora_mysql.cluster.fleet.commands import FleetCommands, add_newcomer_options, newcomer_of
 from aurora_mysql.cluster.key_commands import KeyCommands
 from aurora_mysql.cluster.service_commands import ServiceCommands
 from aurora_mysql.cluster.status_document import ask_instances
@@ -72,6 +73,8 @@ def _parser() -> argparse.ArgumentParser:
     start.add_argument("--readers", type=int, help="number of readers, 0 to 15")
     start.add_argument("--encrypted", action="store_true", default=None, help="of a new cluster: encrypt it (--key)")
     start.add_argument("--key", help="its key, which stands for --encrypted: local:/path/to/file.key or kms:KEY[?...]")
+    start.add_argument("--join", default="", metavar="TOKEN", help="become a further machine of a running cluster")
+    add_newcomer_options(start)
     status = command("status", _status, "Show endpoints, instances and volume.")
     status.add_argument("--json", action="store_true", help="as one JSON document")
     failover = command("failover", _failover, "Make a reader the writer, in order.")
@@ -79,6 +82,7 @@ def _parser() -> argparse.ArgumentParser:
     reader = command("reader", _reader, "Add or remove a reader.")
     reader.add_argument("action", choices=("add", "remove"))
     reader.add_argument("id", nargs="?", help="the reader to remove (default: the last one)")
+    FleetCommands(_ask).add_to(command)
     CopyCommands(_ask).add_to(command)
     BackupCommands(_config, _ask).add_to(command)
     KeyCommands(_config).add_to(command)
@@ -107,7 +111,7 @@ def _start(options: argparse.Namespace) -> int:
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, stop.set)
         loop.add_signal_handler(signal.SIGHUP, _outlive_terminal)
-        await start(_config(options), readers=options.readers, stop=stop)
+        await start(_config(options), readers=options.readers, stop=stop, own=newcomer_of(options), token=options.join)
 
     asyncio.run(run())
     return 0

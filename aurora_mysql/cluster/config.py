@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import difflib
 import ipaddress
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -13,6 +14,7 @@ from typing import Any
 from aurora_mysql.cluster.config_text import amount, expanded, read_document
 from aurora_mysql.cluster.machine import memory_bytes, row_store_share_bytes
 from aurora_mysql.errors import ConfigError
+from aurora_mysql.network.roster import PORTS
 from aurora_mysql.storage.medium import ChunkMedium
 
 MAX_READERS = 15
@@ -95,6 +97,11 @@ class ClusterConfig:
     metrics: bool = True
     metrics_host: str = "127.0.0.1"
     metrics_port: int = 0
+    machine_port: int = 3310
+    etcd: str = ""
+    etcd_ca: str = ""
+    etcd_cert: str = ""
+    etcd_key: str = ""
     log_level: str = "INFO"
     log_bytes: int = 32 << 20
     #: Settings that somebody has said: the others are defaults, or what the cluster had before.
@@ -117,7 +124,8 @@ class ClusterConfig:
 
     @classmethod
     def from_json(cls, values: Mapping[str, Any]) -> ClusterConfig:
-        plain = dict(values)
+        known = {field.name for field in dataclasses.fields(cls)}
+        plain = {name: value for name, value in values.items() if name in known}  # a later release has more
         plain["data_dir"] = Path(plain["data_dir"])
         plain["said"] = frozenset(plain["said"])
         plain["instances"] = tuple(InstanceSpec(**spec) for spec in plain["instances"])
@@ -196,10 +204,17 @@ SECTIONS: dict[str, dict[str, str]] = {
         "drain_timeout_s": "drain_timeout_s",
     },
     "metrics": {"enabled": "metrics", "host": "metrics_host", "port": "metrics_port"},
+    "machines": {
+        "port": "machine_port",
+        "etcd": "etcd",
+        "etcd_ca": "etcd_ca",
+        "etcd_cert": "etcd_cert",
+        "etcd_key": "etcd_key",
+    },
 }
 
 #: Fields that name files and directories.
-_PATHS = ("data_dir", "tls_cert", "tls_key", "tls_ca", "secure_file_dir")
+_PATHS = ("data_dir", "tls_cert", "tls_key", "tls_ca", "secure_file_dir", "etcd_ca", "etcd_cert", "etcd_key")
 _INSTANCE_KEYS = {"id": str, "host": str, "port": int, "tier": int}
 
 #: field -> inclusive range.
@@ -208,6 +223,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "reader_port": (0, 65535),
     "instance_port": (0, 65535),
     "metrics_port": (0, 65535 - MAX_READERS),
+    "machine_port": (1, 65536 - PORTS),
     "readers": (0, MAX_READERS),
     "max_connections": (1, 100_000),
     "max_allowed_packet_bytes": (1024, 1 << 30),
@@ -360,9 +376,11 @@ def check(config: ClusterConfig) -> None:
         raise ConfigError(f"default_authentication_plugin {config.default_authentication_plugin!r} is not known")
     if bool(config.tls_cert) != bool(config.tls_key):
         raise ConfigError("tls cert and key go together: set both or neither")
-    for name in ("tls_cert", "tls_key", "tls_ca"):
+    for name in ("tls_cert", "tls_key", "tls_ca", "etcd_ca", "etcd_cert", "etcd_key"):
         if getattr(config, name) and not Path(getattr(config, name)).is_file():
             raise ConfigError(f"{name}: {getattr(config, name)}: no such file")
+    if config.etcd and not all(re.fullmatch(r"\s*https?://[^/\s]+/?\s*", url) for url in config.etcd.split(",")):
+        raise ConfigError(f"[machines] etcd is {config.etcd!r}; it must be URLs with commas between them")
     if config.require_secure_transport and not config.tls:
         raise ConfigError("require_secure_transport needs tls enabled")
     if config.port and (config.host, config.port) == (config.reader_host, config.reader_port):

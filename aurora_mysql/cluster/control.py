@@ -94,13 +94,17 @@ class ControlClient:
         writer.write(token.encode() + b"\n")
         return cls(reader, writer)
 
-    async def call(self, op: str, *, timeout_s: float = 10.0, **args: Any) -> Any:
+    @property
+    def is_closed(self) -> bool:
+        return self._listening.done() or bool(self._listening.cancelling())
+
+    async def call(self, op: str, /, *, timeout_s: float = 10.0, **args: Any) -> Any:
         """Run `op` on the other side.
 
         Raises:
             UnansweredError: it is gone, or did not answer within `timeout_s`. ControlError: it refused or failed.
         """
-        if self._listening.done() or self._listening.cancelling():
+        if self.is_closed:
             raise UnansweredError(f"{op}: the process went away")
         self._next_id += 1
         number = self._next_id

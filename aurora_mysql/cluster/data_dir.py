@@ -5,6 +5,7 @@ admin-password      the administrator's first password, 0600; sealed in an encry
 run/                processes: supervisor.json, <instance>.json, config.json, the supervisor's lock; token 0600
 instances/<id>/     an instance's own DuckDB file; disposable
 volume/az-*/        redo copies and checkpoint chunks: the data
+machine/            who the other machines are, if there are any (network/site.py)
 log/                one file per instance, and the supervisor's
 
 All of it is its owner's alone. Parts may be elsewhere, behind symbolic links.
@@ -33,8 +34,9 @@ from aurora_mysql.storage.layout import default_layout
 from aurora_mysql.storage.medium import ChunkMedium
 from aurora_mysql.storage.whereabouts import WhereaboutsFile
 
-#: 1 had no `medium`, 2 no `root_key_id`, 3 no `metrics_port` of members, 4 no `chosen_ports`.
-FORMAT_VERSION = 5
+#: 1 had no `medium`, 2 no `root_key_id`, 3 no `metrics_port` of members, 4 no `chosen_ports`. A cluster on one machine
+#: stays at 5, which has no `machine` and no `instance_prefix`.
+FORMAT_VERSION, _ONE_MACHINE_VERSION = 6, 5
 
 #: What a first start may have left that failed before there was a cluster.
 _BEFORE_IDENTITY = ("run", "log", "admin-password")
@@ -48,7 +50,8 @@ _PASSWORD_PURPOSE = "administrator's password"
 class ClusterState:
     """What cluster.json holds. `readers_configured` is the reader count that the configuration last asked for;
     `root_key_id` names the root key of an encrypted cluster and is empty for any other, for ever. `chosen_ports`: which
-    of `port` and `reader_port` nobody named, so that they were free ones."""
+    of `port` and `reader_port` nobody named, so that they were free ones. `machine` is this one's name
+    among several, `instance_prefix` what the names of its instances begin with."""
 
     cluster_id: str
     name: str
@@ -60,6 +63,8 @@ class ClusterState:
     medium: ChunkMedium = field(default_factory=ChunkMedium)
     root_key_id: str = ""
     chosen_ports: list[str] = field(default_factory=list)
+    machine: str = ""
+    instance_prefix: str = "instance"
 
 
 class DataDir:
@@ -201,6 +206,9 @@ class DataDir:
 
     def save(self, state: ClusterState) -> None:
         document = {"format_version": FORMAT_VERSION, **dataclasses.asdict(state)}
+        if not state.machine:
+            del document["machine"], document["instance_prefix"]
+            document["format_version"] = _ONE_MACHINE_VERSION
         write_atomically(self.state_path, json.dumps(document, indent=2))
 
     # -- processes ----------------------------------------------------------------------------------------------
@@ -219,10 +227,10 @@ class DataDir:
             raise ConfigError(f"a supervisor already runs on {self.root} (see `aurora-mysql status`)") from None
         return file
 
-    def announce(self, name: str, control_port: int) -> None:
-        """Tell where this process's control server is."""
-        pid = os.getpid()
-        document = {"pid": pid, "start_time": process_start_time(pid), "control_port": control_port}
+    def announce(self, name: str, control_port: int, pid: int = 0, **more: Any) -> None:
+        """Tell where the control server of this process, or of `pid`, is."""
+        pid = pid or os.getpid()
+        document = {"pid": pid, "start_time": process_start_time(pid), "control_port": control_port, **more}
         write_atomically(self.run / f"{name}.json", json.dumps(document))
 
     def announced(self, name: str) -> dict[str, Any] | None:

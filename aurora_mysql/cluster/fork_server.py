@@ -55,6 +55,10 @@ class ForkServer:
         """Whether the next instance is forked at once."""
         return self._socket is not None
 
+    def prepare(self) -> None:
+        """Let it load what instances need. Raises OSError."""
+        self._connection()
+
     async def fork(self, arguments: Sequence[str], log_file: IO[bytes], key: bytes) -> int:
         """Start an instance that reads `key` from its standard input and writes to `log_file`; returns its pid.
 

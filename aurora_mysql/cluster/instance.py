@@ -5,17 +5,21 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import random
 import signal
 import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, NoReturn
 
+from setproctitle import getproctitle, setproctitle
+
 from aurora_mysql.cluster.backtracking import Backtracking
 from aurora_mysql.cluster.config import ClusterConfig
 from aurora_mysql.cluster.control import ControlError, ControlServer
 from aurora_mysql.cluster.data_dir import DataDir
 from aurora_mysql.cluster.endpoint_listeners import EndpointListeners
+from aurora_mysql.cluster.fleet.neighbourhood import Neighbourhood
 from aurora_mysql.cluster.garbage import GarbageCollector
 from aurora_mysql.cluster.handed_reads import HandedReads, ReadServer
 from aurora_mysql.cluster.heartbeat import HeartbeatSender
@@ -51,6 +55,7 @@ from aurora_mysql.storage.checkpoint import CheckpointStore
 from aurora_mysql.storage.chunk_scrubber import ChunkScrubber
 from aurora_mysql.storage.faults import FaultBoard
 from aurora_mysql.storage.layout import default_layout
+from aurora_mysql.storage.reach import reach_of
 from aurora_mysql.storage.reader import VolumeReader
 from aurora_mysql.storage.retention import Retention, floor_of_log
 from aurora_mysql.storage.volume import Volume
@@ -66,6 +71,8 @@ log = logging.getLogger(__name__)
 _DISKS_PATIENCE_S = 0.2
 #: Nobody is taken for hung, and replaced, in so short a time.
 _AWAKE_S = 0.2
+#: How long a writer whose proof has ended waits for a new one.
+_TENURE_PATIENCE_S = 1.0
 _EXIT_FENCED = 3
 _EXIT_FAILED = 4
 
@@ -87,6 +94,8 @@ class Instance:
             raise ConfigError(f"{instance_id} is no member of this cluster")
         self.spec = found
         self.members: list[str] = [spec.id for spec in self.state.members]
+        self.reach = reach_of(directory.root)
+        self.neighbourhood = Neighbourhood(self)
         self.cpu = CpuMeter()
         self.lag = LagMeter()
         self.garbage = GarbageCollector()
@@ -110,6 +119,7 @@ class Instance:
         self._status = "starting"
         self._engine: Engine | None = None
         self._server: SqlServer | None = None
+        self._processes = ProcessList()
         self._scheduler: EventScheduler | None = None
         self._endpoints = EndpointListeners(config, self.state)
         self._stopping = asyncio.Event()
@@ -118,7 +128,7 @@ class Instance:
         self._control = ControlServer(self._handle, token)
         #: What holds up the event loop.
         self.loop_watch = LoopWatch(confidential=root is not None)
-        self._heartbeat = HeartbeatSender(instance_id, token, self._report, self.loop_watch)
+        self._heartbeat = HeartbeatSender(instance_id, token, self.report, self.loop_watch)
         self._metrics = InstanceMetrics(self)
 
     @property
@@ -193,18 +203,32 @@ class Instance:
             await self._metrics.stop()
             await self._control.stop()
             (self.directory.run / f"{self.spec.id}.json").unlink(missing_ok=True)
+        if self._server is not None and self._server.relays:
+            log.info("passing on %d sessions to the next release, as long as they last", len(self._server.relays))
+            setproctitle(f"{getproctitle()} (passes on sessions)")
+            for number in (signal.SIGTERM, signal.SIGINT):
+                loop.remove_signal_handler(number)
+            await asyncio.wait(self._server.relays)
 
     async def _turn(self) -> None:
         while True:
             self.loop_watch.turn()
             self.garbage.turn()
+            self.neighbourhood.turn()
             if self._server is not None:
                 self._stay_awake()
             await asyncio.sleep(TURN_S)
 
     def _stay_awake(self) -> None:
         """A writer that has stood still may have been replaced meanwhile: it proves its epoch before it answers."""
-        now_s = time.monotonic()
+        now_s, tenure = time.monotonic(), None if self.term is None else self.term.tenure
+        if tenure is not None:
+            # The loop stands still meanwhile, so that nobody is answered.
+            if not tenure.holds(_TENURE_PATIENCE_S):
+                log.warning("too few machines say that this is still the writer: it ends")
+                self._leave(_EXIT_FENCED)
+            self.server.awake_until_s = tenure.until_s
+            return
         if now_s > self.server.awake_until_s and self.volume is not None:
             try:
                 self.volume.prove_epoch()
@@ -245,15 +269,14 @@ class Instance:
             engine, reader, token=self.directory.token(), lag=self.lag, cpu_percent=self.cpu.percent, on_lost=self._lost
         )
         self._read_server = ReadServer(engine, self.directory.token())
-        self.receiver.read_port = await self._read_server.start()
+        self.receiver.read_port = self.neighbourhood.read_port = await self._read_server.start()
         if engine.visible_lsn > vdl:
             log.info("ahead of the last known VDL %d, at %d", vdl, engine.visible_lsn)
         else:
             await self.receiver.catch_up(vdl)
         view = InstanceView(self)
-        processes = ProcessList()
         variables = SystemVariables(view, engine, config.to_json())
-        services = InstanceServices(engine, view, processes, variables)
+        services = InstanceServices(engine, view, self._processes, variables)
         services.elsewhere = HandedReads(self.directory.token(), self._read_ports)
         executor = Executor(services)
         self._scheduler = EventScheduler(executor)
@@ -280,6 +303,7 @@ class Instance:
         config = self.config
         return SessionSettings(
             data_dir=self.directory.root,
+            cluster_token=self.directory.token(),
             tls=config.tls,
             secrets_key=None if self.root is None else self.root.derive("key files", b"").hex().encode(),
             tls_cert=Path(config.tls_cert) if config.tls_cert else None,
@@ -347,7 +371,7 @@ class Instance:
 
     # -- requests -----------------------------------------------------------------------------------------------
 
-    def _report(self) -> dict[str, Any]:
+    def report(self) -> dict[str, Any]:
         engine = self._engine
         volume = self.volume
         return {
@@ -362,6 +386,8 @@ class Instance:
             "metrics_port": self._metrics.port,
             "checkpoint_wanted": volume is not None and volume.wants_checkpoint,
             "hydrating": engine is not None and not engine.duck.is_whole,
+            **self.neighbourhood.report(),
+            **({} if (term := self.term) is None else term.report()),
         }
 
     def _lag_ms(self) -> float | None:
@@ -371,9 +397,14 @@ class Instance:
     async def _handle(self, op: str, args: dict[str, Any]) -> Any:
         if op == "hello":
             self._heartbeat.aim(int(args["heartbeat_port"]))
-            return self._report()
+            if args.get("follows_upgrade"):
+                self._processes.count_from(random.randrange(1 << 25, 1 << 31))
+            return self.report()
+        if op == "carry_sessions":
+            self.server.relays = []
+            return True
         if op == "status":
-            return self._report()
+            return self.report()
         if op == "stop":
             self._stopping.set()
             return True
@@ -381,6 +412,8 @@ class Instance:
             return await asyncio.to_thread(InstanceView(self).volume_status, _DISKS_PATIENCE_S)
         if op == "checkpoint":
             return await self._checkpoint()
+        if op == "found_volume":
+            return await self.neighbourhood.found_volume()
         if op == "collect":  # not under the lock: slow disks must not hold up a change of roles
             await self._writing().collect(int(args["below_lsn"]), int(args["data_bytes"]))
             return True
@@ -425,11 +458,12 @@ class Instance:
             except AuroraError as error:
                 log.error("the volume is open, but this instance can't serve as its writer: %s", error)
                 self._leave(_EXIT_FAILED)
+            self._stay_awake()
             self._status = "available"
             if self._scheduler is not None:
                 self._scheduler.start()
             log.info("writer of epoch %d from LSN %d", self.term.volume.epoch, engine.visible_lsn)
-        return self._report()
+        return self.report()
 
     async def _demote(self) -> dict[str, Any]:
         """An ordered step down: open transactions may end, then every socket closes and the process leaves, to come
@@ -448,9 +482,13 @@ class Instance:
         cluster_endpoint: bool,
         reader_endpoint: bool,
         instances: list[str],
+        regions: dict[str, str] | None = None,
+        **of_later_releases: Any,
     ) -> bool:
-        """Where to listen and whom to follow."""
+        """Where to listen and whom to follow. `regions`: of the instances of all machines, if there are several."""
         self.members = instances
+        if regions is not None:
+            await self.neighbourhood.assign(regions, "" if writer is None else writer.get("machine", ""))
         await self._endpoints.listen(self.server, cluster=cluster_endpoint, reader=reader_endpoint)
         if self.receiver is not None and not self.is_writer:
             port = 0 if writer is None else int(writer["stream_port"])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import aurora_mysql
 from aurora_mysql.backup.source import Past
@@ -31,7 +31,7 @@ class InstanceMetrics:
 
     def __init__(self, instance: Instance) -> None:
         self._instance = instance
-        self._server = MetricsServer(self.families)
+        self._server = MetricsServer(self.families, self._reports)
         self._began_s = time.monotonic()
         self._past = Glimpses[str, Kept | None]("metrics", _PAST_FRESH_S)
         #: Where it listens; 0: nowhere.
@@ -53,6 +53,9 @@ class InstanceMetrics:
 
     async def stop(self) -> None:
         await self._server.stop()
+
+    async def _reports(self) -> list[dict[str, Any]]:
+        return [self._instance.report()]
 
     def families(self) -> Sequence[Family]:
         """Everything that can be told now, without a wait."""

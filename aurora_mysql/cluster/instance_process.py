@@ -97,6 +97,12 @@ class InstanceProcess:
         """Of a process that has ended; None when somebody else had started it."""
         return None if self._forks is None else await self._forks.exit_code(self.pid)
 
+    def abandon(self) -> None:
+        """It is no instance any more, and counts as ended."""
+        self.release()
+        self._forks = None
+        self.exited.set()
+
     def release(self) -> None:
         """Stop watching without ending it."""
         if self._pidfd is not None:

@@ -42,9 +42,13 @@ class Member:
         self.control: ControlClient | None = None
         self.beat: dict[str, Any] = {}
         self.is_writer = False
+        #: Of which it is the writer.
+        self.epoch = 0
         self.stopping = False
         #: It was asked to let go of the writer's role: its process ends, and comes back as a reader.
         self.steps_down = False
+        #: Its next process takes sessions of the release before.
+        self.follows_upgrade = False
         self.assigned: dict[str, Any] | None = None
         self._adopted = False
         self.watcher: asyncio.Task[None] | None = None
@@ -129,7 +133,9 @@ class Member:
             await asyncio.sleep(0.1)
             return None
         try:
-            status: dict[str, Any] = await client.call("hello", heartbeat_port=heartbeat_port)
+            status: dict[str, Any] = await client.call(
+                "hello", heartbeat_port=heartbeat_port, follows_upgrade=self.follows_upgrade
+            )
         except ControlError as error:
             log.info("instance %s: %s", self.id, error)
             client.close()

@@ -51,14 +51,15 @@ def check_free(host: str, port: int, what: str) -> None:
             raise ConfigError(f"cannot listen on {host}:{port} ({what}): {error.strerror}{hint}") from None
 
 
-def next_instance(config: ClusterConfig, members: list[InstanceSpec]) -> InstanceSpec:
-    """The next instance: the first configured one that isn't a member, else the lowest free number."""
+def next_instance(config: ClusterConfig, members: list[InstanceSpec], prefix: str = "instance") -> InstanceSpec:
+    """The next instance: the first configured one that isn't a member, else the lowest free number. The configured ones
+    are the first machine's; those of the others have another `prefix`."""
     taken = {spec.id for spec in members}
     number = 1
-    while f"instance-{number}" in taken:
+    while f"{prefix}-{number}" in taken:
         number += 1
-    new = InstanceSpec(f"instance-{number}", config.instance_host, config.instance_port)
-    spec = next((spec for spec in config.instances if spec.id not in taken), new)
+    new = InstanceSpec(f"{prefix}-{number}", config.instance_host, config.instance_port)
+    spec = next((spec for spec in config.instances if spec.id not in taken and prefix == "instance"), new)
     return _with_metrics_port(config, _with_port(spec), members)
 
 
@@ -91,7 +92,7 @@ def plan_members(config: ClusterConfig, state: ClusterState, *, readers: int | N
         surplus = [spec for spec in state.members if spec.id != state.last_writer]
         state.members.remove(surplus[-1])
     while len(state.members) < wanted + 1:
-        state.members.append(next_instance(config, state.members))
+        state.members.append(next_instance(config, state.members, state.instance_prefix))
 
 
 def _with_metrics_port(config: ClusterConfig, spec: InstanceSpec, members: Collection[InstanceSpec]) -> InstanceSpec:

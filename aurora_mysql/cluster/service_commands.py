@@ -10,6 +10,7 @@ import signal
 import sys
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from aurora_mysql.cluster.actions import add_action
@@ -17,6 +18,8 @@ from aurora_mysql.cluster.cluster_key import unlock_cluster
 from aurora_mysql.cluster.config import ClusterConfig, reachable
 from aurora_mysql.cluster.control import ControlError
 from aurora_mysql.cluster.data_dir import DataDir, write_private
+from aurora_mysql.cluster.fleet.helpers import HELPERS
+from aurora_mysql.cluster.renewal import upgrade
 from aurora_mysql.cluster.status_document import ask_instance
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.session.tls import CERTIFICATE_FILE
@@ -38,6 +41,7 @@ class ServiceCommands:
 
     def add_to(self, command: Callable[..., argparse.ArgumentParser]) -> None:
         command("stop", self.stop, "Stop the cluster in order, with or without a supervisor.")
+        command("upgrade", self.upgrade, "Go on with the release that is installed, one process after the other.")
         client = command("client", self.client, "Open the mysql command line as the administrator.")
         client.add_argument("--reader", action="store_true", help="at the reader endpoint")
         client.add_argument("arguments", nargs="*", metavar="ARG", help="for mysql, after --: -- -e 'SELECT 1'")
@@ -58,13 +62,18 @@ class ServiceCommands:
         directory = DataDir(config.data_dir)
         state = directory.load()
         members = [spec.id for spec in state.members]
-        if not _running(directory, ["supervisor", *members]):
+        if not _running(directory, ["supervisor", *members, *HELPERS]):
             print(f"nothing runs on {directory.root}")
             return 0
         patience_s = config.drain_timeout_s + _STOP_S
         _end(directory, ["supervisor"], patience_s)
         asyncio.run(_stop_instances(directory, members, patience_s))
+        _end(directory, HELPERS, patience_s)
         print("stopped")
+        return 0
+
+    def upgrade(self, options: argparse.Namespace) -> int:
+        upgrade(partial(self._ask, options), partial(print, flush=True))
         return 0
 
     def verify(self, options: argparse.Namespace) -> int:

@@ -8,10 +8,16 @@ import os
 import socket
 import sys
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
+from aurora_mysql import own_process
 from aurora_mysql.cluster.cluster_key import keyrings_of, make_key, unlock_cluster
 from aurora_mysql.cluster.config import ClusterConfig
+from aurora_mysql.cluster.control import ControlError
 from aurora_mysql.cluster.data_dir import ClusterState, DataDir
+from aurora_mysql.cluster.fleet.etcd import check_etcd
+from aurora_mysql.cluster.fleet.helpers import GATEWAY
+from aurora_mysql.cluster.fleet.joining import Newcomer, Token, check_address, found, join
 from aurora_mysql.cluster.log_file import LogFile
 from aurora_mysql.cluster.logs import set_up_logging
 from aurora_mysql.cluster.membership import check_free, choose_ports, plan_members
@@ -20,8 +26,16 @@ from aurora_mysql.encryption.keyring import Keyring
 from aurora_mysql.encryption.private_memory import keep_memory_private
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, KeyUnavailableError
+from aurora_mysql.network.site import Site
+
+if TYPE_CHECKING:
+    from aurora_mysql.cluster.fleet.fleet import Fleet
 
 log = logging.getLogger(__name__)
+
+_INVITATION_S = 3600.0
+#: In the environment of a supervisor that has begun anew for an upgrade.
+_GOING_ON = "AURORA_MYSQL_GOING_ON"
 
 CreateVolume = Callable[[DataDir, ClusterState], None]
 
@@ -63,21 +77,45 @@ async def start(
     make_volume: CreateVolume = create_volume,
     module: str = INSTANCE_MODULE,
     say: Callable[[str], None] = _say,
+    own: Newcomer = Newcomer(),
+    token: str = "",
 ) -> None:
     """Run the cluster until `stop` is set. Prints one line per endpoint, then ``ready``.
+
+    With `token` a new data directory becomes a further machine of that cluster; with an address in `own` this machine
+    becomes the first of several.
 
     Raises:
         ConfigError, StorageError: the cluster can't be started; nothing was changed.
         KeyUnavailableError: it is encrypted, and its key can't be used.
     """
     directory = DataDir(config.data_dir)
+    site = Site(directory.root)
+    if os.environ.pop(_GOING_ON, ""):
+        readers = None  # those that there are by now stay
+    if token and not directory.exists():
+        parsed = Token.parse(token)
+        directory.initialise(config)
+        say(f"joined as {(await asyncio.to_thread(join, config, directory, parsed, own)).machine}")
     fresh = not directory.exists()
+    founds = bool(own.address) and not site.exists
+    if token and not site.exists:
+        raise ConfigError(f"{directory.root} has a cluster of its own: join with an empty data directory")
+    if founds:
+        check_address(config, own.address)
+    elif site.exists:
+        site.check_member()
+        check_etcd(config)
+    elif own != Newcomer():
+        raise ConfigError("--name, --zone and --region are for a machine among several: add --address or --join")
     state = directory.initialise(config) if fresh else directory.load(config)
     root, keyring = _key(config, directory, state, fresh=fresh)
     directory.prepare_run()
     directory.close_elsewhere(state)
     directory.lock_supervisor().close()
     choose_ports(config, state)
+    if (founds or site.exists) and not state.members and readers is None and "readers" not in config.said:
+        readers = 0  # the other machines have the readers
     plan_members(config, state, readers=readers)
     _check_ports(config, directory, state)
     stream = directory.log("supervisor").open("a", buffering=1)
@@ -96,9 +134,15 @@ async def start(
         if keyring is not None:
             keyrings_of(directory).write(keyring)
         make_volume(directory, state)
-    elif make_volume is create_volume and not any(directory.announced(spec.id) for spec in state.members):
+    elif (
+        make_volume is create_volume
+        and not site.exists
+        and not any(directory.announced(spec.id) for spec in state.members)
+    ):
         check_volume(directory, state)
     directory.save(state)
+    if founds:
+        found(config, directory, state, own)
     if fresh and not config.admin_password:
         where = "`aurora-mysql key admin-password` shows it again" if root else f"kept in {directory.password_path}"
         say(f"administrator: {config.admin_user}, password: {directory.password(root)} ({where})")
@@ -111,12 +155,27 @@ async def start(
         say(f"reader endpoint: {config.reader_host}:{state.reader_port}")
         for spec in state.members:
             say(f"instance {spec.id}: {spec.host}:{spec.port}")
+        if founds and supervisor.fleet is not None:
+            await _invite(supervisor.fleet, say)
         say("ready")
         _tell_service_manager()
     ready.cancel()
     await running
+    if supervisor.begins_anew:
+        log.info("beginning anew, with the release that is installed")
+        own_process.begin_anew({_GOING_ON: "1"})
+    site.check_member()
     if supervisor.suspended and supervisor.key_guard is not None:
         raise KeyUnavailableError(f"the cluster had stopped before: {supervisor.key_guard.reason}")
+
+
+async def _invite(fleet: Fleet, say: Callable[[str], None]) -> None:
+    try:
+        token = (await fleet.steward.invite(_INVITATION_S))["token"]
+    except ControlError as error:
+        say(f"no other machine can join yet ({error}); try `aurora-mysql machine add`")
+    else:
+        say(f"on each further machine, within an hour: aurora-mysql start --join {token}")
 
 
 def _tell_service_manager() -> None:
@@ -162,7 +221,7 @@ def _check_ports(config: ClusterConfig, directory: DataDir, state: ClusterState)
             address = f"{spec.host}:{spec.port}"
             raise ConfigError(f"{other} and {spec.id} are both {address}: give each its own in an [[instance]] table")
     alive = [spec for spec in state.members if directory.announced(spec.id) is not None]
-    if not alive:
+    if not alive and directory.announced(GATEWAY) is None:
         check_free(config.host, state.port, "cluster endpoint")
         check_free(config.reader_host, state.reader_port, "reader endpoint")
     for spec in state.members:

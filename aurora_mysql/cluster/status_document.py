@@ -52,7 +52,7 @@ def _instance(name: str, runs: bool, report: Mapping[str, Any] | None) -> dict[s
     return {"id": name, **{key: report[key] for key in ("role", "pid", "state", "applied_lsn", "lag_ms")}}
 
 
-async def ask_instance(directory: DataDir, name: str, op: str) -> Any:
+async def ask_instance(directory: DataDir, name: str, op: str, patience_s: float = _PATIENCE_S) -> Any:
     """What the instance `name` answers to a request without arguments; None when it doesn't."""
     found = directory.announced(name)
     if found is None:
@@ -60,7 +60,7 @@ async def ask_instance(directory: DataDir, name: str, op: str) -> Any:
     try:
         client = await ControlClient.connect(found["control_port"], directory.token())
         try:
-            return await client.call(op, timeout_s=_PATIENCE_S)
+            return await client.call(op, timeout_s=patience_s)
         finally:
             client.close()
     except ControlError:

@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 _UNITS = ("bytes", "KiB", "MiB", "GiB", "TiB")
+#: Of a clock that differs from this machine's.
+_NOTABLE_MS = 100
 
 
 def size_text(size_bytes: int) -> str:
@@ -20,6 +22,20 @@ def _count(number: int, noun: str) -> str:
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
+def machine_lines(document: Mapping[str, Any]) -> list[str]:
+    """Of the `machines` object."""
+    lines = []
+    for row in document["list"]:
+        facts = [row["state"], *(["leaving"] if row["leaving"] else [])]
+        facts += [f"keeps {' '.join(row['keeps'])}"] if row["keeps"] else []
+        facts += [f"clock {row['clock_offset_ms']:+.0f} ms"] if abs(row["clock_offset_ms"] or 0) >= _NOTABLE_MS else []
+        facts += ["(this one)"] if row["name"] == document["own"] else []
+        address = f"{row['address']}:{row['port']}"
+        lines.append(f"{row['name']:<16}  {address:<21}  {row['region']} {row['zone']}  {'  '.join(facts)}")
+    lines.append(f"agreement         {document['etcd']}")
+    return lines if document["settled"] else [*lines, "copies, chunks or the writer are not yet where they belong"]
+
+
 def status_text(document: Mapping[str, Any]) -> str:
     """The lines for what the supervisor answers to `status` (what ``--json`` prints)."""
     lines: list[str] = []
@@ -32,7 +48,10 @@ def status_text(document: Mapping[str, Any]) -> str:
     for item in document["instances"]:
         lag = "" if item["lag_ms"] is None else f"  lag {item['lag_ms']:.1f} ms"
         address = endpoints["instances"][item["id"]]
+        address += f" on {item['machine']}" if "machine" in item else ""
         say(f"{item['id']:<16}  {address:<21}  {item['role']}  {item['state']}  LSN {item['applied_lsn']}{lag}")
+    if "machines" in document:
+        lines += machine_lines(document["machines"])
     encryption = document["encryption"]
     if encryption["enabled"]:
         reason = f": {encryption['reason']}" if encryption["reason"] else ""
@@ -47,7 +66,8 @@ def status_text(document: Mapping[str, Any]) -> str:
             filled = "" if copy["filled_percent"] == 100 else f" ({copy['filled_percent']:g}% filled)"
             took = "" if copy["latency_ms"] is None else f"  {copy['latency_ms']:.1f} ms"
             which = f"copy {copy['id']} {copy['az']}{' tail' if copy['tail'] else ''}"
-            say(f"  {which}  {copy['state']}{filled}  SCL {copy['scl']}{took}  {copy['path']}")
+            where = f"on {copy['machine']}" if copy.get("machine") else copy["path"]
+            say(f"  {which}  {copy['state']}{filled}  SCL {copy['scl']}{took}  {where}")
         if volume["membership"]["change"]:
             say(f"  change          {volume['membership']['change']}")
         scrub = volume["scrub"]

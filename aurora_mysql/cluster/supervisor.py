@@ -12,13 +12,12 @@ import contextlib
 import json
 import logging
 import math
-import shutil
 import time
-from collections.abc import Coroutine
-from typing import IO, Any
+from collections.abc import AsyncIterator, Coroutine
+from typing import IO, TYPE_CHECKING, Any
 
-from aurora_mysql.backup.source import Past, backup_document
-from aurora_mysql.cluster.config import MAX_READERS, ClusterConfig, InstanceSpec
+from aurora_mysql.cluster.checkpoint_schedule import CheckpointSchedule
+from aurora_mysql.cluster.config import ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.control import ControlError, ControlServer, UnansweredError
 from aurora_mysql.cluster.data_dir import ClusterState, DataDir, write_private
 from aurora_mysql.cluster.failover import HangDetector, Verdict, assign_endpoints, choose_writer
@@ -27,10 +26,13 @@ from aurora_mysql.cluster.heartbeat import HeartbeatReceiver
 from aurora_mysql.cluster.instance_process import TELL_FRAMES, InstanceProcess
 from aurora_mysql.cluster.key_guard import KeyGuard
 from aurora_mysql.cluster.member import Member
-from aurora_mysql.cluster.membership import next_instance
-from aurora_mysql.cluster.status_document import endpoints_of
+from aurora_mysql.cluster.requests import Requests
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.errors import ConfigError, StorageError
+from aurora_mysql.errors import ConfigError
+from aurora_mysql.network.site import Site
+
+if TYPE_CHECKING:
+    from aurora_mysql.cluster.fleet.fleet import Fleet
 
 log = logging.getLogger(__name__)
 
@@ -38,9 +40,6 @@ TICK_S = 0.05
 #: At a cold start the freshest instance should win: how long the first one ready waits for the others.
 GATHER_S = 3.0
 PROMOTE_TIMEOUT_S = 60.0
-CHECKPOINT_TIMEOUT_S = 600.0
-#: Between two checkpoints when the volume's ceiling is near.
-_URGENT_CHECKPOINT_S = 5.0
 _START_TIMEOUT_S = 60.0
 #: What a process may take to write down where its threads are.
 _TELLING_S = 0.5
@@ -65,11 +64,11 @@ class Supervisor:
         self.members: dict[str, Member] = {}
         self.ready = asyncio.Event()
         self._forks = ForkServer(module)
-        self._root = root
+        self.root = root
         self.key_guard: KeyGuard | None = None
         if root is not None:
             self.key_guard = KeyGuard(config, directory, state, stop=self._suspend, resume=self._resume)
-        self._epoch = 0
+        self.epoch = 0
         self._had_writer = False
         self._first_available_s: float | None = None
         self._changed = asyncio.Event()
@@ -77,8 +76,12 @@ class Supervisor:
         self._stopping = False
         self._heartbeat_port = 0
         self._retry_election_s = 0.0
-        self._last_checkpoint_s = time.monotonic()
-        self._checkpointing: asyncio.Task[None] | None = None
+        self._checkpoints = CheckpointSchedule(self)
+        self._requests = Requests(self)
+        #: :meth:`run` is to end without stopping anything: the next release goes on in this process.
+        self.begins_anew = False
+        #: None on one machine alone.
+        self.fleet: Fleet | None = None
         self._tasks: set[asyncio.Task[Any]] = set()
 
     # -- life ---------------------------------------------------------------------------------------------------
@@ -88,27 +91,34 @@ class Supervisor:
         lock: IO[str] = self.directory.lock_supervisor()
         token = self.directory.token()
         transport, self._heartbeat_port = await HeartbeatReceiver.listen(token, self._heard)
-        control = ControlServer(self._handle, token)
+        control = ControlServer(self._requests.handle, token)
         try:
             write_private(self.directory.run / "config.json", json.dumps(self.config.to_json()))
-            for spec in self.state.members:
-                self._add(spec)
+            self.start_instances()
+            if Site(self.directory.root).exists:
+                self.join_fleet()
             self.directory.announce("supervisor", await control.start())
             if self.key_guard is not None:
                 guarding = asyncio.create_task(self.key_guard.run(), name="key-guard")
                 self._tasks.add(guarding)
                 guarding.add_done_callback(self._guard_ended)
             stopped = asyncio.create_task(stop.wait())
-            while not stopped.done():
+            while not stopped.done() and not (self.fleet is not None and self.fleet.is_removed):
                 async with self._busy:
                     await self._reconcile()
                 changed = asyncio.create_task(self._changed.wait())
                 await asyncio.wait((changed, stopped), timeout=TICK_S, return_when=asyncio.FIRST_COMPLETED)
                 changed.cancel()
                 self._changed.clear()
+                if self.begins_anew:
+                    return
+            stopped.cancel()
             async with self._busy:
                 await self._shut_down()
         finally:
+            self._checkpoints.cancel()
+            if self.fleet is not None:
+                await self.fleet.close(with_helpers=self._stopping)
             for task in self._tasks:
                 task.cancel()
             transport.close()
@@ -122,7 +132,35 @@ class Supervisor:
             (self.directory.run / "supervisor.json").unlink(missing_ok=True)
             lock.close()
 
-    def _add(self, spec: InstanceSpec) -> Member:
+    def join_fleet(self) -> None:
+        """This machine is one of several from now on."""
+        from aurora_mysql.cluster.fleet.fleet import Fleet
+
+        self.fleet = Fleet(self)
+
+    def prepare_forks(self) -> None:
+        """Instances are about to be started."""
+        self._forks.prepare()
+
+    def look_again(self) -> None:
+        self._changed.set()
+
+    @contextlib.asynccontextmanager
+    async def turn(self) -> AsyncIterator[None]:
+        """Nothing else changes roles or instances meanwhile. Raises ControlError when none may be changed."""
+        async with self._busy:
+            if self._stopping:
+                raise ControlError("the cluster is stopping")
+            if self.suspended:
+                raise ControlError("the cluster stands still: its key can't be used")
+            yield
+
+    def start_instances(self) -> None:
+        self._had_writer, self._first_available_s = False, None
+        for spec in self.state.members:
+            self.add(spec)
+
+    def add(self, spec: InstanceSpec) -> Member:
         member = Member(
             spec,
             self.directory,
@@ -133,7 +171,7 @@ class Supervisor:
                 busy_s=self.config.busy_timeout_s,
             ),
             forks=self._forks,
-            root=self._root,
+            root=self.root,
         )
         self.members[spec.id] = member
         member.watcher = asyncio.create_task(self._watch(member), name=f"watch-{spec.id}")
@@ -176,17 +214,17 @@ class Supervisor:
 
     def _adopt_writer(self, member: Member, epoch: int) -> None:
         """Two may claim it when a supervisor died in a failover: the higher epoch is the writer, by the fence."""
-        current = self._writer()
+        current = self.writer()
         if current is not None and current is not member:
-            loser = member if epoch < self._epoch else current
+            loser = member if epoch < self.epoch else current
             log.warning("%s is a writer of an older epoch; killing it", loser.id)
             loser.is_writer = False
             if loser.process is not None:
                 loser.process.kill()
             if loser is member:
                 return
-        member.is_writer, self._had_writer = True, True
-        self._epoch = max(self._epoch, epoch)
+        member.is_writer, member.epoch, self._had_writer = True, epoch, True
+        self.epoch = max(self.epoch, epoch)
 
     def _heard(self, beat: dict[str, Any]) -> None:
         member = self.members.get(str(beat.get("id")))
@@ -196,7 +234,7 @@ class Supervisor:
             if member.beat.get("state") != before:
                 self._changed.set()
 
-    def _writer(self) -> Member | None:
+    def writer(self) -> Member | None:
         return next((m for m in self.members.values() if m.is_writer), None)
 
     # -- reconciling --------------------------------------------------------------------------------------------
@@ -209,21 +247,15 @@ class Supervisor:
             verdict = member.judge(now_s)
             if member.process is not None and verdict != "ok":
                 await self._end(member, member.process, verdict)
-        writer = self._writer()
-        if writer is None and now_s >= self._retry_election_s:
+        if self.fleet is not None:
+            await self.fleet.duties.look(self._requests.fail_over)
+        if self.writer() is None and now_s >= self._retry_election_s:
             await self._elect(now_s)
-        is_assigned = await self._assign()
-        if is_assigned and self._writer() is not None and all(m.available for m in self.members.values()):
+        is_assigned = await self.assign()
+        has_writer = self.writer() is not None or (self.fleet is not None and self.fleet.writer is not None)
+        if is_assigned and has_writer and all(m.available for m in self.members.values()):
             self.ready.set()
-        interval_s = self.config.checkpoint_interval_s
-        if writer is not None and writer.beat.get("checkpoint_wanted"):
-            interval_s = min(interval_s, _URGENT_CHECKPOINT_S)
-        due = now_s - self._last_checkpoint_s >= interval_s
-        if due and (self._checkpointing is None or self._checkpointing.done()):
-            self._last_checkpoint_s = now_s
-            self._checkpointing = asyncio.create_task(self._checkpoint())
-            self._tasks.add(self._checkpointing)
-            self._checkpointing.add_done_callback(self._tasks.discard)
+        self._checkpoints.look(now_s)
 
     async def _end(self, member: Member, process: InstanceProcess, verdict: Verdict) -> None:
         """Kill an instance that is not coming back."""
@@ -257,14 +289,26 @@ class Supervisor:
             return  # it may be answering clients: it tells, or it is ended, before another takes its role
         chosen = choose_writer([m.candidate() for m in available])
         assert chosen is not None
+        if self.fleet is not None and not await self.fleet.takes_over():
+            return
         try:
-            await self._promote(self.members[chosen])
+            await self.promote(self.members[chosen])
         except ControlError as error:
-            log.error("%s could not become the writer: %s", chosen, error)
+            # Among machines, two may try at once.
+            log.log(
+                logging.WARNING if self.fleet else logging.ERROR, "%s could not become the writer: %s", chosen, error
+            )
             self._retry_election_s = time.monotonic() + 0.5
 
-    async def _promote(self, member: Member) -> None:
+    async def promote(self, member: Member) -> None:
         """Raises ControlError; the member is then no writer (a half-done promotion is killed)."""
+        try:
+            await self._promote(member)
+        finally:
+            if self.fleet is not None:
+                self.fleet.holding = False
+
+    async def _promote(self, member: Member) -> None:
         begun_s = time.monotonic()
         control, process = member.control, member.process
         if control is None or process is None:
@@ -272,7 +316,7 @@ class Supervisor:
         # Known before it is one: a supervisor that comes after this one must find it.
         self.state.last_writer = member.id
         self.directory.save(self.state)
-        asked = asyncio.create_task(control.call("promote", timeout_s=PROMOTE_TIMEOUT_S, min_epoch=self._epoch + 1))
+        asked = asyncio.create_task(control.call("promote", timeout_s=PROMOTE_TIMEOUT_S, min_epoch=self.epoch + 1))
         try:
             while not asked.done():
                 await asyncio.wait((asked,), timeout=TICK_S)
@@ -283,27 +327,39 @@ class Supervisor:
         except UnansweredError:
             process.kill()
             raise
-        self._epoch = int(answer["epoch"])
+        member.epoch = int(answer["epoch"])
+        self.epoch = max(self.epoch, member.epoch)
         member.beat.update(answer)
         member.is_writer, self._had_writer = True, True
         log.info(
-            "%s is the writer of epoch %d after %.0f ms", member.id, self._epoch, (time.monotonic() - begun_s) * 1e3
+            "%s is the writer of epoch %d after %.0f ms", member.id, self.epoch, (time.monotonic() - begun_s) * 1e3
         )
 
-    async def _assign(self) -> bool:
+    async def assign(self) -> bool:
         """Tell every live instance who the writer is and where to listen, when that changed. True: all of them know."""
-        writer, all_know = self._writer(), True
+        writer, all_know = self.writer(), True
         live = [m for m in self.members.values() if m.available or m.is_writer]
-        endpoints = assign_endpoints([m.id for m in live], writer.id if writer else None)
+        common: dict[str, Any] = {"writer": None, "instances": list(self.members)}
+        elsewhere: list[str] = []
+        if self.fleet is not None:
+            if not self.fleet.knows_enough():
+                return False
+            routes = self.fleet.routes()
+            all_know = await self.fleet.route(routes)  # first: the gateway gives up what an instance is to take
+            common, elsewhere = self.fleet.assignment(routes), [instance for _, instance in routes.readers]
+        if writer is not None:
+            common["writer"] = {
+                "id": writer.id,
+                "stream_port": writer.beat.get("stream_port", 0),
+                "epoch": writer.epoch,
+            }
+        endpoints = assign_endpoints([*(m.id for m in live), *elsewhere], writer.id if writer else None)
         # Who gives an endpoint up goes first, so that the address is free for who takes it.
         for member in sorted(live, key=lambda m: endpoints[m.id].cluster_endpoint):
             wanted: dict[str, Any] = {
-                "writer": None
-                if writer is None
-                else {"id": writer.id, "stream_port": writer.beat.get("stream_port", 0), "epoch": self._epoch},
+                **common,
                 "cluster_endpoint": endpoints[member.id].cluster_endpoint,
                 "reader_endpoint": endpoints[member.id].reader_endpoint,
-                "instances": [m.id for m in self.members.values()],
             }
             if member.assigned == wanted or member.control is None or not member.listens:
                 all_know &= member.assigned == wanted  # one that is busy is told when it listens again
@@ -337,131 +393,6 @@ class Supervisor:
         await asked
         return True
 
-    async def _checkpoint(self) -> None:
-        """Let a reader (else the writer) checkpoint, then let the writer drop redo nobody needs. Nobody can whose own
-        file is still being hydrated."""
-        writer = self._writer()
-        able = [m for m in self.members.values() if m.available and not m.beat.get("hydrating")]
-        worker = max(able, key=lambda m: (m is not writer, m.candidate().lsn), default=None)
-        if writer is None or worker is None or worker.control is None or writer.control is None:
-            return
-        try:
-            taken = await worker.control.call("checkpoint", timeout_s=CHECKPOINT_TIMEOUT_S)
-            needs = {"below_lsn": taken["kept_lsn"] + 1, "data_bytes": taken["data_bytes"]}
-            await writer.control.call("collect", timeout_s=CHECKPOINT_TIMEOUT_S, **needs)
-        except ControlError as error:
-            log.warning("checkpoint by %s failed: %s", worker.id, error)
-
-    # -- requests -----------------------------------------------------------------------------------------------
-
-    async def _handle(self, op: str, args: dict[str, Any]) -> Any:
-        if op == "status":
-            return await self.status()
-        if op in ("backtrack", "backtrack_state", "copy_replace", "copy_cancel", "reset_administrator"):
-            # Not under the lock: a failover must not wait for one.
-            writer = self._writer()
-            if writer is None or writer.control is None:
-                raise ControlError("there is no writer now; try again")
-            return await writer.control.call(op, timeout_s=10, **args)
-        async with self._busy:
-            if self._stopping:
-                raise ControlError("the cluster is stopping")
-            if self.suspended:
-                raise ControlError("the cluster stands still: its key can't be used")
-            if op == "failover":
-                return await self._fail_over(args.get("target"))
-            if op == "reader_add":
-                return await self._add_reader()
-            if op == "reader_remove":
-                return await self._remove_reader(args.get("id"))
-        raise ControlError(f"unknown request {op!r}")
-
-    async def status(self) -> dict[str, Any]:
-        """The document of `aurora-mysql status --json`."""
-        volume: Any = None
-        writer = self._writer()
-        for member in [writer] if writer else list(self.members.values()):
-            if member.control is not None:
-                with contextlib.suppress(ControlError):
-                    volume = await member.control.call("volume_status", timeout_s=5)
-                    break
-        return {
-            "supervisor": True,
-            "endpoints": endpoints_of(
-                self.config, self.state, {m.id: m.beat.get("metrics_port", 0) for m in self.members.values()}
-            ),
-            "instances": [m.status() for m in self.members.values()],
-            "volume": volume,
-            "backup": None if self.suspended else await asyncio.to_thread(self._backup_status, volume),
-            "encryption": {"enabled": False} if self.key_guard is None else self.key_guard.document(),
-        }
-
-    def _backup_status(self, volume: Any) -> dict[str, Any] | None:
-        vdl = None if volume is None else int(volume["vdl"])
-        past = Past(self.directory.root, self.state.cluster_id, vdl, self.state.medium, self._root)
-        try:
-            return backup_document(past, self.config.backup_retention_s, self.config.backtrack_window_s)
-        except StorageError as error:
-            log.warning("the backup window can't be told: %s", error)
-            return None
-
-    async def _fail_over(self, target: str | None) -> dict[str, Any]:
-        """An ordered failover: the writer lets go first, so nothing that runs is lost but open transactions."""
-        old = self._writer()
-        if old is None or old.control is None:
-            raise ControlError("there is no writer now; a failover is already under way")
-        readers = {m.id: m for m in self.members.values() if m.available and m is not old}
-        if target is None:
-            target = choose_writer([m.candidate() for m in readers.values()])
-            if target is None:
-                raise ControlError("there is no reader to fail over to")
-        if target == old.id:
-            raise ControlError(f"{target} is the writer already")
-        if target not in readers:
-            known = ", ".join(sorted(readers)) or "none"
-            raise ControlError(f"{target} is not an available reader (available: {known})")
-        begun_s = time.monotonic()
-        process = old.process
-        try:
-            old.steps_down = True
-            await old.control.call("demote", timeout_s=self.config.drain_timeout_s + 5)
-        except ControlError as error:
-            log.warning("%s did not step down: %s; killing it", old.id, error)
-            if process is not None:
-                process.kill()
-                await process.exited.wait()
-        old.is_writer = False
-        await self._promote(readers[target])
-        await self._assign()
-        return {"writer": target, "elapsed_ms": round((time.monotonic() - begun_s) * 1000)}
-
-    async def _add_reader(self) -> dict[str, Any]:
-        if len(self.members) > MAX_READERS:
-            raise ControlError(f"a cluster has at most {MAX_READERS} readers")
-        spec = next_instance(self.config, list(self.state.members))
-        self.state.members.append(spec)
-        self.directory.save(self.state)
-        self._add(spec)
-        return {"id": spec.id, "endpoint": f"{spec.host}:{spec.port}"}
-
-    async def _remove_reader(self, instance_id: str | None) -> dict[str, Any]:
-        readers = [m for m in self.members.values() if not m.is_writer]
-        if instance_id is None:
-            if not readers:
-                raise ControlError("there is no reader")
-            instance_id = readers[-1].id
-        member = self.members.get(instance_id)
-        if member is None:
-            raise ControlError(f"there is no instance {instance_id}")
-        if member.is_writer:
-            raise ControlError(f"{instance_id} is the writer; fail over first")
-        await self._stop_member(member)
-        del self.members[instance_id]
-        self.state.members = [spec for spec in self.state.members if spec.id != instance_id]
-        self.directory.save(self.state)
-        await asyncio.to_thread(shutil.rmtree, self.directory.instance(instance_id), True)
-        return {"id": instance_id}
-
     # -- the key --------------------------------------------------------------------------------------------------
 
     @property
@@ -471,16 +402,15 @@ class Supervisor:
 
     async def _suspend(self) -> None:
         async with self._busy:
-            await self._stop_all()
-            self._root = None
+            await self.stop_instances()
+            self.root = None
             for member in self.members.values():
                 member.forget_key()
 
     async def _resume(self, root: RootKey) -> None:
         async with self._busy:
-            self._root, self._had_writer, self._first_available_s = root, False, None
-            for spec in self.state.members:
-                self._add(spec)
+            self.root = root
+            self.start_instances()
 
     def _guard_ended(self, task: asyncio.Task[Any]) -> None:
         self._tasks.discard(task)
@@ -489,7 +419,7 @@ class Supervisor:
 
     # -- stopping -----------------------------------------------------------------------------------------------
 
-    async def _stop_member(self, member: Member) -> None:
+    async def stop_member(self, member: Member) -> None:
         member.stopping = True
         process = member.process
         if process is None:
@@ -508,11 +438,11 @@ class Supervisor:
     async def _shut_down(self) -> None:
         """Readers first, then the writer: it is needed until the last."""
         self._stopping = True
-        await self._stop_all()
+        await self.stop_instances()
         log.info("every instance has stopped")
 
-    async def _stop_all(self) -> None:
-        writer = self._writer()
-        await asyncio.gather(*(self._stop_member(m) for m in self.members.values() if m is not writer))
+    async def stop_instances(self) -> None:
+        writer = self.writer()
+        await asyncio.gather(*(self.stop_member(m) for m in self.members.values() if m is not writer))
         if writer is not None:
-            await self._stop_member(writer)
+            await self.stop_member(writer)

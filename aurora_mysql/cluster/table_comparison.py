@@ -54,7 +54,8 @@ def verified(directory: DataDir, user: str, password: str, names: Sequence[str])
     members = directory.load().members
     writer = next((spec.id for spec in members if _status(directory, spec.id)["role"] == "writer"), None)
     if writer is None:
-        raise ControlError("there is no writer now; try again")
+        where = "; or go to its machine" if directory.load().machine else ""
+        raise ControlError(f"there is no writer now; try again{where}")
     settings = (
         f"SET aurora_memory_plans = OFF, transaction_isolation = 'REPEATABLE-READ', lock_wait_timeout = {_PATIENCE_S}"
     )

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.cluster_view import ReplicaStatus
+from aurora_mysql.sql.cluster_view import RegionalStatus, ReplicaStatus
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.storage.chunk_scrubber import ChunkScrubStatus
 from aurora_mysql.storage.layout import VolumeStatus
@@ -70,6 +70,20 @@ class InstanceView:
             return rows  # nothing was measured yet, and a lag is never made up
         own = ReplicaStatus(self.server_id, receiver.session_id, instance.cpu.percent(), lag_ms, now_us)
         return topology.with_own_row(rows, own)
+
+    def regional_status(self) -> Sequence[RegionalStatus]:
+        instance, regions = self._instance, self._instance.neighbourhood.regions
+        if len(set(regions.values())) < 2 or instance.receiver is None:
+            return []
+        lsns, vdl = dict(instance.receiver.progress), max(instance.lag.vdl, instance.engine.visible_lsn)
+        if instance.stream is not None:
+            lsns = {name: follower.visible_lsn for name, follower in instance.stream.followers.items()}
+        lsns[self.server_id] = instance.engine.visible_lsn
+        rows = [row for row in self.replica_host_status() if row.server_id in regions]
+        return [
+            RegionalStatus(row, regions[row.server_id], lsns.get(row.server_id, 0) if row.lag_ms else vdl)
+            for row in rows
+        ]
 
     def status_counters(self) -> Mapping[str, Any]:
         lag, volume = self._instance.lag.summary(), self._instance.volume

@@ -10,9 +10,11 @@ from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.model import CatalogDelta, Grant, User
 from aurora_mysql.catalog.passwords import make_auth_string
+from aurora_mysql.cluster.fleet.placement import Placement
 from aurora_mysql.cluster.held_room import HeldRoom
 from aurora_mysql.cluster.view import InstanceView
 from aurora_mysql.engine.commit_log import InFlight
+from aurora_mysql.errors import QuorumLostError
 from aurora_mysql.redo.stream import RedoStreamServer
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.storage.chunk_scrubber import ChunkScrubber
@@ -20,6 +22,9 @@ from aurora_mysql.storage.copy_health import SlowRules
 from aurora_mysql.storage.disk import LocalDisk
 from aurora_mysql.storage.faults import FaultyDisk
 from aurora_mysql.storage.layout import VolumeOptions, default_layout
+from aurora_mysql.storage.membership import place_to_json
+from aurora_mysql.storage.remote.tenure import Tenure
+from aurora_mysql.storage.runtime import THREADS
 from aurora_mysql.storage.volume import Volume
 from aurora_mysql.storage.volume_size import VolumeLimits
 from aurora_mysql.storage.write_ring import WriteRing
@@ -35,6 +40,10 @@ log = logging.getLogger(__name__)
 
 #: Between two looks at the room on the disk.
 _LOOK_S = 0.25
+#: Between two steps that bring copies to their machines, and after one that failed.
+_PLACE_S, _HELD_UP_S = 0.1, 1.0
+#: For the machines to attest a new writer.
+_TENURE_S = 3.0
 
 
 class WriterTerm:
@@ -42,9 +51,13 @@ class WriterTerm:
 
     Attributes:
         stream_port: where readers get the redo.
+        tenure: the proof that it needs to answer anybody, once the cluster has several machines.
     """
 
-    def __init__(self, instance: Instance, volume: Volume, ring: WriteRing | None) -> None:
+    def __init__(self, instance: Instance, volume: Volume, ring: WriteRing | None, tenure: Tenure | None) -> None:
+        self.tenure, self._begun_tenure = tenure, tenure
+        self.placement = Placement(volume, instance.checkpoints, instance.reach)
+        self._placing: asyncio.Task[None] | None = None
         self._instance, self._ring = instance, ring
         self.volume = volume
         self.stream_port = 0
@@ -69,6 +82,14 @@ class WriterTerm:
             AuroraError: the volume can't be opened or read; the engine is a reader as before.
         """
         ring = WriteRing.of(asyncio.get_running_loop())
+        tenure: Tenure | None = None
+
+        async def outlast_earlier(volume: Volume) -> None:
+            nonlocal tenure
+            tenure = Tenure(volume, instance.reach, THREADS)
+            if not await asyncio.to_thread(tenure.outlast_earlier, _TENURE_S):
+                raise QuorumLostError("the storage services of too few machines answer")
+
         try:
             volume = await promote(
                 instance.engine,
@@ -81,12 +102,15 @@ class WriterTerm:
                 disk=FaultyDisk(LocalDisk(ring), instance.disk_faults),
                 cipher=instance.cipher,
                 on_fenced=instance.fenced,
+                before_writing=outlast_earlier if instance.reach.site.exists else None,
             )
         except BaseException:
+            if tenure is not None:
+                tenure.end()
             if ring is not None:
                 ring.close()
             raise
-        return cls(instance, volume, ring)
+        return cls(instance, volume, ring, tenure)
 
     async def serve(self) -> None:
         """Let readers follow. Of a new cluster, make the first account.
@@ -102,6 +126,30 @@ class WriterTerm:
             await self.reset_administrator()
         self.chunk_scrubber.start()
         self._room_watch = asyncio.create_task(self._watch_room(), name="watch-room")
+        if self.tenure is not None:
+            self.among_machines()
+
+    def among_machines(self) -> None:
+        """The cluster has several machines, or may get them from now on."""
+        if self._placing is None:
+            self.stream.tells_progress = True
+            self._begun_tenure = self._begun_tenure or Tenure(self.volume, self._instance.reach, THREADS)
+            self._placing = asyncio.create_task(self._place(self._begun_tenure), name="placement")
+
+    async def _place(self, tenure: Tenure) -> None:
+        # The first machine's storage service is just starting; nobody joins before the writer has its proof.
+        while self.tenure is None and not tenure.holds():
+            await asyncio.sleep(_PLACE_S)
+        self.tenure = tenure
+        while True:
+            await asyncio.sleep(_PLACE_S if await asyncio.to_thread(self.placement.step) else _HELD_UP_S)
+
+    def report(self) -> dict[str, Any]:
+        """What the supervisor of one of several machines needs to know."""
+        if self.tenure is None:
+            return {}
+        places = [place_to_json(place) for place in self.volume.membership.places(Path())]
+        return {"has_tenure": True, "placed": self.placement.placed, "places": places}
 
     def _publish(self, items: list[InFlight]) -> None:
         for item in items:
@@ -138,8 +186,11 @@ class WriterTerm:
 
     async def end(self) -> None:
         """Everything that was accepted is decided, the volume is closed, the readers are on their own."""
-        if self._room_watch is not None:
-            self._room_watch.cancel()
+        for task in (self._room_watch, self._placing):
+            if task is not None:
+                task.cancel()
+        if self._begun_tenure is not None:
+            self._begun_tenure.end()
         await asyncio.to_thread(self.volume.close)
         if self._ring is not None:
             self._ring.close()

@@ -31,20 +31,29 @@ class ConnectionServer:
         #: Those that are open.
         self.connections = 0
 
-    async def start(self, host: str = "127.0.0.1", port: int = 0) -> int:
-        """Listen; returns the port, a free one for 0.
+    async def start(self, host: str = "127.0.0.1", port: int = 0, **options: Any) -> int:
+        """Listen; returns the port, a free one for 0. `options` are those of asyncio's servers.
 
         Raises:
             OSError: the address can't be had.
         """
-        self._server = await asyncio.start_server(self._accept, host, port, limit=LINE_BYTES)
+        self._server = await asyncio.start_server(self._accept, host, port, limit=LINE_BYTES, **options)
         actual: int = self._server.sockets[0].getsockname()[1]
         return actual
 
-    async def stop(self) -> None:
-        """Close every connection, and end what :meth:`run` began."""
+    @property
+    def listens(self) -> bool:
+        return self._server is not None
+
+    def stop_listening(self) -> None:
+        """Connections live on."""
         if self._server is not None:
             self._server.close()
+        self._server = None
+
+    async def stop(self) -> None:
+        """Close every connection, and end what :meth:`run` began."""
+        self.stop_listening()
         for task in list(self._tasks):
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)

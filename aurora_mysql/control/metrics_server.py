@@ -1,11 +1,13 @@
-"""``GET /metrics`` for Prometheus."""
+"""``GET /metrics`` for Prometheus, and the paths of health.py for load balancers."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Any
 
+from aurora_mysql.control import health
 from aurora_mysql.control.connections import ConnectionServer
 from aurora_mysql.control.families import Family
 from aurora_mysql.threads import ThreadPool
@@ -20,10 +22,15 @@ _TEXT = "text/plain; charset=utf-8"
 
 class MetricsServer:
     """Answers with what `measure` returns, which is called on the event loop and must not wait. It is written out on a
-    thread, which takes some milliseconds; on one of its own, since disks may hold up all that others share."""
+    thread, which takes some milliseconds; on one of its own, since disks may hold up all that others share.
+    `instances` gives the reports of those that it speaks for."""
 
-    def __init__(self, measure: Callable[[], Sequence[Family]]) -> None:
-        self._measure = measure
+    def __init__(
+        self,
+        measure: Callable[[], Sequence[Family]] | None,
+        instances: Callable[[], Awaitable[Sequence[Mapping[str, Any]]]] | None = None,
+    ) -> None:
+        self._measure, self._instances = measure, instances
         self._server = ConnectionServer("metrics", self._serve, most=_MOST)
         self._writing = ThreadPool(1, "metrics")
 
@@ -43,17 +50,25 @@ class MetricsServer:
                 name, _, value = line.decode("latin-1").partition(":")
                 if name.lower() == "accept":
                     accept = value.strip()
-            status, kind, body = await self._answer(method, path.partition("?")[0], accept)
+            status, kind, body = await self._answer(method, *path.partition("?")[::2], accept)
             head = f"HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {len(body)}\r\nConnection: close\r\n"
             writer.write(head.encode() + b"\r\n" + (b"" if method == "HEAD" else body))
             await writer.drain()
 
-    async def _answer(self, method: str, path: str, accept: str) -> tuple[str, str, bytes]:
+    async def _answer(self, method: str, path: str, query: str, accept: str) -> tuple[str, str, bytes]:
         """Status, type and body."""
-        if path != "/metrics":
-            return "404 Not Found", _TEXT, b"metrics are at /metrics\n"
+        paths = (*(("/metrics",) if self._measure else ()), *(health.PATHS if self._instances else ()))
+        if path not in paths:
+            return "404 Not Found", _TEXT, f"there are {', '.join(paths)}\n".encode()
         if method not in ("GET", "HEAD"):
             return "405 Method Not Allowed\r\nAllow: GET, HEAD", _TEXT, b""
+        if path != "/metrics" and self._instances is not None:
+            try:
+                fits = health.fitting(path, query, await self._instances())
+            except ValueError as error:
+                return "400 Bad Request", _TEXT, f"{error}\n".encode()
+            return ("200 OK", _TEXT, b"yes\n") if fits else ("503 Service Unavailable", _TEXT, b"no\n")
+        assert self._measure is not None
         try:
             loop = asyncio.get_running_loop()
             kind, body = await loop.run_in_executor(self._writing, _written, self._measure(), accept)

@@ -25,6 +25,7 @@ from aurora_mysql.redo.frames import (
     GONE,
     HEARTBEAT,
     HELLO,
+    PROGRESS,
     PROTOCOL_VERSION,
     REDO,
     REQUEST_BYTES,
@@ -102,6 +103,8 @@ class RedoStreamServer:
         self.epoch = epoch
         self.vdl = vdl
         self.followers: dict[str, Follower] = {}
+        #: Whether followers hear how far the others are.
+        self.tells_progress = False
         self.faults = StreamFaults()
 
     async def start(self, host: str = "127.0.0.1", port: int = 0) -> int:
@@ -181,6 +184,8 @@ class RedoStreamServer:
             await asyncio.sleep(HEARTBEAT_S)
             if number % _TOPOLOGY_BEATS == 0:
                 rows = [list(row) for row in self._topology()]
+                if self.tells_progress:
+                    self._send(frame(PROGRESS, {name: one.visible_lsn for name, one in self.followers.items()}))
             self._flush()  # a heartbeat's VDL never runs ahead of the records
             self._send(frame(HEARTBEAT, [self.vdl, self.epoch, time.time_ns() // 1000, rows]))
 

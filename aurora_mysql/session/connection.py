@@ -18,17 +18,20 @@ import time
 from collections.abc import Coroutine
 from enum import IntEnum
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from aurora_mysql import MYSQL_VERSION
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.network.site import is_from_here
 from aurora_mysql.redo.direct_write import write_through
 from aurora_mysql.session import packets
 from aurora_mysql.session.auth import new_scramble
+from aurora_mysql.session.carried_session import RESUME, packed, resume
 from aurora_mysql.session.client_packets import is_tls_request
 from aurora_mysql.session.constants import CLIENT_SSL, MAX_FRAME, SERVER_CAPABILITIES
 from aurora_mysql.session.eager import run_eagerly
 from aurora_mysql.session.login import log_in
+from aurora_mysql.session.relay import Relay
 from aurora_mysql.session.tls import TlsChannel
 from aurora_mysql.session.wire import frames
 
@@ -49,17 +52,26 @@ class Phase(IntEnum):
     CLOSED = 3
 
 
+class Passed(NamedTuple):
+    """Of a client that another machine has passed on: its address, whether that is the machine's own, and the address
+    on this machine that leads where it wants to be."""
+
+    peer_host: str
+    is_of_cluster: bool
+    door: tuple[str, int]
+
+
 class Connection(asyncio.Protocol):
     """A client connection. All methods run on the event loop."""
 
-    def __init__(self, server: SqlServer) -> None:
+    def __init__(self, server: SqlServer, passed: Passed | None = None) -> None:
         self.server = server
         self.loop = server.loop
         self.connection_id = server.services.processes.next_id()
         self.phase = Phase.GREETED
         self.handler: CommandHandler | None = None
         self.scramble = b""
-        self.peer_host = ""
+        self.peer_host, self._passed = "", passed
         self.opened_s = self.idle_since_s = self.loop.time()
         self.write_paused_since_s: float | None = None
         self.max_packet_bytes = server.settings.max_login_packet_bytes
@@ -87,6 +99,8 @@ class Connection(asyncio.Protocol):
         self._transport.set_write_buffer_limits(high=self.server.settings.write_buffer_bytes)
         peer = transport.get_extra_info("peername")
         self.peer_host = peer[0] if isinstance(peer, tuple) and peer else ""
+        if self._passed is not None:
+            self.peer_host = self._passed.peer_host
         sock = transport.get_extra_info("socket")
         if sock is not None:
             self._descriptor = sock.fileno()
@@ -271,7 +285,7 @@ class Connection(asyncio.Protocol):
                 self.data_received(rest)
             return
         self.phase = Phase.LOGIN
-        self.start_eagerly(log_in(self, payload))
+        self.start_eagerly((resume if payload.startswith(RESUME) else log_in)(self, payload))
         if not self.busy:
             self.command_done()
 
@@ -378,6 +392,8 @@ class Connection(asyncio.Protocol):
             self._end_session()
         elif self.phase != Phase.COMMAND or (handler is not None and handler.ctx.killed):
             self.close()  # a login that did not end in a session, or a killed session
+        elif self.server.carries:
+            self.loop.call_soon(self.server.session_rests, self)
 
     # --- writing ---
 
@@ -446,6 +462,30 @@ class Connection(asyncio.Protocol):
         return self.write_paused_since_s is not None
 
     # --- the end ---
+
+    @property
+    def is_of_cluster(self) -> bool:
+        """Whether it comes from one of the cluster's own machines."""
+        if self._passed is not None:
+            return self._passed.is_of_cluster
+        return self._transport is not None and is_from_here(self._transport)
+
+    @property
+    def is_idle(self) -> bool:
+        """Nothing of a command has come, and nothing of an answer waits."""
+        return not (self.busy or self._buffer or self._parts or self._held or self.write_paused)
+
+    def carry_over(self) -> Coroutine[Any, Any, None] | None:
+        """Let an idle session go on in another instance: here it ends, and what is returned passes its bytes on. None,
+        and nothing happens, when it can't."""
+        session = None if self.handler is None else packed(self.handler)
+        if session is None or self._transport is None:
+            return None
+        transport, self._transport = self._transport, None
+        door = transport.get_extra_info("sockname")[:2] if self._passed is None else self._passed.door
+        relay = Relay(transport, self._tls)
+        self.close()
+        return relay.run(door, self.server.settings.cluster_token, session)
 
     def close(self, error: MySQLError | None = None) -> None:
         """Tell the client `error`, if given, and close. Nothing is read or written after this."""

@@ -128,3 +128,7 @@ PARAMETER_DEFINITION = column_definition(
 
 def prepare_ok(statement_id: int, columns: int, params: int, warnings: int) -> bytes:
     return struct.pack("<BIHHBH", 0, statement_id, columns, params, 0, min(warnings, 0xFFFF))
+
+
+#: An OK that tells nothing.
+PLAIN_OK = bytes(7)

@@ -84,6 +84,9 @@ class SqlServer:
         self._room_for = self._fitting = 0
         self._evicted = 0
         self._draining = False
+        #: Not None: sessions are not closed by :meth:`drain`, but carried over by these.
+        self.relays: list[asyncio.Task[None]] | None = None
+        self.carries = False
         self._sweeper: asyncio.TimerHandle | None = None
 
     # --- listeners ---
@@ -255,20 +258,20 @@ class SqlServer:
     async def drain(self, timeout_s: float) -> None:
         """Stop: no new clients; idle sessions close at once, others at the end of their transaction or statement, all
         of them after `timeout_s`. Returns when every session has ended."""
-        self._draining = True
+        self._draining, self.carries = True, self.relays is not None
         for host, port in list(self._listeners):
             await self.remove_listener(host, port)
-        for connection in list(self._half_open):
+        for connection in () if self.carries else list(self._half_open):
             connection.disconnect(mysql_error(1053))
         deadline_s = self.loop.time() + timeout_s
-        while self._sessions:
+        while self._sessions or self._half_open:
             for connection in list(self._sessions.values()):
                 handler = connection.handler
                 if not connection.busy and handler is not None:
                     in_transaction = self.executor.status_flags(handler.ctx) & STATUS_IN_TRANS
                     if not in_transaction:
-                        connection.disconnect(mysql_error(1053))
-            if not self._sessions or self.loop.time() >= deadline_s:
+                        self._send_away(connection)
+            if not (self._sessions or self._half_open) or self.loop.time() >= deadline_s:
                 break
             await asyncio.sleep(0.02)
         self.close_sessions(error=mysql_error(1053))
@@ -276,6 +279,21 @@ class SqlServer:
         if self._sweeper is not None:
             self._sweeper.cancel()
             self._sweeper = None
+
+    def session_rests(self, connection: Connection) -> None:
+        """Its command has ended while sessions are carried over. A busy client would never be found between two."""
+        handler = connection.handler
+        if handler is not None and not self.executor.status_flags(handler.ctx) & STATUS_IN_TRANS:
+            self._send_away(connection)
+
+    def _send_away(self, connection: Connection) -> None:
+        if self.relays is None:
+            connection.disconnect(mysql_error(1053))
+        elif connection.is_idle:
+            if (relay := connection.carry_over()) is None:
+                connection.disconnect(mysql_error(1053))
+            else:
+                self.relays.append(self.loop.create_task(relay))
 
     async def _sessions_ended(self, timeout_s: float) -> None:
         """Interrupted statements need a moment to notice; their sessions roll back after that."""

@@ -27,6 +27,8 @@ class SessionSettings:
     tls_cert: Path | None = None
     tls_key: Path | None = None
     tls_ca: Path | None = None
+    #: With which an instance of the release before brings its sessions; empty: none can.
+    cluster_token: str = field(default="", repr=False)
     require_secure_transport: bool = False
     default_authentication_plugin: str = "caching_sha2_password"
     max_connections: int = 1000

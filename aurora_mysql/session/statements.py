@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session import constants as c
@@ -73,6 +73,23 @@ class PreparedStatements:
         """Forget all of them."""
         self._server.prepared_count -= len(self._statements)
         self._statements.clear()
+
+    def as_carried(self) -> list[Any] | None:
+        """The last number, and each statement's with its text and types; None while one has more than that."""
+        found = self._statements.items()
+        if any(one.long_data or one.error is not None or one.cursor is not None for _, one in found):
+            return None
+        return [
+            self._last_id,
+            [[number, one.sql, None if one.types is None else list(one.types)] for number, one in found],
+        ]
+
+    def take_over(self, number: int, prepared: Prepared, sql: str, types: Sequence[int] | None) -> None:
+        self._statements[number] = Statement(prepared, sql, prepared.param_count, types)
+        self._server.prepared_count += 1
+
+    def count_from(self, last_id: int) -> None:
+        self._last_id = last_id
 
     def _get(self, reader: Reader, command: str) -> tuple[int, Statement]:
         number = reader.uint(4)

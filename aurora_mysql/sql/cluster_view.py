@@ -25,6 +25,15 @@ class ReplicaStatus:
     last_update_us: int
 
 
+@dataclass(frozen=True, slots=True)
+class RegionalStatus:
+    """An instance of a cluster that has several regions. `lsn` is what it has; of the writer, what is durable."""
+
+    status: ReplicaStatus
+    region: str
+    lsn: int
+
+
 class ClusterView(Protocol):
     server_id: str
     cluster_id: str
@@ -36,6 +45,10 @@ class ClusterView(Protocol):
 
     def replica_host_status(self) -> Sequence[ReplicaStatus]:
         """Exactly one writer row; rows of removed instances are gone."""
+        ...
+
+    def regional_status(self) -> Sequence[RegionalStatus]:
+        """The rows of :meth:`replica_host_status`, the writer's first; none in a cluster of one region."""
         ...
 
     def status_counters(self) -> Mapping[str, Any]:

@@ -97,6 +97,11 @@ def test_what_can_not_be_loaded_is_told(tmp_path: Path) -> None:
     run(work, "tests.support.there_is_no_such_module")
 
 
+def _has_answered(forks: ForkServer) -> bool:
+    """After a fork it sleeps only to wait for the next request."""
+    return Path(f"/proc/{forks._process.pid}/stat").read_text().rpartition(")")[2].split()[0] == "S"
+
+
 @pytest.mark.parametrize("closed", [False, True])
 def test_who_is_not_waited_for_any_more_is_ended(tmp_path: Path, closed: bool) -> None:
     async def work(forks: ForkServer) -> None:
@@ -108,7 +113,7 @@ def test_who_is_not_waited_for_any_more_is_ended(tmp_path: Path, closed: bool) -
                 starting.cancel()
                 with pytest.raises(asyncio.CancelledError):
                     await starting
-            while not _writers_of(tmp_path / "unwanted"):
+            while not (_writers_of(tmp_path / "unwanted") and _has_answered(forks)):
                 time.sleep(0.01)  # not asyncio's: the answer comes, and nobody reads it yet
             if closed:
                 forks.close()

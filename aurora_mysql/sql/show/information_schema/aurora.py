@@ -9,7 +9,7 @@ from aurora_mysql.catalog.convert_text import zone_named
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.instance_services import InstanceServices
-from aurora_mysql.sql.show.virtual import VirtualRelation, big, columns_of, double, empty, moment, text
+from aurora_mysql.sql.show.virtual import VirtualRelation, big, columns_of, double, moment, text
 
 
 def session_zone(ctx: SessionContext) -> dt.tzinfo:
@@ -26,20 +26,37 @@ def _replica_host_status(ctx: SessionContext, services: InstanceServices) -> lis
     return rows
 
 
+def _region_status(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+    """A region is as far as its best instance. The writer's has a lag of -1, as in Aurora."""
+    rows: dict[str, tuple[Any, ...]] = {}
+    for one in sorted(services.cluster.regional_status(), key=lambda one: one.status.lag_ms):
+        lag_ms = one.status.lag_ms or -1.0
+        measured = dt.datetime.fromtimestamp(one.status.last_update_us / 1e6, session_zone(ctx)).replace(tzinfo=None)
+        rows.setdefault(one.region, (one.region, one.lsn, lag_ms, lag_ms, measured, None))
+    return list(rows.values())
+
+
+def _instance_status(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+    return [
+        (one.status.server_id, one.status.session_id, one.region, one.lsn, one.lsn, None, None, one.status.lag_ms)
+        for one in services.cluster.regional_status()
+    ]
+
+
 RELATIONS: dict[str, VirtualRelation] = {
     "replica_host_status": VirtualRelation(
         columns_of(("SERVER_ID", text(100)), ("SESSION_ID", text(100)), ("IS_CURRENT", ColumnType("tinyint")),
                    ("CPU", double()), ("REPLICA_LAG_IN_MILLISECONDS", double()), ("LAST_UPDATE_TIMESTAMP", moment(6))),
         _replica_host_status,
     ),
-    "aurora_global_db_status": empty(
+    "aurora_global_db_status": VirtualRelation(columns_of(
         ("AWS_REGION", text(100)), ("HIGHEST_LSN_WRITTEN", big()), ("DURABILITY_LAG_IN_MILLISECONDS", double()),
         ("RPO_LAG_IN_MILLISECONDS", double()), ("LAST_LAG_CALCULATION_TIMESTAMP", moment(6)),
-        ("OLDEST_READ_VIEW_TRX_ID", big()),
+        ("OLDEST_READ_VIEW_TRX_ID", big())), _region_status,
     ),
-    "aurora_global_db_instance_status": empty(
+    "aurora_global_db_instance_status": VirtualRelation(columns_of(
         ("SERVER_ID", text(100)), ("SESSION_ID", text(100)), ("AWS_REGION", text(100)), ("DURABLE_LSN", big()),
         ("HIGHEST_LSN_RCVD", big()), ("OLDEST_READ_VIEW_TRX_ID", big()), ("OLDEST_READ_VIEW_LSN", big()),
-        ("VISIBILITY_LAG_IN_MSEC", double()),
+        ("VISIBILITY_LAG_IN_MSEC", double())), _instance_status,
     ),
 }  # fmt: skip

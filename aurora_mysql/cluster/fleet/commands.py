@@ -1,0 +1,99 @@
+"""`aurora-mysql machine` and `aurora-mysql region`."""
+
+from __future__ import annotations
+
+import argparse
+import dataclasses
+import time
+from collections.abc import Callable
+from typing import Any
+
+from aurora_mysql.backup.times import format_instant
+from aurora_mysql.cluster.actions import add_action
+from aurora_mysql.cluster.config_text import amount
+from aurora_mysql.cluster.control import ControlError
+from aurora_mysql.cluster.fleet.joining import Newcomer
+from aurora_mysql.cluster.status_text import machine_lines
+from aurora_mysql.errors import ConfigError
+
+_POLL_S = 0.3
+_DETACH_S = 3600.0
+
+
+def add_newcomer_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--address", default="", metavar="IP", help="where the other machines reach this one")
+    parser.add_argument("--name", default="", help="of this machine (default: machine-1, machine-2, ...)")
+    parser.add_argument("--zone", default="", help="az-a, az-b or az-c (default: the one with the fewest machines)")
+    parser.add_argument("--region", default="", help="of this machine (default: the writer's)")
+
+
+def newcomer_of(options: argparse.Namespace) -> Newcomer:
+    return Newcomer(options.address, options.name, options.zone, options.region)
+
+
+class FleetCommands:
+    """`ask` sends a request to the supervisor of the data directory that the options name."""
+
+    def __init__(self, ask: Callable[..., Any]) -> None:
+        self._ask = ask
+
+    def add_to(self, command: Callable[..., argparse.ArgumentParser]) -> None:
+        machine = command("machine", None, "Add, remove and list the cluster's machines.")
+        actions = machine.add_subparsers(required=True, metavar="ACTION")
+        text = "Print the command with which further machines join. The first time, say this machine's --address."
+        add = add_action(actions, "add", text, self._add)
+        add_newcomer_options(add)
+        add.add_argument("--valid", default="1h", metavar="TIME", help="how long its token lasts (default: 1h)")
+        remove = add_action(actions, "remove", "Move what a machine keeps to the others, and let it go.", self._remove)
+        remove.add_argument("name", metavar="NAME", help="it need not answer")
+        add_action(actions, "list", "Show the machines.", self._list)
+        region = command("region", None, "Move the writer to another region.")
+        actions = region.add_subparsers(required=True, metavar="ACTION")
+        switch = add_action(actions, "switch", "Move volume and writer to REGION; nothing is lost.", self._switch)
+        switch.add_argument("name", metavar="REGION")
+        text = "The writer's region is gone: go on in this machine's, with what has arrived here."
+        add_action(actions, "promote", text, self._promote)
+
+    def _add(self, options: argparse.Namespace) -> int:
+        valid_s = amount(options.valid, "s")
+        if not valid_s:
+            raise ConfigError(f'--valid is {options.valid!r}; it must be a time such as "10m" or "1d"')
+        self._ask(options, "found", **dataclasses.asdict(newcomer_of(options)))
+        print(f"aurora-mysql start --join {self._ask(options, 'invite', valid_s=valid_s)['token']}")
+        return 0
+
+    def _list(self, options: argparse.Namespace) -> int:
+        print(*machine_lines(self._ask(options, "machines")), sep="\n")
+        return 0
+
+    def _remove(self, options: argparse.Namespace) -> int:
+        if self._ask(options, "machines")["own"] == options.name:
+            raise ControlError(f"this is {options.name}: remove it from another machine")
+        self._ask(options, "machine_remove", name=options.name)
+        print(f"{options.name} is handing over what it keeps", flush=True)
+        self._wait(options, lambda found: all(row["name"] != options.name for row in found["list"]))
+        print(f"{options.name} is removed; its data directory is no longer needed")
+        return 0
+
+    def _switch(self, options: argparse.Namespace) -> int:
+        self._ask(options, "region_switch", region=options.name)
+        print(f"the volume is moving to region {options.name}; writes go on", flush=True)
+        self._wait(options, lambda found: found["region"] == options.name and found["settled"])
+        print(f"region {options.name} has the writer")
+        return 0
+
+    def _promote(self, options: argparse.Namespace) -> int:
+        answer = self._ask(options, "region_promote", timeout_s=_DETACH_S)
+        print(
+            f"region {answer['region']} goes on from LSN {answer['lsn']}, committed {format_instant(answer['time_us'])}"
+        )
+        known = f", at least {answer['missed']} records" if answer["missed"] else ""
+        print(f"lost: whatever was committed after {format_instant(answer['level_us'])}{known}", flush=True)
+        self._wait(options, lambda found: found["region"] == answer["region"] and found["settled"])
+        print(f"region {answer['region']} has the writer")
+        return 0
+
+    def _wait(self, options: argparse.Namespace, done: Callable[[dict[str, Any]], bool]) -> None:
+        """The cluster goes on with it when this command is interrupted."""
+        while not done(self._ask(options, "machines")):
+            time.sleep(_POLL_S)

@@ -1,0 +1,84 @@
+"""Where the cluster's etcd is: the one that the configuration names, or one that its own machines run.
+
+Their own holds nothing that the machines don't know, too. So when zones change hands it is made anew, not changed.
+"""
+
+from __future__ import annotations
+
+import shutil
+import ssl
+
+from aurora_mysql.cluster.config import ClusterConfig
+from aurora_mysql.cluster.fleet.agreement import Agreement
+from aurora_mysql.errors import ConfigError
+from aurora_mysql.network.roster import ZONES, Machine, Roster
+from aurora_mysql.network.site import Site
+
+
+def check_etcd(config: ClusterConfig) -> None:
+    """Raises ConfigError when this machine would have to run etcd, and has none."""
+    if not config.etcd and shutil.which("etcd") is None:
+        raise ConfigError(
+            "several machines need etcd: install it (Debian: apt-get install etcd-server), or name yours in"
+            " [machines] etcd"
+        )
+
+
+def voters(roster: Roster) -> list[Machine]:
+    """Three, or one: two would only be twice as likely to fail."""
+    keepers = roster.keepers()
+    return keepers if len(keepers) == len(ZONES) else [one for one in keepers if roster.is_majority([one.name])]
+
+
+def agreement_of(config: ClusterConfig, site: Site, cluster_id: str) -> Agreement:
+    if not config.etcd:
+        nearest = sorted(voters(site.roster), key=lambda machine: machine.name != site.name)
+        return Agreement(cluster_id, [_url(machine, machine.etcd_ports[0]) for machine in nearest], site.as_client)
+    tls = ssl.create_default_context(cafile=config.etcd_ca or None)
+    if config.etcd_cert:
+        tls.load_cert_chain(config.etcd_cert, config.etcd_key or None)
+    return Agreement(cluster_id, [url.strip() for url in config.etcd.split(",")], tls)
+
+
+def member_command(site: Site, cluster_id: str) -> list[str] | None:
+    """What this machine runs; None when it is no voter."""
+    roster, own = site.roster, site.own
+    members = voters(roster)
+    if own.name not in [machine.name for machine in members]:
+        return None
+    name = f"etcd-{roster.version[0]}-{roster.moves}"
+    for_clients, for_peers = (_url(own, port) for port in own.etcd_ports)
+    settings = {
+        "name": own.name,
+        "data-dir": site.directory / name,
+        "initial-cluster-token": f"{cluster_id}-{name}",
+        "initial-cluster": ",".join(f"{one.name}={_url(one, one.etcd_ports[1])}" for one in members),
+        "listen-client-urls": for_clients,
+        "advertise-client-urls": for_clients,
+        "listen-peer-urls": for_peers,
+        "initial-advertise-peer-urls": for_peers,
+        "heartbeat-interval": 50,
+        "election-timeout": 500,
+        "pre-vote": "true",
+        "auto-compaction-retention": 1,
+        "enable-grpc-gateway": "true",
+        "logger": "zap",
+        "log-level": "error",
+    }
+    for side in ("", "peer-"):
+        settings[f"{side}client-cert-auth"] = "true"
+        for setting, file in (("cert", "own.pem"), ("key", "own.key"), ("trusted-ca", "authority.pem")):
+            settings[f"{side}{setting}-file"] = site.directory / file
+    return ["etcd", *(f"--{setting}={value}" for setting, value in settings.items())]
+
+
+def remove_earlier(site: Site) -> None:
+    """The files of the etcds before the present one."""
+    roster = site.roster
+    for path in site.directory.glob("etcd-*"):
+        if path.name != f"etcd-{roster.version[0]}-{roster.moves}":
+            shutil.rmtree(path)
+
+
+def _url(machine: Machine, port: int) -> str:
+    return f"https://[{machine.address}]:{port}" if ":" in machine.address else f"https://{machine.address}:{port}"

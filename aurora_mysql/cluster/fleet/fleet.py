@@ -1,0 +1,324 @@
+"""A supervisor among others: it keeps its machine's helpers, hears the other machines, and claims the writer's role
+when that is vacant (election.py). Everything happens on its loop."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import json
+import logging
+import math
+import time
+from typing import TYPE_CHECKING, Any
+
+import aurora_mysql
+from aurora_mysql import own_process
+from aurora_mysql.cluster.control import ControlClient, ControlError, UnansweredError
+from aurora_mysql.cluster.fleet import election, etcd
+from aurora_mysql.cluster.fleet.agreement import Agreement, NoAgreementError
+from aurora_mysql.cluster.fleet.duties import Duties
+from aurora_mysql.cluster.fleet.election import View, Writer
+from aurora_mysql.cluster.fleet.gateway import GATEWAY_CONTROL, Routes
+from aurora_mysql.cluster.fleet.helpers import ETCD, GATEWAY, HELPERS, STORAGE, Helper
+from aurora_mysql.cluster.fleet.peers import Peer
+from aurora_mysql.cluster.fleet.reports import Claim, Report
+from aurora_mysql.cluster.fleet.requests import FleetRequests
+from aurora_mysql.cluster.fleet.stewardship import Steward
+from aurora_mysql.durable_files import write_durably
+from aurora_mysql.errors import StorageError
+from aurora_mysql.network.roster import Roster
+from aurora_mysql.storage.layout import default_layout
+from aurora_mysql.storage.membership import place_from_json
+from aurora_mysql.storage.reach import reach_of
+from aurora_mysql.storage.whereabouts import WhereaboutsFile
+
+if TYPE_CHECKING:
+    from aurora_mysql.cluster.supervisor import Supervisor
+
+log = logging.getLogger(__name__)
+
+_TICK_S = 0.1
+#: Lag is measured around it; the times of commits, by which the past is found, are not.
+_MOST_CLOCK_OFFSET_S = 0.5
+_HELPER_MODULE = "aurora_mysql.cluster.fleet.helper_main"
+
+
+class Fleet:
+    """
+    Attributes:
+        writer: where it is, as far as this machine can reach it.
+        holding: this machine is making a writer, or handing the role on.
+        redo_port: where this machine's readers get the redo of a writer that is elsewhere.
+        succeeding: the roster of a volume that was made anew, until this machine has taken it.
+        is_removed: the others go on without this machine.
+    """
+
+    def __init__(self, supervisor: Supervisor) -> None:
+        self._supervisor, self._directory = supervisor, supervisor.directory
+        self.reach = reach_of(self._directory.root)
+        self.site = self.reach.site
+        self.peers: dict[str, Peer] = {}
+        self.writer: Writer | None = None
+        self.holding = False
+        self.redo_port = 0
+        self.succeeding: Roster | None = None
+        self._claim_path = self.site.directory / "claim.json"
+        self.claim = Claim(1, self.site.roster.founder)
+        if self._claim_path.exists():
+            self.claim = Claim(*json.loads(self._claim_path.read_text()))
+        self._claimed_s, self._vacant_since_s = time.monotonic(), math.inf
+        self._helpers = {name: Helper(name, self._directory) for name in HELPERS}
+        self._peer_of: dict[str, str] = {}
+        self._agreement: tuple[tuple[int, int], Agreement] | None = None
+        self._gateway: ControlClient | None = None
+        self._routed: Routes | None = None
+        self._places: tuple[Any, ...] = ()
+        self._told: set[str] = set()
+        self.is_removed = False
+        self._looked_s = self._awake_since_s = time.monotonic()
+        self.steward, self.duties = Steward(supervisor, self), Duties(supervisor, self)
+        self.requests = FleetRequests(supervisor, self)
+        self._task = asyncio.create_task(self._run(), name="fleet")
+
+    async def close(self, *, with_helpers: bool) -> None:
+        self._task.cancel()
+        for peer in self.peers.values():
+            peer.close()
+        self._drop_gateway()
+        for helper in self._helpers.values() if with_helpers else ():
+            await helper.end()
+
+    async def end_helper(self, name: str) -> None:
+        """It is started anew."""
+        await self._helpers[name].end()
+
+    async def _run(self) -> None:
+        while True:
+            try:
+                await self._keep_helpers()
+                self._keep_peers()
+                self._watch_clocks()
+                self.knows_enough()
+            except (OSError, StorageError) as error:
+                self._complain("machine", logging.ERROR, "this machine can't be looked after: %s", error)
+            except Exception:
+                log.exception("looking after this machine has failed")
+            await asyncio.sleep(_TICK_S)
+
+    async def _keep_helpers(self) -> None:
+        for name in (STORAGE, GATEWAY):
+            await self._helpers[name].keep(
+                own_process.command(_HELPER_MODULE, name, f"--data-dir={self._directory.root}")
+            )
+        supervisor = self._supervisor
+        command = None if supervisor.config.etcd else etcd.member_command(self.site, supervisor.state.cluster_id)
+        if await self._helpers[ETCD].keep(command):
+            await asyncio.to_thread(etcd.remove_earlier, self.site)
+
+    def _keep_peers(self) -> None:
+        others = {machine.name: machine for machine in self.site.roster.machines if machine.name != self.site.name}
+        for name in list(self.peers):
+            if name not in others or others[name].certificate != self._peer_of[name]:
+                self.peers.pop(name).close()
+        for name in others.keys() - self.peers.keys():
+            self.peers[name] = Peer(self.site, others[name], self._directory.token(), self._heard)
+            self._peer_of[name] = others[name].certificate
+
+    def _watch_clocks(self) -> None:
+        for name in self.peers:
+            link = self.reach.socket_link(name)
+            if abs(link.clock_offset_s) - link.clock_doubt_s > _MOST_CLOCK_OFFSET_S:
+                text = "the clock of %s differs from this machine's by %+.1f s: let both follow NTP"
+                self._complain(f"clock {name}", logging.WARNING, text, name, link.clock_offset_s)
+            else:
+                self._told.discard(f"clock {name}")
+
+    def _complain(self, about: str, level: int, text: str, *arguments: object) -> None:
+        """Once, until it is over."""
+        if about not in self._told:
+            self._told.add(about)
+            log.log(level, text, *arguments)
+
+    # -- what the machines know -----------------------------------------------------------------------------------
+
+    def knows_enough(self) -> bool:
+        """Whether silence means something. After its start, or a pause, this process has heard of nobody yet."""
+        now_s = time.monotonic()
+        if now_s - self._looked_s > election.SILENCE_S:
+            self._awake_since_s = now_s
+        self._looked_s = now_s
+        others = len(self.site.roster.machines) - 1
+        heard = sum(peer.report is not None for peer in self.peers.values())
+        return heard == others or now_s - self._awake_since_s > election.SILENCE_S
+
+    def report(self) -> Report:
+        supervisor = self._supervisor
+        members, writer = supervisor.members.values(), supervisor.writer()
+        last = supervisor.members.get(supervisor.state.last_writer)
+        may_write = writer is not None or self.holding or (last is not None and last.is_unknown)
+        return Report(
+            self.site.roster.version,
+            self.claim,
+            may_write and self.claim.machine == self.site.name,
+            supervisor.epoch,
+            writer.id if writer is not None and writer.epoch == supervisor.epoch else "",
+            tuple(m.candidate() for m in members if m.available and m.listens and not m.is_writer),
+            tuple({**m.status(), "endpoint": f"{m.spec.host}:{m.spec.port}"} for m in members),
+            () if writer is None else tuple(writer.beat.get("places", ())),
+            -1 if writer is None else writer.beat.get("placed", -1),
+            aurora_mysql.__version__,
+        )
+
+    def view(self) -> View:
+        roster = self.site.roster
+        heard = {name: peer.report for name, peer in self.peers.items()}
+        # What is said of another volume is of no use here.
+        reports = {name: one for name, one in heard.items() if one and one.version[0] == roster.version[0]}
+        links = {machine.name: self.reach.socket_link(machine.name) for machine in roster.machines}
+        unheard_s = {name: link.unheard_s for name, link in links.items() if link.answers}
+        reports[self.site.name] = self.report()
+        return View(self.site.name, roster, reports, unheard_s, self.claim, time.monotonic() - self._claimed_s)
+
+    def _heard(self, roster: Roster | None) -> None:
+        own = self.site.roster
+        if roster is not None and roster.version > own.version:
+            if roster.knows(self.site.own.certificate) is None:
+                self.is_removed = True
+                self.site.note_removal()
+            elif roster.version[0] != own.version[0]:
+                self.succeeding = roster
+            else:
+                self.site.save(self.site.name, roster)
+        view = self.view()
+        for report in view.reports.values():
+            self.learn(report.claim)
+            self._supervisor.epoch = max(self._supervisor.epoch, report.epoch)
+        before, self.writer = self.writer, election.current_writer(view, self.writer)
+        if self.writer != before:
+            self._supervisor.look_again()
+        if self.writer is not None and self.writer.machine != view.own and self.writer.machine in view.reports:
+            self._note_places(view.reports[self.writer.machine].places)
+
+    def _note_places(self, places: tuple[Any, ...]) -> None:
+        """So that this machine finds the copies, when those that it knew are gone."""
+        if places and places != self._places:
+            self._places = places
+            try:
+                WhereaboutsFile(default_layout(self._directory.root)).remember(map(place_from_json, places))
+            except StorageError as error:
+                log.warning("%s", error)
+
+    def learn(self, claim: Claim) -> None:
+        if claim > self.claim:
+            self.claim, self._claimed_s = claim, time.monotonic()
+            try:
+                write_durably(self._claim_path, json.dumps([claim.term, claim.machine]).encode())
+            except OSError as error:
+                log.warning("the claim can't be noted; the others know it: %s", error)
+
+    # -- the writer's role ----------------------------------------------------------------------------------------
+
+    async def takes_over(self) -> bool:
+        """Whether this machine, which has no writer, is to promote one now; it is `holding` then."""
+        view, now_s = self.view(), time.monotonic()
+        if not election.is_vacant(view):
+            self._vacant_since_s = math.inf
+            return False
+        self._vacant_since_s = min(self._vacant_since_s, now_s)
+        return election.takes_over(view, now_s - self._vacant_since_s) and await self.claims()
+
+    async def claims(self) -> bool:
+        """Ask for the next term. Without etcd only the machine that has the last one goes on."""
+        wanted = Claim(self.claim.term + 1, self.site.name)
+        try:
+            given = await asyncio.to_thread(self.agreement().claim, wanted)
+            self._told.discard("etcd")
+        except NoAgreementError as error:
+            self._complain("etcd", logging.WARNING, "the writer can't move to another machine now: %s", error)
+            given = self.claim
+        self.learn(given)
+        self.holding = self.claim.machine == self.site.name
+        return self.holding
+
+    def agreement(self) -> Agreement:
+        roster, supervisor = self.site.roster, self._supervisor
+        which = roster.version[0], roster.moves
+        if self._agreement is None or self._agreement[0] != which:
+            self._agreement = which, etcd.agreement_of(supervisor.config, self.site, supervisor.state.cluster_id)
+        return self._agreement[1]
+
+    # -- clients and readers --------------------------------------------------------------------------------------
+
+    def routes(self) -> Routes:
+        view = self.view()
+        writer = self.writer = election.current_writer(view, self.writer)
+        readers = election.nearest_readers(view) or ([] if writer is None else [(writer.machine, writer.instance)])
+        members = self._supervisor.members.values()
+        return Routes(
+            {m.id: [m.beat.get("passed_port", 0), m.beat.get("stream_port", 0)] for m in members},
+            None if writer is None or writer.machine == view.own else list(dataclasses.astuple(writer)),
+            [list(reader) for reader in readers if reader[0] != view.own],
+            [name for name in self.peers if view.is_lost(name)],
+            [name for name in self.peers if name not in view.reports and writer is not None and name != writer.machine],
+        )
+
+    async def route(self, routes: Routes) -> bool:
+        """Tell the gateway, unless it knows; True when it does as told."""
+        if self._gateway is not None and self._gateway.is_closed:
+            self._drop_gateway()
+        if routes == self._routed:
+            return True
+        try:
+            if self._gateway is None:
+                found = self._directory.announced(GATEWAY_CONTROL)
+                if found is None:
+                    return False
+                self._gateway = await ControlClient.connect(found["control_port"], self._directory.token())
+            answer = await self._gateway.call("route", timeout_s=2 * _TICK_S, **dataclasses.asdict(routes))
+        except ControlError as error:
+            log.debug("the gateway does not answer: %s", error)
+            self._routed = None
+            return False
+        self.redo_port, self._routed = answer["redo_port"], routes if answer["listens"] else None
+        return self._routed is not None
+
+    @property
+    def is_routed(self) -> bool:
+        return self._routed is not None and self._gateway is not None and not self._gateway.is_closed
+
+    async def retire_gateway(self) -> None:
+        """It keeps the clients that it has, and another one takes its place."""
+        if self._gateway is not None:
+            with contextlib.suppress(UnansweredError):  # it has closed this connection, too
+                await self._gateway.call("retire")
+            self._helpers[GATEWAY].abandon()
+        self._drop_gateway()
+
+    def _drop_gateway(self) -> None:
+        if self._gateway is not None:
+            self._gateway.close()
+        self._gateway = self._routed = None
+
+    def assignment(self, routes: Routes) -> dict[str, Any]:
+        """What every instance is told: who the others are, and where a writer that is elsewhere gives its redo."""
+        writer, regions = None, self.regions()
+        if routes.writer is not None:
+            writer = dict(zip(("machine", "id", "epoch"), routes.writer, strict=True), stream_port=self.redo_port)
+        return {"writer": writer, "instances": list(regions), "regions": regions}
+
+    def other_readers(self) -> dict[str, str]:
+        """The machines of the readers elsewhere that could take over."""
+        view = self.view()
+        home = [one.name for one in view.roster.home() if one.name in view.reports and one.name != view.own]
+        return {one.id: name for name in home for one in view.reports[name].candidates}
+
+    def best_reader(self) -> str | None:
+        best = election.best_candidate(self.view())
+        return None if best is None else best[1]
+
+    def regions(self) -> dict[str, str]:
+        """Of every instance of the cluster, as far as it was heard of."""
+        reports = {name: peer.last for name, peer in self.peers.items()} | {self.site.name: self.report()}
+        found = ((reports.get(machine.name), machine.region) for machine in self.site.roster.machines)
+        return {item["id"]: region for report, region in found if report is not None for item in report.instances}

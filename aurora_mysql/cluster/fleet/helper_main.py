@@ -1,0 +1,61 @@
+"""What the processes of a machine's storage service and of its gateway run."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import logging
+import sys
+from pathlib import Path
+
+import uvloop
+from setproctitle import setproctitle
+
+from aurora_mysql.cluster.config import ClusterConfig
+from aurora_mysql.cluster.data_dir import DataDir
+from aurora_mysql.cluster.fleet.gateway import Gateway
+from aurora_mysql.cluster.fleet.helpers import GATEWAY, STORAGE
+from aurora_mysql.cluster.log_file import LogFile
+from aurora_mysql.cluster.logs import set_up_logging
+from aurora_mysql.errors import AuroraError
+from aurora_mysql.network.site import Site
+from aurora_mysql.private_files import keep_files_private
+from aurora_mysql.storage.disk import LOCAL_DISK
+from aurora_mysql.storage.remote.copy_service import CopyService
+from aurora_mysql.storage.remote.service import StorageConversation
+from aurora_mysql.storage.remote.sockets import LineServer
+from aurora_mysql.storage.runtime import THREADS
+
+log = logging.getLogger("aurora_mysql.cluster.fleet.helper_main")
+
+#: A thread that checks a copy keeps one that appends waiting for this long.
+_SWITCH_INTERVAL_S = 0.0005
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("name", choices=(STORAGE, GATEWAY))
+    parser.add_argument("--data-dir", type=Path, required=True)
+    options = parser.parse_args()
+    directory = DataDir(options.data_dir)
+    setproctitle(f"aurora-mysql --data-dir {directory.root} {options.name}")
+    config = ClusterConfig.from_json(json.loads((directory.run / "config.json").read_text()))
+    log_file = LogFile(directory.log(options.name), sys.stderr, (1, 2), most_bytes=config.log_bytes)
+    set_up_logging(options.name, config.log_level, log_file)
+    site = Site(directory.root)
+    try:
+        if options.name == GATEWAY:
+            uvloop.run(Gateway(directory, config, site).run())
+        else:
+            sys.setswitchinterval(_SWITCH_INTERVAL_S)
+            copies = CopyService(directory.root, LOCAL_DISK, THREADS)
+            LineServer(site, lambda: StorageConversation(directory.root, copies), copies.unheard_s).serve()
+    except (AuroraError, OSError) as error:
+        log.error("%s", error)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    keep_files_private()
+    sys.exit(main())

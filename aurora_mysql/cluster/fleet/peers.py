@@ -1,0 +1,87 @@
+"""The other machines' supervisors, as this one hears and asks them."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import time
+from collections.abc import Callable
+from typing import Any
+
+from aurora_mysql.cluster.control import ControlClient, ControlError
+from aurora_mysql.cluster.fleet.election import SILENCE_S
+from aurora_mysql.cluster.fleet.reports import Report
+from aurora_mysql.cluster.fleet.tunnels import RefusedError, open_tunnel
+from aurora_mysql.network.roster import Machine, Roster
+from aurora_mysql.network.site import Site
+
+log = logging.getLogger(__name__)
+
+_EVERY_S = 0.1
+
+
+class Peer:
+    """One machine, asked for its report until :meth:`close`.
+
+    Args:
+        on_news: called after each report, and with every roster that it sends.
+
+    Attributes:
+        last: the newest report, however old. trouble: why it doesn't answer.
+    """
+
+    def __init__(self, site: Site, machine: Machine, token: str, on_news: Callable[[Roster | None], None]) -> None:
+        self._site, self._machine, self._token, self._on_news = site, machine, token, on_news
+        self._control: ControlClient | None = None
+        self._heard_s = -math.inf
+        self.last: Report | None = None
+        self.trouble = "not heard yet"
+        self._task = asyncio.create_task(self._run(), name=f"peer-{machine.name}")
+
+    @property
+    def report(self) -> Report | None:
+        """None while it is silent."""
+        return self.last if time.monotonic() - self._heard_s < SILENCE_S else None
+
+    async def call(self, op: str, timeout_s: float = 10.0, **args: Any) -> Any:
+        """Raises ControlError; also, at once, when it falls silent."""
+        if self._control is None:
+            raise ControlError(f"{self._machine.name} does not answer: {self.trouble}")
+        return await self._control.call(op, timeout_s=timeout_s, **args)
+
+    def close(self) -> None:
+        self._task.cancel()
+
+    async def _run(self) -> None:
+        while True:
+            try:
+                await self._listen()
+            except (OSError, ControlError, ValueError, KeyError, TypeError) as error:
+                if not self.trouble:
+                    log.warning("%s does not answer: %s", self._machine.name, error)
+                self.trouble = str(error) or "no answer in time"
+                if isinstance(error, RefusedError) and "roster" in error.answer:
+                    self._on_news(Roster.from_json(error.answer["roster"]))
+            except Exception:
+                log.exception("listening to %s has failed", self._machine.name)
+            await asyncio.sleep(_EVERY_S)
+
+    async def _listen(self) -> None:
+        reader, writer = await open_tunnel(self._site, self._machine, "supervisor")
+        writer.write(self._token.encode() + b"\n")
+        control = self._control = ControlClient(reader, writer)
+        try:
+            while True:
+                asked_s = time.monotonic()
+                answer = await control.call("report", timeout_s=SILENCE_S, version=self._site.roster.version)
+                if self.trouble:
+                    log.info("%s answers", self._machine.name)
+                self.last, self._heard_s, self.trouble = Report.from_json(answer), asked_s, ""
+                self._on_news(Roster.from_json(answer["roster"]) if "roster" in answer else None)
+                await asyncio.sleep(_EVERY_S)
+        finally:
+            self._control = None
+            if not writer.is_closing():
+                writer.transport.abort()  # a TLS connection that is closed waits for the other side
+            control.close()

@@ -1,0 +1,58 @@
+"""What a machine's supervisor tells the others, ten times a second."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from aurora_mysql.cluster.failover import Candidate
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Claim:
+    """The right to have the writer: etcd gives each `term` to one machine."""
+
+    term: int = 0
+    machine: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """
+    Attributes:
+        claim: the newest that it knows. holds: that is its own, and it has the writer, or is making one.
+        epoch: the highest that it knows. writer: its instance that is the writer of that epoch, or empty.
+        candidates: its instances that could be promoted.
+        instances: all of them, as `aurora-mysql status` shows them.
+        places: where its writer has the copies. placed: see :class:`~.placement.Placement`.
+    """
+
+    version: tuple[int, int, int]
+    claim: Claim = Claim()
+    holds: bool = False
+    epoch: int = 0
+    writer: str = ""
+    candidates: tuple[Candidate, ...] = ()
+    instances: tuple[Mapping[str, Any], ...] = ()
+    places: tuple[Mapping[str, Any], ...] = ()
+    placed: int = -1
+    release: str = ""
+
+    @property
+    def readers(self) -> list[str]:
+        """Those that serve."""
+        return [item["id"] for item in self.instances if (item["role"], item["state"]) == ("reader", "available")]
+
+    def to_json(self) -> dict[str, Any]:
+        return dataclasses.asdict(self)
+
+    @classmethod
+    def from_json(cls, document: Mapping[str, Any]) -> Report:
+        """What a later release has added is left out."""
+        values = {field.name: document[field.name] for field in dataclasses.fields(cls) if field.name in document}
+        values.update({name: tuple(value) for name, value in values.items() if isinstance(value, list)})
+        values["claim"] = Claim(document["claim"]["term"], document["claim"]["machine"])
+        values["candidates"] = tuple(Candidate(one["id"], one["lsn"], one["tier"]) for one in document["candidates"])
+        return cls(**values)

@@ -1,0 +1,104 @@
+"""An idle session as bytes, so that it can go on in another process: that of the next release (see relay.py).
+
+Who brings one logs in with :data:`RESUME` and the cluster's token instead of a handshake response, is answered OK,
+sends the session, and is answered OK again. It must come from a machine of the cluster.
+"""
+
+from __future__ import annotations
+
+import hmac
+import logging
+from typing import TYPE_CHECKING, Any
+
+import msgpack
+
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.redo.values import pack_value, unpack_value
+from aurora_mysql.session import packets
+from aurora_mysql.session.constants import MAX_FRAME
+from aurora_mysql.sql.context import SessionContext
+
+if TYPE_CHECKING:
+    from aurora_mysql.session.commands import CommandHandler
+    from aurora_mysql.session.connection import Connection
+
+log = logging.getLogger(__name__)
+
+#: No client begins so: it would have no capabilities.
+RESUME = b"\0\0\0\0resume-1 "
+#: Of a context, as they are. One that a release doesn't know is left out.
+_FIELDS = (
+    *("login_user", "login_host", "database", "variables", "user_variables", "autocommit", "next_isolation"),
+    *("next_read_only", "last_insert_id", "row_count", "found_rows", "prepared_sql", "found_rows_flag", "tls"),
+    *("multi_statements", "local_infile", "program_name", "client_library", "connected_at_s"),
+)
+
+
+def packed(handler: CommandHandler) -> bytes | None:
+    """None of a session that has something which only this process can hold for it."""
+    ctx, statements = handler.ctx, handler.statements.as_carried()
+    if ctx.transaction is not None or ctx.temporary or ctx.table_locks or ctx.named_locks or statements is None:
+        return None
+    document = {
+        "context": {name: getattr(ctx, name) for name in _FIELDS},
+        "id": ctx.connection_id,
+        "account": [ctx.user.user, ctx.user.host],
+        "roles": [[list(role) for role in roles] for roles in (ctx.roles, ctx.mandatory_roles)],
+        "client": [handler.connection.peer_host, handler.capabilities, handler.collation_id, handler.password_expired],
+        "statements": statements,
+    }
+    try:
+        data: bytes = msgpack.packb(document, default=pack_value, strict_types=True, unicode_errors="surrogateescape")
+    except (TypeError, OverflowError, UnicodeError):
+        log.info("connection %d has a variable that can't be carried over", ctx.connection_id)
+        return None
+    return data if len(data) < MAX_FRAME else None
+
+
+async def resume(connection: Connection, payload: bytes) -> None:
+    """In the place of a login. Raises MySQLError or ConnectionError, as that does."""
+    from aurora_mysql.session.commands import CommandHandler
+
+    server = connection.server
+    token = server.settings.cluster_token.encode()
+    if not (token and connection.is_of_cluster and hmac.compare_digest(payload.removeprefix(RESUME), token)):
+        raise mysql_error(1043)
+    connection.max_packet_bytes = MAX_FRAME
+    connection.send(packets.PLAIN_OK)
+    session = msgpack.unpackb(await connection.receive(), ext_hook=unpack_value, unicode_errors="surrogateescape")
+    ctx = _context(connection, session)
+    connection.peer_host, capabilities, collation_id, expired = session["client"]
+    handler = CommandHandler(connection, ctx, capabilities, collation_id, password_expired=expired)
+    server.begin_session(handler)
+    try:
+        connection.max_packet_bytes = int(server.executor.session_variable(ctx, "max_allowed_packet"))
+        last_id, statements = session["statements"]
+        for number, sql, types in statements:
+            try:
+                handler.statements.take_over(number, await server.executor.prepare(ctx, sql), sql, types)
+            except MySQLError as error:  # its table has gone: the client hears of it when it uses the statement
+                log.info("connection %d: a statement can't be prepared again: %s", ctx.connection_id, error)
+        handler.statements.count_from(last_id)
+        connection.logged_in(handler)
+    except BaseException:
+        server.end_session(handler)
+        raise
+    connection.send(packets.PLAIN_OK)
+
+
+def _context(connection: Connection, session: dict[str, Any]) -> SessionContext:
+    server = connection.server
+    name, host = session["account"]
+    user = server.services.engine.catalog.users.get((name, host))
+    if user is None:
+        raise mysql_error(1045, name, host, "NO")
+    if not server.admits(user):
+        raise mysql_error(1040)
+    # The client knows its number, and kills its statements by it.
+    if server.services.processes.is_free(session["id"]):
+        connection.connection_id = session["id"]
+    known = {name: value for name, value in session["context"].items() if name in _FIELDS}
+    active, mandatory = ([(role, host) for role, host in roles] for roles in session["roles"])
+    return SessionContext(
+        connection.connection_id, user, roles=tuple(active), mandatory_roles=frozenset(mandatory), **known
+    )

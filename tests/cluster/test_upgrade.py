@@ -1,0 +1,105 @@
+"""`aurora-mysql upgrade` on one machine: every process is another afterwards, and clients have noticed nothing."""
+
+from __future__ import annotations
+
+import socket
+import threading
+from contextlib import closing
+from decimal import Decimal
+from pathlib import Path
+
+import mysql.connector
+import pymysql
+import pytest
+
+from aurora_mysql.session.carried_session import RESUME
+from aurora_mysql.session.wire import frame
+from tests.support.cluster import PASSWORD, Cluster, wait_for
+
+pytestmark = pytest.mark.cluster
+
+
+def rows(session: pymysql.Connection, *statements: str) -> tuple:
+    with session.cursor() as cursor:
+        for sql in statements:
+            cursor.execute(sql)
+        return cursor.fetchall()
+
+
+@pytest.mark.parametrize("readers", [1, 0])
+def test_sessions_go_on(tmp_path: Path, readers: int) -> None:
+    with closing(Cluster(tmp_path, readers=readers)) as cluster:
+        cluster.start()
+        idle, plain = cluster.connect(autocommit=True), cluster.connect("reader", ssl_disabled=True, autocommit=True)
+        rows(idle, "CREATE DATABASE d", "USE d", "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v LONGBLOB)")
+        rows(idle, "CREATE USER app", "CREATE ROLE r", "GRANT SELECT ON d.* TO r", "GRANT r TO app")
+        rows(
+            idle,
+            "INSERT INTO t () VALUES ()",
+            "SET @a = 1.50, @b = 'ä', time_zone = '+02:00'",
+            "PREPARE p FROM 'SELECT 7'",
+        )
+        app = cluster.connect(user="app", password="", autocommit=True)
+        rows(app, "SET ROLE r")
+        with_more = cluster.connect(database="d", autocommit=True)
+        rows(with_more, "CREATE TEMPORARY TABLE own (i INT)")
+        host, port = cluster.endpoints["cluster"]
+        binary = mysql.connector.connect(host=host, port=port, user="admin", password=PASSWORD, autocommit=True)
+        prepared, sql = binary.cursor(prepared=True), "SELECT id + ? FROM d.t WHERE id = 1"
+        prepared.execute(sql, (1,))
+        assert prepared.fetchall() == [(2,)]
+        question = "SELECT DATABASE(), @a, @b, @@time_zone, LAST_INSERT_ID(), CONNECTION_ID(), USER()"
+        before, pids = rows(idle, question), cluster.announced()
+        assert before[0][:5] == ("d", Decimal("1.50"), "ä", "+02:00", 1)
+
+        done, written, busy = threading.Event(), [], cluster.connect(database="d")
+
+        def write() -> None:
+            while not done.is_set():
+                written.append(rows(busy, "INSERT INTO t () VALUES ()", "INSERT INTO t () VALUES ()", "COMMIT"))
+
+        writing = threading.Thread(target=write)
+        writing.start()
+        try:
+            upgraded = cluster.cli("upgrade")
+            count = len(written)
+            wait_for(lambda: len(written) > count or not writing.is_alive(), 10, "a write")
+            assert writing.is_alive(), "a client that was at work has got an error"
+        finally:
+            done.set()
+            writing.join()
+        assert upgraded.returncode == 0, upgraded.stderr
+        now = cluster.announced()
+        assert now.pop("supervisor") == pids.pop("supervisor") and not set(now.values()) & set(pids.values())
+
+        assert rows(idle, question) == before and rows(idle, "EXECUTE p") == ((7,),)
+        assert rows(app, "SELECT COUNT(*) FROM d.t") == ((1 + 2 * len(written),),)
+        with pytest.raises(pymysql.OperationalError, match="1142"):
+            rows(app, "DELETE FROM d.t")
+        assert rows(plain, "SELECT @@innodb_read_only IS NOT NULL") == ((1,),)
+        prepared.execute(sql, (5,))
+        assert prepared.fetchall() == [(6,)]
+        large = "x" * 5_000_000
+        assert rows(idle, f"UPDATE t SET v = '{large}' WHERE id = 1", "SELECT v FROM t WHERE id = 1") == (
+            (large.encode(),),
+        )
+        with pytest.raises(pymysql.OperationalError):
+            rows(with_more, "SELECT * FROM own")
+        cluster.assert_clean_logs()
+        assert cluster.stop() == 0
+        wait_for(lambda: not any(map(_runs, pids.values())), 10, "those that passed sessions on to end")
+
+
+def _runs(pid: int) -> bool:
+    path = Path(f"/proc/{pid}/cmdline")
+    return path.exists() and b"aurora" in path.read_bytes()
+
+
+def test_nobody_brings_a_session_without_the_token(tmp_path: Path) -> None:
+    with closing(Cluster(tmp_path, readers=0)) as cluster:
+        cluster.start()
+        for token in (b"", b"0" * 48):
+            with socket.create_connection(cluster.endpoints["cluster"], 5) as raw, raw.makefile("rb") as answers:
+                raw.sendall(frame(RESUME + token, 1))
+                answers.read(int.from_bytes(answers.read(4)[:3], "little"))
+                assert answers.read()[4:7] == b"\xff" + (1043).to_bytes(2, "little")

@@ -1,0 +1,228 @@
+"""The life of one cluster, in the order of these tests: it grows from one machine to three under a load, is cut and
+struck, upgraded, and loses its first machine for good. At the end all that its clients did and saw is checked."""
+
+from __future__ import annotations
+
+import json
+import re
+import signal
+import socket
+import ssl
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pymysql
+import pytest
+
+from tests.support.cluster import ROOT, wait_for
+from tests.support.machines.drill import Drill, let_clock_jump, set_clock
+from tests.support.machines.fleet import Fleet
+from tests.support.machines.load import Load
+from tests.support.machines.network import CLIENT, address
+
+pytestmark = [pytest.mark.cluster, pytest.mark.fault]
+
+WHO = "SELECT @@aurora_server_id, @@innodb_read_only, USER()"
+
+
+@pytest.fixture(scope="module")
+def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
+    with closing(Fleet(tmp_path_factory.mktemp("fleet"), "[volume]\ncheckpoint_interval_s = 40")) as fleet:
+        for number in (1, 2, 3):
+            let_clock_jump(fleet[number])
+        fleet[1].begin("--readers", "0")
+        fleet[1].wait_ready()
+        yield fleet
+
+
+@pytest.fixture(scope="module")
+def load(fleet: Fleet) -> Iterator[Load]:
+    load = Load(fleet, pause_s=0.1)
+    load.start()
+    yield load
+    load.stop()
+
+
+def health(fleet: Fleet, number: int, path: str) -> int:
+    with fleet.network.inside(), socket.create_connection((address(number), 3314), 5) as connection:
+        connection.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
+        return int(connection.recv(100).split()[1])
+
+
+def others(number: int) -> list[int]:
+    return [other for other in (1, 2, 3) if other != number]
+
+
+def test_one_machine_grows_to_three_while_it_serves(fleet: Fleet, load: Load) -> None:
+    assert "--address" in fleet[1].cli("machine", "add").stderr
+    fleet[1].run("snapshot", "create", "early")
+    with fleet.connect(1) as session:
+        fleet.token = fleet[1].run("machine", "add", "--address", address(1)).split()[-1]
+        fleet.join(2, 3)
+        volume = fleet.wait_whole()["volume"]
+        session.ping(reconnect=False)
+    assert volume["epoch"] == 1
+    assert [copy["machine"][-1] for copy in volume["copies"]] == list("112233")
+    for number, zone in enumerate(("az-a", "az-b", "az-c"), 1):
+        found = fleet[number].data_dir / "volume"
+        assert {path.parent.name for path in found.glob("*/copy-*")} == {zone}
+        assert [path.parts[-3] for path in found.glob("*/snapshots/early.json")] == [zone]
+    assert re.search(r"machine-3 +10.77.0.3:3310 +main az-c +ok +keeps az-c", fleet[2].run("machine", "list"))
+
+
+def test_every_machine_leads_to_the_writer_and_to_a_near_reader(fleet: Fleet) -> None:
+    client = f"admin@{address(CLIENT)}"
+    for number in (1, 2, 3):
+        assert fleet.query(number, WHO) == [("instance-1", 0, client)]
+        ((reader, read_only, user),) = fleet.query(number, WHO, "reader")
+        assert (read_only, user) == (1, client) and (number == 1 or reader == f"machine-{number}-1")
+    fleet.query(1, f"CREATE USER near@'{address(3)}'")
+    fleet.connect(2, user="near", password="", source=3).close()
+    with pytest.raises(pymysql.OperationalError, match="1045"):
+        fleet.connect(3, user="near", password="")
+    paths = ("/writer", "/reader", "/reader?max_lag_ms=5000", "/reader?max_lag_ms=0", "/reader?max_lag_ms=x", "/health")
+    assert [health(fleet, 1, path) for path in paths] == [200, 503, 503, 503, 400, 200]
+    assert [health(fleet, 2, path) for path in paths] == [503, 200, 200, 503, 400, 200]
+
+
+def test_strangers_get_nothing(fleet: Fleet) -> None:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+
+    def answer(port: int, request: bytes) -> bytes:
+        with fleet.network.inside(), context.wrap_socket(socket.create_connection((address(2), port), 5)) as line:
+            try:
+                line.sendall(request)
+                return line.recv(1000)
+            except (ConnectionError, ssl.SSLError):
+                return b""
+
+    assert answer(3311, b"\1\0\0\0\1") == answer(3312, b"GET /health HTTP/1.0\r\n\r\n") == answer(3310, b"[[[\n") == b""
+    for request in ({"to": "supervisor", "versions": [1]}, {"to": "join", "request": {"secret": "0" * 32}}):
+        assert list(json.loads(answer(3310, json.dumps(request).encode() + b"\n"))) == ["refused"]
+    ended = fleet[3].run("machine", "add", "--valid", "1s").split()[-1]
+    set_clock(fleet[1], 60)
+    try:
+        assert "the token has ended" in fleet[4].cli("start", "--join", ended).stderr
+    finally:
+        set_clock(fleet[1], 0)
+    assert "no whole join token" in fleet[4].cli("start", "--join", fleet.token[:-9]).stderr
+    assert "machine-2 already" in fleet[4].cli("start", "--join", fleet.token, "--name", "machine-2").stderr
+
+
+def test_lag_is_measured_around_a_clock_that_is_wrong(fleet: Fleet) -> None:
+    set_clock(fleet[2], 3600)
+    try:
+        wait_for(lambda: "the clock of machine-2 differs" in fleet[1].logs(), 10, "a warning")
+        wait_for(lambda: health(fleet, 2, "/reader?max_lag_ms=500") == 200, 10, "a small lag")
+    finally:
+        set_clock(fleet[2], 0)
+
+
+def test_a_writer_that_is_cut_off_answers_nothing_old_and_ends(fleet: Fleet, load: Load) -> None:
+    old, _ = fleet.writer()
+    fleet.query(1, "CREATE TABLE drill.mark (i INT PRIMARY KEY)")
+    with fleet.connect(old.number) as session, session.cursor() as cursor:
+        fleet.network.cut([old.number], others(old.number))
+        try:
+            fleet.eventually(others(old.number)[0], "REPLACE INTO drill.mark VALUES (1)", read_timeout=1)
+            with pytest.raises(pymysql.OperationalError, match=r"20(06|13)"):
+                cursor.execute("SELECT * FROM drill.mark")
+            assert health(fleet, old.number, "/writer") == 503
+        finally:
+            fleet.network.heal()
+    assert fleet.writer()[0] is not old
+    assert fleet.query(old.number, "SELECT * FROM drill.mark") == [(1,)]
+
+
+def test_without_etcd_the_cluster_goes_on(fleet: Fleet, load: Load) -> None:
+    host, instance = fleet.writer()
+    for number in (1, 2, 3):
+        fleet.network.deafen(number, others(number), "3312, 3313")
+    try:
+        wait_for(lambda: host.status()["machines"]["etcd"] != "ok", 20, "etcd to be missed")
+        assert "can't move to another machine" in host.cli("failover").stderr
+        host.signal(signal.SIGKILL, instance)
+        killed_s = time.monotonic()
+        wait_for(lambda: load.writes[-1][0] > killed_s + 0.5, 30, "a write")
+        assert fleet.eventually(others(host.number)[0], WHO)[0][0] == instance
+    finally:
+        fleet.network.heal()
+
+
+@pytest.mark.parametrize(("kind", "fails_over"), [("supervisor killed", False), ("machine paused", True)])
+def test_faults_of_the_writer_s_machine(fleet: Fleet, load: Load, kind: str, fails_over: bool) -> None:
+    assert Drill(fleet, load, 1).strike(kind, of_writer=True).failed_over == fails_over
+
+
+def test_the_examples_of_haproxy_and_keepalived_follow_the_writer(fleet: Fleet, tmp_path: Path) -> None:
+    text = (ROOT / "conf" / "keepalived.conf").read_text()
+    (tmp_path / "keepalived.conf").write_text(text.replace("eth0", "wire"))
+    commands = {CLIENT: ["haproxy", "-db", "-f", str(ROOT / "conf" / "haproxy.cfg")]}
+    for number in (1, 2, 3):
+        files = [
+            f"--use-file={tmp_path}/keepalived.conf",
+            *(f"--{kind}={tmp_path}/{kind}{number}" for kind in ("pid", "vrrp_pid")),
+        ]
+        commands[number] = ["keepalived", "--dont-fork", "--vrrp", "--no-syslog", *files]
+    with ExitStack() as stack:
+        for host, command in commands.items():
+            process = stack.enter_context(
+                subprocess.Popen(fleet.network.command(host, *command), stderr=subprocess.DEVNULL)
+            )
+            stack.callback(process.terminate)
+        for is_last in (False, True):
+            host, instance = fleet.writer()
+            shown = fleet.network.command(host.number, "ip", "address")
+            wait_for(lambda shown=shown: address(100) in subprocess.check_output(shown, text=True), 20, "the address")
+            for entry in (CLIENT, 100):
+                assert fleet.eventually(entry, WHO)[0][0] == instance
+            assert fleet.eventually(CLIENT, WHO, "reader")[0][1] == 1
+            if not is_last:
+                fleet[1].run("failover")
+
+
+def test_an_upgrade_keeps_sessions_on_all_machines(fleet: Fleet) -> None:
+    host, _ = fleet.writer()
+    other = fleet[others(host.number)[0]]
+    sessions = [
+        fleet.connect(number, endpoint) for number in (host.number, other.number) for endpoint in ("cluster", "reader")
+    ]
+    for number, session in enumerate(sessions):
+        session.query(f"SET @mine = {number}")
+    for upgraded in (other, host):
+        before = upgraded.pids()
+        upgraded.run("upgrade")
+        assert {name for name, pid in upgraded.pids().items() if before[name] == pid} == {"supervisor", "machine.etcd"}
+    for number, session in enumerate(sessions):
+        with session, session.cursor() as cursor:
+            cursor.execute("SELECT @mine, USER(), @@innodb_read_only")
+            assert cursor.fetchall()[0][: 3 - number % 2] == (number, f"admin@{address(CLIENT)}", 0)[: 3 - number % 2]
+
+
+def test_the_first_machine_is_lost_for_good_and_replaced(fleet: Fleet, load: Load, tmp_path: Path) -> None:
+    fleet.wait_whole()
+    fleet[1].kill()
+    fleet.eventually(2, "REPLACE INTO drill.mark VALUES (2)")
+    fleet.token = fleet[3].run("machine", "add").split()[-1]
+    fleet.join(4)
+    fleet[2].run("machine", "remove", "machine-1")
+    assert [copy["machine"][-1] for copy in fleet.wait_whole(4)["volume"]["copies"]] == list("442233")
+    assert (fleet[4].data_dir / "volume/az-a/snapshots/early.json").exists()
+    fleet[4].run("snapshot", "restore", "early", "--target-dir", str(tmp_path / "restored"))
+    fleet[1].begin()
+    assert fleet[1].process.wait(60) == 1 and "goes on without machine-1" in fleet[1].said()
+
+
+def test_nothing_was_lost_or_seen_out_of_order(fleet: Fleet, load: Load) -> None:
+    load.stop()
+    for number in (2, 3, 4):
+        fleet[number].kill()
+    for number in (4, 3):
+        fleet[number].begin()
+    assert len(load.writes) > 200 and not load.check(4)
+    assert not Drill(fleet, load, 1).shared_epochs()
+    fleet.assert_clean_logs()

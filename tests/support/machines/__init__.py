@@ -1,0 +1,1 @@
+"""Clusters of several machines, which are network namespaces of this one."""

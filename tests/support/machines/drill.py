@@ -1,0 +1,149 @@
+"""Random faults of three machines under a load, one after the other, and how long each kept writes away."""
+
+from __future__ import annotations
+
+import random
+import re
+import signal
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import pairwise
+from pathlib import Path
+
+from tests.support.cluster import ROOT, wait_for
+from tests.support.machines.fleet import Fleet, Host
+from tests.support.machines.load import Load
+from tests.support.machines.network import CLIENT
+
+Undo = Callable[[], None]
+#: A fault lasts at least so long: whatever it brings about has begun by then.
+_LASTS_S = 2.5
+
+
+@dataclass(frozen=True)
+class Struck:
+    """`stood_s`: the longest time without an acknowledged write, from the fault until all was well again."""
+
+    kind: str
+    of_writer: bool
+    failed_over: bool
+    stood_s: float
+
+
+def let_clock_jump(host: Host) -> None:
+    """Before its start: its time of day is what a file says."""
+    _clock_of(host).write_bytes(bytes(8))
+    path = f"{ROOT}:{Path(__file__).with_name('jumping_clock')}"
+    host.environment = {"JUMPING_CLOCK": str(_clock_of(host)), "PYTHONPATH": path}
+
+
+def set_clock(host: Host, ahead_s: int) -> None:
+    with _clock_of(host).open("r+b") as file:
+        file.write(ahead_s.to_bytes(8, "little", signed=True))
+
+
+def _clock_of(host: Host) -> Path:
+    return host.data_dir.with_name(f"clock-{host.number}")
+
+
+class Drill:
+    def __init__(self, fleet: Fleet, load: Load, seed: int) -> None:
+        self._fleet, self._load, self._dice = fleet, load, random.Random(seed)
+        self.kinds: dict[str, Callable[[Host], Undo]] = {
+            "machine killed": self._kill,
+            "machine paused": self._pause,
+            "zone gone": self._zone_gone,
+            "cut both ways": lambda host: self._cut([host.number], self._others(host)),
+            "cut from one": lambda host: self._cut([host.number], [self._dice.choice(self._others(host))]),
+            "deaf": lambda host: self._deafen([host.number], self._others(host)),
+            "mute": lambda host: self._deafen(self._others(host), [host.number]),
+            "instance killed": lambda host: self._signal(host, signal.SIGKILL, *_instances(host)),
+            "instance paused": lambda host: self._pause(host, *_instances(host)),
+            "supervisor killed": lambda host: self._kill_supervisor(host),
+            "supervisor and instance killed": lambda host: self._kill_supervisor(host, *_instances(host)),
+            "helper killed": lambda host: self._signal(host, signal.SIGKILL, self._helper()),
+            "helper paused": lambda host: self._pause(host, self._helper()),
+            "slow disk": self._slow_disk,
+            "clock jumps": self._clock_jumps,
+        }
+
+    def run(self, count: int) -> Iterator[Struck]:
+        """Each kind in turn, in a random order; two of three strike the writer's machine."""
+        kinds: list[str] = []
+        for _ in range(count):
+            kinds = kinds or self._dice.sample(list(self.kinds), len(self.kinds))
+            yield self.strike(kinds.pop(), of_writer=self._dice.random() < 2 / 3)
+
+    def strike(self, kind: str, *, of_writer: bool) -> Struck:
+        fleet, writes = self._fleet, self._load.writes
+        writer, _ = fleet.writer()
+        epoch = fleet.wait_whole()["volume"]["epoch"]
+        host = writer if of_writer else fleet[self._dice.choice(self._others(writer))]
+        began_s = time.monotonic()
+        undo = self.kinds[kind](host)
+        try:
+            wait_for(lambda: writes and writes[-1][0] > began_s + _LASTS_S, 30, f"a write after: {kind}, {host.name}")
+        finally:
+            undo()
+        after = fleet.wait_whole(host.number)["volume"]["epoch"]
+        healed_s = time.monotonic()
+        wait_for(lambda: writes[-1][0] > healed_s, 30, f"a write when it is over: {kind}, {host.name}")
+        ends = sorted([began_s, *(ended_s for _, ended_s in writes if ended_s > began_s)])
+        return Struck(kind, of_writer, after > epoch, max(b - a for a, b in pairwise(ends)))
+
+    def shared_epochs(self) -> list[int]:
+        """Those that had more than one writer."""
+        epochs = Counter(re.findall(r"cluster\.instance: writer of epoch (\d+)", self._fleet.logs()))
+        assert epochs, "no log tells of a writer"
+        return [int(epoch) for epoch, count in epochs.items() if count > 1]
+
+    def _others(self, host: Host) -> list[int]:
+        return [number for number in (1, 2, 3) if number != host.number]
+
+    def _helper(self) -> str:
+        return self._dice.choice(("machine.storage", "machine.gateway", "machine.etcd"))
+
+    def _signal(self, host: Host, number: int, *names: str) -> Undo:
+        host.signal(number, *names)
+        return lambda: None
+
+    def _kill(self, host: Host) -> Undo:
+        host.kill()
+        return host.begin
+
+    def _kill_supervisor(self, host: Host, *more: str) -> Undo:
+        host.signal(signal.SIGKILL, "supervisor", *more)
+        return host.begin
+
+    def _pause(self, host: Host, *names: str) -> Undo:
+        host.signal(signal.SIGSTOP, *names)
+        return lambda: host.signal(signal.SIGCONT, *names)
+
+    def _cut(self, some: list[int], others: list[int]) -> Undo:
+        self._fleet.network.cut(some, others)
+        return self._fleet.network.heal
+
+    def _deafen(self, hosts: list[int], to: list[int]) -> Undo:
+        for host in hosts:
+            self._fleet.network.deafen(host, to)
+        return self._fleet.network.heal
+
+    def _zone_gone(self, host: Host) -> Undo:
+        """Nobody is even told that connections have ended."""
+        heal, start = self._cut([host.number], [*self._others(host), CLIENT]), self._kill(host)
+        return lambda: (heal(), start())[1]
+
+    def _slow_disk(self, host: Host) -> Undo:
+        congestion = f"100 PERCENT DISK CONGESTION BETWEEN 100 AND 400 MILLISECONDS IN NODE {host.number - 1}"
+        self._fleet.query(host.number, f"ALTER SYSTEM SIMULATE {congestion} FOR INTERVAL 3 SECOND")
+        return lambda: None
+
+    def _clock_jumps(self, host: Host) -> Undo:
+        set_clock(host, self._dice.choice((-7200, -30, 30, 7200)))
+        return lambda: set_clock(host, 0)
+
+
+def _instances(host: Host) -> list[str]:
+    return [name for name in host.pids() if name != "supervisor" and not name.startswith("machine.")]

@@ -1,0 +1,221 @@
+"""A real cluster of several machines, made and asked as an operator would."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pymysql
+
+from aurora_mysql.cluster.control import ControlClient, ControlError
+from tests.support.cluster import PASSWORD, ROOT, running, wait_for
+from tests.support.machines.network import CLIENT, Network, address
+
+PORTS = {"cluster": 3306, "reader": 3307}
+_BAD_LINE = re.compile(r"^\S+ ERROR |Traceback")
+
+
+class Host:
+    """One machine. `environment` is added to that of its processes."""
+
+    def __init__(self, network: Network, number: int, directory: Path, config: Path) -> None:
+        self._network, self.number, self._config = network, number, config
+        self.name, self.address, self.data_dir = f"machine-{number}", address(number), directory / f"data-{number}"
+        self._output = directory / f"output-{number}"
+        self.process: subprocess.Popen[bytes] | None = None
+        self.environment: Mapping[str, str] = {}
+
+    def _command(self, *arguments: str) -> dict[str, Any]:
+        where = ("--config", str(self._config), "--data-dir", str(self.data_dir))
+        command = self._network.command(
+            self.number, sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments, *where
+        )
+        environment = {**os.environ, "AURORA_MYSQL_ADMIN_PASSWORD": PASSWORD, "PYTHONPATH": str(ROOT)}
+        return {"args": command, "env": {**environment, **self.environment}}
+
+    def begin(self, *arguments: str) -> None:
+        """Start its supervisor, and don't wait."""
+        if self.process is not None:
+            self.process.wait(60)
+        with self._output.open("wb") as output:
+            self.process = subprocess.Popen(**self._command("start", *arguments), stdout=output, stderr=output)
+
+    def said(self) -> str:
+        return self._output.read_text()
+
+    def wait_ready(self) -> None:
+        assert self.process is not None
+        wait_for(lambda: "ready\n" in self.said() or self.process.poll() is not None, 60, f"{self.name} to be ready")
+        assert self.process.poll() is None, self.said()
+
+    def cli(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(**self._command(*arguments), capture_output=True, text=True, timeout=90)
+
+    def run(self, *arguments: str) -> str:
+        done = self.cli(*arguments)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    def status(self) -> dict[str, Any] | None:
+        """As `aurora-mysql status --json`, without the start of a program; None without a supervisor."""
+
+        async def ask() -> dict[str, Any]:
+            port = json.loads((self.data_dir / "run" / "supervisor.json").read_text())["control_port"]
+            client = await ControlClient.connect(port, (self.data_dir / "run" / "token").read_text())
+            with contextlib.closing(client):
+                return await client.call("status", timeout_s=30)
+
+        with self._network.inside(self.number), contextlib.suppress(ControlError, FileNotFoundError):
+            return asyncio.run(ask())
+        return None
+
+    def pids(self) -> dict[str, int]:
+        """Of all its processes, the supervisor's first."""
+        found = {name: pid for name, pid in running(self.data_dir).items() if not name.endswith(".control")}
+        return dict(sorted(found.items(), key=lambda item: item[0] != "supervisor"))
+
+    def signal(self, number: int, *names: str) -> None:
+        """To these of its processes, or to all."""
+        for name, pid in self.pids().items():
+            if not names or name in names:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, number)
+
+    def kill(self) -> None:
+        """As if it lost its power, but for the page cache."""
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait(10)
+        mark = str(self.data_dir).encode()
+
+        def gone() -> bool:
+            # Also those that have not announced themselves yet.
+            pids = [int(path.parent.name) for path in Path("/proc").glob("[0-9]*/cmdline") if mark in _read(path)]
+            for pid in pids:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            return not pids
+
+        wait_for(gone, 10, "processes to end")
+
+    def logs(self) -> str:
+        paths = sorted((self.data_dir / "log").glob("*.log"))
+        return "\n".join(path.read_text(errors="replace") for path in paths if "etcd" not in path.name)
+
+
+def _read(path: Path) -> bytes:
+    try:
+        return path.read_bytes()
+    except OSError:
+        return b""  # it has ended
+
+
+class Fleet:
+    """Machines by their numbers, which have one configuration file. Everything ends with :meth:`close`."""
+
+    def __init__(self, directory: Path, config: str = "") -> None:
+        directory.mkdir(parents=True, exist_ok=True)
+        self._directory, self._config = directory, directory / "cluster.toml"
+        self._config.write_text(f'[endpoints]\nhost = "0.0.0.0"\nreader_host = "0.0.0.0"\n{config}')
+        self.network = Network(directory)
+        self.hosts: dict[int, Host] = {}
+        self.token = ""
+
+    def __getitem__(self, number: int) -> Host:
+        if number not in self.hosts:
+            self.network.add(number)
+            self.hosts[number] = Host(self.network, number, self._directory, self._config)
+        return self.hosts[number]
+
+    def found(self, *arguments: str) -> None:
+        self[1].begin("--address", self[1].address, *arguments)
+        self[1].wait_ready()
+        self.token = self[1].said().partition("--join ")[2].split()[0]
+
+    def join(self, *numbers: int, arguments: tuple[str, ...] = ()) -> None:
+        for number in numbers:
+            self[number].begin("--join", self.token, "--name", self[number].name, *arguments)
+            wait_for(lambda n=number: "joined" in self[n].said() or self[n].process.poll() is not None, 60, "a join")
+        for number in numbers:
+            self[number].wait_ready()
+
+    def start(self) -> None:
+        """Three machines, with everything in its place."""
+        self.found()
+        self.join(2, 3)
+        self.wait_whole()
+
+    def wait_whole(self, asked: int = 1, timeout_s: float = 40) -> dict[str, Any]:
+        """Until every machine, instance and copy is well, as the machine `asked` sees it; its status."""
+        seen: list[Any] = [None]
+
+        def whole() -> dict[str, Any] | None:
+            found = seen[0] = self[asked].status()
+            if (
+                not found
+                or not found["volume"]
+                or not found["machines"]["settled"]
+                or found["machines"]["etcd"] != "ok"
+            ):
+                return None
+            states = {
+                one["state"] for one in (*found["instances"], *found["volume"]["copies"], *found["machines"]["list"])
+            }
+            return found if states == {"ok", "available"} else None
+
+        try:
+            return wait_for(whole, timeout_s, "the cluster to be whole", every_s=0.2)
+        except AssertionError as error:
+            raise AssertionError(f"{error}: {seen[0]}\n{self.logs()[-1500:]}") from None
+
+    def writer(self, asked: int = 1) -> tuple[Host, str]:
+        """Its machine and its instance."""
+        found = next(one for one in self.wait_whole(asked)["instances"] if one["role"] == "writer")
+        return next(host for host in self.hosts.values() if host.name == found["machine"]), found["id"]
+
+    def connect(self, number: int, endpoint: str = "cluster", source: int = CLIENT, **options: Any) -> Any:
+        defaults = {"user": "admin", "password": PASSWORD, "connect_timeout": 2, "read_timeout": 20, "autocommit": True}
+        with self.network.inside(source):
+            return pymysql.connect(host=address(number), port=PORTS[endpoint], **{**defaults, **options})
+
+    def query(self, number: int, sql: str, endpoint: str = "cluster", **options: Any) -> list[tuple[Any, ...]]:
+        with self.connect(number, endpoint, **options) as connection, connection.cursor() as cursor:
+            cursor.execute(sql)
+            return list(cursor.fetchall())
+
+    def eventually(self, number: int, sql: str, endpoint: str = "cluster", **options: Any) -> list[tuple[Any, ...]]:
+        """As a client that tries again while nobody answers."""
+
+        def tried() -> list[list[tuple[Any, ...]]]:
+            try:
+                return [self.query(number, sql, endpoint, **options)]
+            except pymysql.OperationalError as error:
+                if error.args[0] not in (1053, 2003, 2006, 2013):
+                    raise
+                return []
+
+        return wait_for(tried, 40, f"an answer on machine {number}", every_s=0.05)[0]
+
+    def logs(self) -> str:
+        """Of all machines, by time."""
+        lines = (f"{line} [{host.number}]" for host in self.hosts.values() for line in host.logs().splitlines() if line)
+        return "\n".join(sorted(lines))
+
+    def assert_clean_logs(self, *allowed: str) -> None:
+        lines = (line for line in self.logs().splitlines() if _BAD_LINE.search(line))
+        bad = [line for line in lines if not any(text in line for text in allowed)]
+        assert not bad, "\n".join(bad[:10])
+
+    def close(self) -> None:
+        for host in self.hosts.values():
+            host.kill()
+        self.network.close()
