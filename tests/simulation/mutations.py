@@ -18,7 +18,7 @@ from aurora_mysql.storage.local_writer import LocalCopyWriter
 from aurora_mysql.storage.membership import Membership, MembershipChange
 from aurora_mysql.storage.peers import Peers
 from aurora_mysql.storage.recovery import CopyExtent, CopyReport, Decision
-from aurora_mysql.storage.remote import copy_service, tenure
+from aurora_mysql.storage.remote import tenure
 from aurora_mysql.storage.remote.copy_end import CopyEnd
 from aurora_mysql.storage.remote.tenure import Tenure
 from aurora_mysql.storage.scrubber import Scrubber
@@ -241,16 +241,6 @@ def _earlier_leases_ignored(patch: Patch) -> None:
     patch(Tenure, "outlast_earlier", Tenure.holds)
 
 
-def _leases_forgotten_at_a_restart(patch: Patch) -> None:
-    whole = copy_service.CopyService.__init__
-
-    def begin(self: copy_service.CopyService, *arguments: Any) -> None:
-        whole(self, *arguments)
-        self._leases.clear()
-
-    patch(copy_service.CopyService, "__init__", begin)
-
-
 def _one_lease_is_enough(patch: Patch) -> None:
     patch(tenure, "quorum_until_s", lambda membership, leases: max(leases.values(), default=0.0))
 
@@ -298,20 +288,17 @@ MUTATIONS = (
 #: Rules that there are only between machines.
 OF_MACHINES = (
     Mutation("earlier leases ignored", _earlier_leases_ignored, ("partition",), (), "answers a read"),
-    Mutation(
-        "leases forgotten", _leases_forgotten_at_a_restart, ("partition", "restart_service"), (), "answers a read"
-    ),
     Mutation("one lease is enough", _one_lease_is_enough, ("partition",), (), "answers a read"),
 )
 #: Rules of all volumes that are broken once more across machines, and a seed that notices it there.
 _SEEDS_APART = {
-    "no fence check after the sync": 3, "acknowledged before the sync": 0, "undecided tails stay": 44,
-    "recovered tail shown at once": 1, "recovered tail not synced": 0, "lost copies rejoin empty": 0,
-    "shortest log wins": 0, "commits end anywhere": 9, "nonce ignored": 0, "nobody scrubs": 2,
-    "slow copies don't catch up": 14, "only the new copies counted": 2, "change takes effect at once": 2,
-    "replaced copies still count": 2, "joined whatever came meanwhile": 6, "zombies clean up": 56,
-    "slow copies stay out": 0, "slow copies never needed": 0, "every copy a tail": 1,
-    "shortened without a checkpoint": 1, "history before the fill": 30, "refilling copies trusted": 77,
+    "no fence check after the sync": 1, "acknowledged before the sync": 2, "undecided tails stay": 5,
+    "recovered tail shown at once": 2, "recovered tail not synced": 3, "lost copies rejoin empty": 0,
+    "shortest log wins": 0, "commits end anywhere": 11, "nonce ignored": 0,
+    "nobody scrubs": 2, "slow copies don't catch up": 7, "only the new copies counted": 1,
+    "change takes effect at once": 11, "replaced copies still count": 0, "slow copies stay out": 0,
+    "slow copies never needed": 1, "every copy a tail": 1, "shortened without a checkpoint": 6,
+    "history before the fill": 80,
 }  # fmt: skip
 APART = tuple(
     dataclasses.replace(one, name=f"{one.name}, apart", faults=(*one.faults, "far"), seeds=(_SEEDS_APART[one.name],))

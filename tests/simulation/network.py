@@ -88,38 +88,68 @@ class SimLink:
     def line(self) -> SimLine:
         return SimLine(*self._way)
 
+    pipe = line
+
 
 class SimLine:
     def __init__(self, network: Network, process: Process, machine: str) -> None:
         self._network, self._process, self._machine = network, process, machine
         self._service, copies = network.services[machine]
         self._conversation = StorageConversation(_ROOT, copies)
+        self._answers: deque[bytes] = deque()
+        self._waiting: deque[Actor] = deque()
+        self._last: Actor | None = None
+        self._is_broken = self._is_nudged = False
 
     def exchange(self, request: bytes, timeout_s: float | None = None) -> bytes:
+        self.send(request)
+        answer = self.answer()
+        assert answer is not None
+        return answer
+
+    def send(self, request: bytes) -> None:
         network, kernel, random = self._network, self._network.kernel, self._network.kernel.random
         home, machine = network.home_of(self._process), self._machine
         delay_s = 5e-5 + (network.delays_s.get(home, 0.0) + network.delays_s.get(machine, 0.0)) * (home != machine)
         breaks = random.random() < network.break_rate
         is_cut = (home != machine and (home, machine) in network.cuts) or self._is_drive_cut_off(request)
-        answers: list[bytes] = []
-        waiting: deque[Actor] = deque()
+        before = self._last
 
         def serve() -> None:
             kernel.pause(random.random() * (random.choice((delay_s, 0.05, 0.3)) if breaks else delay_s))
+            if before is not None:
+                kernel.join(before)
             answer = self._conversation.answer(request)
             kernel.pause(random.random() * delay_s)
-            answers.append(answer)
-            if waiting and not breaks:
-                kernel.wake(waiting.popleft())
+            self._is_broken |= home != machine and (machine, home) in network.cuts
+            if not self._is_broken:
+                self._answers.append(answer)
+            self._wake()
 
-        if self._service.alive and not is_cut and not (breaks and random.random() < 0.3):
-            kernel.spawn(self._service, serve)
-            while not (answers or breaks) and self._service.alive:
-                kernel.block(waiting, 0.5)
-            if answers and (home == machine or (machine, home) not in network.cuts):
-                return answers[0]
-        kernel.pause(_SILENCE_S * random.random() * random.choice((0.01, 1.0)))
-        raise wire.UnreachableError(f"{machine} does not answer")
+        if self._is_broken or is_cut or not self._service.alive or (breaks and random.random() < 0.3):
+            self._is_broken = True
+        else:
+            self._last, self._is_broken = kernel.spawn(self._service, serve), breaks
+
+    def answer(self) -> bytes | None:
+        kernel = self._network.kernel
+        while not (self._answers or self._is_nudged or self._is_broken) and self._service.alive:
+            kernel.block(self._waiting, 0.5)
+        if self._is_nudged:
+            self._is_nudged = False
+            return None
+        if self._answers:
+            return self._answers.popleft()
+        kernel.pause(_SILENCE_S * kernel.random.random() * kernel.random.choice((0.01, 1.0)))
+        raise wire.UnreachableError(f"{self._machine} does not answer")
+
+    def nudge(self) -> None:
+        self._is_nudged = True
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._waiting:
+            self._network.kernel.wake(self._waiting.popleft())
 
     def _is_drive_cut_off(self, request: bytes) -> bool:
         """As a drive that one process can't reach, on one machine."""

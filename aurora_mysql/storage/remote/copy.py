@@ -18,7 +18,7 @@ from aurora_mysql.storage.disk import Disk
 from aurora_mysql.storage.faults import FaultyDisk
 from aurora_mysql.storage.history import EpochHistory
 from aurora_mysql.storage.layout import CopyLayout, Record
-from aurora_mysql.storage.remote.wire import Line, Link, UnreachableError, ask
+from aurora_mysql.storage.remote.wire import Line, Link, Pipe, UnreachableError, ask, request, result_of
 from aurora_mysql.storage.segment import SegmentName
 
 
@@ -138,14 +138,31 @@ class RemoteCopy:
         """What is appended from now on begins at `start_lsn`, in a new segment."""
         self._ask("begin", fence, history, start_lsn, segment_bytes)
 
-    def append(self, fence: Fence, batch: Batch) -> int:
-        """Write, sync and look at the fence; returns the bytes that the segment has left.
+    def pipe(self) -> Pipe:
+        """For :meth:`send` and :meth:`appended`."""
+        return self._link.pipe()
+
+    def send(self, pipe: Pipe, fence: Fence, batch: Batch) -> None:
+        """Have it written and synced, and the fence looked at then."""
+        if self._faults is not None:
+            self._faults.strike(self.path)
+        arguments = fence, batch.first_lsn, batch.last_lsn, *batch.unsealed()
+        pipe.send(request("copy", self._address, self._generation, "append", arguments))
+
+    def appended(self, pipe: Pipe) -> int | None:
+        """Wait for the oldest batch that was sent; returns the bytes that its segment has left, None when nudged.
 
         Raises:
             FencedError: the copy obeys a later writer. StorageError: the batch doesn't follow what the copy has.
         """
-        return int(self._ask("append", fence, batch.first_lsn, batch.last_lsn, *batch.unsealed()))
+        answer = pipe.answer()
+        return None if answer is None else int(result_of(answer))
+
+    def give_up(self, pipe: Pipe) -> None:
+        """What was sent and not answered does nothing after the next request."""
+        self._generation += 1
+        pipe.close()
 
     def check_end(self, fence: Fence) -> None:
-        """Raises as :meth:`append` would."""
+        """Raises as :meth:`appended` would."""
         self._ask("check_end", fence)

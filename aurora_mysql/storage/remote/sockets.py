@@ -8,6 +8,8 @@ from __future__ import annotations
 import contextlib
 import logging
 import math
+import os
+import select
 import socket
 import ssl
 import struct
@@ -33,6 +35,8 @@ _HEAD = struct.Struct("<I")
 _NEWS = struct.Struct("<dd")
 _MOST_BYTES = 256 << 20
 _MOST_IDLE = 8
+#: The most that TLS has in one record: read whole, nothing stays behind that a poll would not see.
+_RECORD_BYTES = 16 << 10
 #: Connections that a service has at a time, and of these such as have not shown a certificate yet.
 _MOST_LINES, _MOST_STRANGERS = 512, 64
 
@@ -41,20 +45,29 @@ class SocketLine:
     """One connection, for one thread at a time; any other may :meth:`abort` it."""
 
     def __init__(self, connection: ssl.SSLSocket, peer: str, on_close: Callable[[SocketLine], None] | None) -> None:
-        self._socket, self._peer, self._on_close = connection, peer, on_close
-        self._reader = connection.makefile("rb")
+        self.socket, self._peer, self._on_close = connection, peer, on_close
+        self._buffer = bytearray()
 
     def exchange(self, request: bytes, timeout_s: float | None = PATIENCE_S) -> bytes:
         try:
-            self._socket.settimeout(timeout_s)
+            if timeout_s != self.socket.gettimeout():
+                self.socket.settimeout(timeout_s)
             self.send(request)
             return self.receive()
         except (OSError, ValueError) as error:
             self.close()
-            raise UnreachableError(f"{self._peer} does not answer: {error}") from None
+            raise self.failure(error) from None
+
+    def failure(self, error: Exception) -> UnreachableError:
+        return UnreachableError(f"{self._peer} does not answer: {error}")
+
+    @property
+    def has_more(self) -> bool:
+        """Whether a further message has begun to arrive."""
+        return bool(self._buffer)
 
     def send(self, message: bytes) -> None:
-        self._socket.sendall(_HEAD.pack(len(message)) + message)
+        self.socket.sendall(_HEAD.pack(len(message)) + message)
 
     def receive(self) -> bytes:
         (size,) = _HEAD.unpack(self._exactly(_HEAD.size))
@@ -63,21 +76,61 @@ class SocketLine:
         return self._exactly(size)
 
     def _exactly(self, size: int) -> bytes:
-        data = self._reader.read(size)
-        if len(data) < size:
-            raise ConnectionError("the connection has ended")
+        buffer = self._buffer
+        while len(buffer) < size:
+            if not (piece := self.socket.recv(_RECORD_BYTES)):
+                raise ConnectionError("the connection has ended")
+            buffer += piece
+        data = bytes(buffer[:size])
+        del buffer[:size]
         return data
 
     def abort(self) -> None:
         """Whoever waits on it wakes up."""
         with contextlib.suppress(OSError):  # it has ended by itself
-            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+            socket.socket.shutdown(self.socket, socket.SHUT_RDWR)
 
     def close(self) -> None:
         if self._on_close is not None:
             self._on_close(self)
-        self._reader.close()
-        self._socket.close()
+        self.socket.close()
+
+
+class SocketPipe:
+    """See :class:`~aurora_mysql.storage.remote.wire.Pipe`."""
+
+    def __init__(self, line: SocketLine) -> None:
+        self._line, self._nudges = line, os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
+        self._poll = select.poll()
+        for descriptor in (line.socket.fileno(), self._nudges):
+            self._poll.register(descriptor, select.POLLIN)
+        line.socket.settimeout(PATIENCE_S)
+
+    def send(self, request: bytes) -> None:
+        try:
+            self._line.send(request)
+        except OSError as error:
+            raise self._line.failure(error) from None
+
+    def answer(self) -> bytes | None:
+        try:
+            if not self._line.has_more:
+                ready = [descriptor for descriptor, _ in self._poll.poll(PATIENCE_S * 1000)]
+                if not ready:
+                    raise TimeoutError("its disk doesn't")
+                if self._nudges in ready:
+                    os.eventfd_read(self._nudges)
+                    return None
+            return self._line.receive()
+        except OSError as error:
+            raise self._line.failure(error) from None
+
+    def nudge(self) -> None:
+        os.eventfd_write(self._nudges, 1)
+
+    def close(self) -> None:
+        self._line.close()
+        os.close(self._nudges)
 
 
 class SocketLink:
@@ -123,6 +176,9 @@ class SocketLink:
         if self._silence:
             raise UnreachableError(self._silence)
         return self._connect()
+
+    def pipe(self) -> SocketPipe:
+        return SocketPipe(self.line())
 
     def _connect(self) -> SocketLine:
         machine = self._site.roster.named(self._name)
@@ -190,7 +246,7 @@ class Conversation(Protocol):
 
 
 class LineServer:
-    """Serves the machines of the roster, each line by a thread. A line has one request at a time, so whoever sends
+    """Serves the machines of the roster, each line by a thread. A line's requests take turns, so whoever sends
     faster than a disk writes waits.
 
     Raises:

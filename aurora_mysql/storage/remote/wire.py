@@ -43,11 +43,28 @@ class Line(Protocol):
     def close(self) -> None: ...
 
 
+class Pipe(Protocol):
+    """A line on which requests follow each other without waiting; answers come in their order. `send` and `answer`
+    raise UnreachableError."""
+
+    def send(self, request: bytes) -> None: ...
+    def answer(self) -> bytes | None:
+        """The next one; None when :meth:`nudge` has ended the wait for it."""
+        ...
+
+    def nudge(self) -> None:
+        """For any thread, until it is closed."""
+        ...
+
+    def close(self) -> None: ...
+
+
 class Link(Protocol):
     """The way to one machine's service, for any thread. Its methods raise UnreachableError."""
 
     def exchange(self, request: bytes, timeout_s: float | None = ...) -> bytes: ...
     def line(self) -> Line: ...
+    def pipe(self) -> Pipe: ...
 
 
 def request(verb: str, *arguments: Any) -> bytes:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -15,7 +16,7 @@ from aurora_mysql.storage.history import EpochHistory
 from aurora_mysql.storage.layout import CopyLayout
 from aurora_mysql.storage.remote import wire
 from aurora_mysql.storage.remote.copy import RemoteCopy
-from aurora_mysql.storage.remote.copy_service import CopyService
+from aurora_mysql.storage.remote.copy_service import LEASE_S, CopyService
 from aurora_mysql.storage.remote.service import StorageConversation
 from aurora_mysql.storage.runtime import THREADS
 
@@ -34,6 +35,20 @@ class Wire:
             self.held.append(request)
             raise wire.UnreachableError("no answer")
         return self.service.answer(request)
+
+    def pipe(self) -> Wire:
+        return self
+
+    def send(self, request: bytes) -> None:
+        self._answer = self.exchange(request)
+
+    def answer(self) -> bytes:
+        return self._answer
+
+
+def append(copy: RemoteCopy, batch: Batch) -> None:
+    copy.send(pipe := copy.pipe(), FENCE, batch)
+    copy.appended(pipe)
 
 
 def made(root: Path) -> tuple[RemoteCopy, Wire]:
@@ -56,7 +71,7 @@ def test_a_request_that_was_given_up_does_nothing_when_it_comes_late(tmp_path: P
         copy.format("cluster", HISTORY, FENCE, refilling_for=None)
     link.holds_back = False
     copy.begin(FENCE, HISTORY, 1, 4096)
-    copy.append(FENCE, batch(1))
+    append(copy, batch(1))
     with pytest.raises(StorageError, match="overtaken"):
         wire.result_of(link.service.answer(link.held[0]))
     assert copy.extent(HISTORY) == (1, 1, False)
@@ -66,17 +81,32 @@ def test_records_go_on_through_segments_and_pages_but_not_past_a_gap_or_a_fence(
     copy, _ = made(tmp_path)
     copy.begin(FENCE, HISTORY, 1, 4096)
     for lsn in range(1, 8):
-        copy.append(FENCE, batch(lsn, 1 << 20))
+        append(copy, batch(lsn, 1 << 20))
     assert [record.lsn for record in copy.read(HISTORY, 2, 99)] == [2, 3, 4, 5, 6, 7]
     with pytest.raises(StorageError, match="goes on at LSN 8"):
-        copy.append(FENCE, batch(9))
+        append(copy, batch(9))
     copy.begin(FENCE, HISTORY, 8, 4096)
     copy.raise_fence(Fence(2, bytes(16)))
     with pytest.raises(FencedError):
-        copy.append(FENCE, batch(8))
+        append(copy, batch(8))
 
 
 @pytest.mark.parametrize("name", ["../../cluster.json", "/etc/passwd", "chunks/../../x", "keyrings/a.json", ""])
 def test_only_a_zone_s_own_objects_are_served(tmp_path: Path, name: str) -> None:
     with pytest.raises(StorageError, match="nothing of a zone"):
         wire.ask(Wire(tmp_path), "place", "az-a", "read", name)
+
+
+def test_a_later_writer_is_told_of_leases_also_of_those_before_a_restart(tmp_path: Path) -> None:
+    copy, _ = made(tmp_path)
+    clock, later, copies = SimpleNamespace(lock=THREADS.lock, now_s=lambda: now_s), Fence(2, bytes(16)), [(1, "copy")]
+    now_s = 0.0
+    service = CopyService(tmp_path, LOCAL_DISK, clock)
+    assert service.attest(FENCE, copies) == ([1], LEASE_S, 1)
+    now_s = 8.0
+    assert service.attest(FENCE, copies) == ([1], 0.0, 1)
+    copy.raise_fence(later)
+    assert service.attest(later, copies) == ([1], pytest.approx(LEASE_S), 2)
+    assert service.attest(FENCE, copies)[::2] == ([], 2)
+    service.resign(FENCE)
+    assert service.attest(later, copies) == ([1], 0.0, 2)
