@@ -104,19 +104,23 @@ def test_strangers_get_nothing(fleet: Fleet) -> None:
     for request in ({"to": "supervisor", "versions": [1]}, {"to": "join", "request": {"secret": "0" * 32}}):
         assert list(json.loads(answer(3310, json.dumps(request).encode() + b"\n"))) == ["refused"]
     ended = fleet[3].run("machine", "add", "--valid", "1s").split()[-1]
-    set_clock(fleet[1], 60)
+    for number in (1, 2, 3):
+        set_clock(fleet[number], 60)
     try:
         assert "the token has ended" in fleet[4].cli("start", "--join", ended).stderr
     finally:
-        set_clock(fleet[1], 0)
+        for number in (1, 2, 3):
+            set_clock(fleet[number], 0)
     assert "no whole join token" in fleet[4].cli("start", "--join", fleet.token[:-9]).stderr
     assert "machine-2 already" in fleet[4].cli("start", "--join", fleet.token, "--name", "machine-2").stderr
 
 
 def test_lag_is_measured_around_a_clock_that_is_wrong(fleet: Fleet) -> None:
+    wait_for(lambda: abs(fleet[1].status()["machines"]["list"][1]["clock_offset_ms"] or 0) < 100, 10, "equal clocks")
     set_clock(fleet[2], 3600)
     try:
-        wait_for(lambda: "the clock of machine-2 differs" in fleet[1].logs(), 10, "a warning")
+        wait_for(lambda: "clock +3600" in fleet[1].run("machine", "list").replace("+3599", "+3600"), 20, "the offset")
+        assert "the clock of machine-2 differs" in fleet[1].logs()
         wait_for(lambda: health(fleet, 2, "/reader?max_lag_ms=500") == 200, 10, "a small lag")
     finally:
         set_clock(fleet[2], 0)
