@@ -14,7 +14,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import StorageError
@@ -24,19 +24,17 @@ from aurora_mysql.storage.chunks import CHUNK_BYTES, ChunkStore, ChunkTally
 from aurora_mysql.storage.custody import LocalCustody
 from aurora_mysql.storage.database_file import Counted, open_database, read_pieces, write_pieces
 from aurora_mysql.storage.hydrating_file import HydratingFile
-from aurora_mysql.storage.manifest import Checkpoint, encode_manifest, read_manifest
+from aurora_mysql.storage.manifest import Checkpoint, encode_manifest
+from aurora_mysql.storage.manifests import CHECKPOINTS, SNAPSHOTS, Manifests, name_of, names_in
 from aurora_mysql.storage.medium import ChunkMedium
-from aurora_mysql.storage.places import Place, level_of
+from aurora_mysql.storage.places import level_of
 from aurora_mysql.storage.reach import reach_of
 from aurora_mysql.storage.remote.custody import SharedCustody
-from aurora_mysql.storage.remote.wire import UnreachableError
 from aurora_mysql.storage.retention import NEWEST_KEPT, Point, Retention, choose_kept
 
 __all__ = ["NEWEST_KEPT", "Checkpoint", "CheckpointStore"]
 log = logging.getLogger(__name__)
 
-_CHECKPOINTS = "checkpoints"
-_SNAPSHOTS = "snapshots"
 _CHUNKS_AT_ONCE = 64
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,62}")
 
@@ -70,7 +68,7 @@ class CheckpointStore:
     ) -> None:
         self._places = medium.places(volume_dir)
         self._quorum = min(ZONE_QUORUM, len(self._places))
-        self._directory = volume_dir
+        self._directory, self._manifests = volume_dir, Manifests(self._places)
         self._retention = retention or Retention()
         self._log_floor = log_floor
         self._root = root
@@ -97,7 +95,7 @@ class CheckpointStore:
                 checkpoint = Checkpoint(
                     lsn, pieces.bytes, now_us, self.cluster_id, digests, time_us, root=root_id, proved=True
                 )
-                self._write_new(_CHECKPOINTS, f"{lsn:020d}", checkpoint, check)
+                self._manifests.write_new(CHECKPOINTS, f"{lsn:020d}", checkpoint, check)
             with self._alone() as check:
                 self._thin_out(now_us)
                 self._collect_chunks(check)
@@ -105,7 +103,7 @@ class CheckpointStore:
 
     def all(self) -> list[Checkpoint]:
         """Every readable checkpoint of this cluster, newest first."""
-        return sorted(self._listed(_CHECKPOINTS, self.cluster_id).values(), key=lambda c: c.lsn, reverse=True)
+        return sorted(self._manifests.listed(CHECKPOINTS, self.cluster_id).values(), key=lambda c: c.lsn, reverse=True)
 
     def newest_lsn(self) -> int:
         """LSN of the newest checkpoint, going by names alone; 0 without any."""
@@ -120,9 +118,9 @@ class CheckpointStore:
         found: Counter[int] = Counter()
         for place in self._places:
             try:
-                found.update(int(stem) for where in place.names(_CHECKPOINTS) if (stem := _name_of(where)).isdigit())
+                found.update(int(stem) for where in place.names(CHECKPOINTS) if (stem := name_of(where)).isdigit())
             except OSError as error:
-                log.log(level_of(error), "%s not listed in %s: %s", _CHECKPOINTS, place, error)
+                log.log(level_of(error), "%s not listed in %s: %s", CHECKPOINTS, place, error)
         return found
 
     def oldest_lsn(self) -> int:
@@ -235,9 +233,9 @@ class CheckpointStore:
             kept, snapshots = self.all(), self.snapshots()
             if not after:
                 for checkpoint in kept:
-                    self._write(_CHECKPOINTS, f"{checkpoint.lsn:020d}", checkpoint)
+                    self._manifests.write(CHECKPOINTS, f"{checkpoint.lsn:020d}", checkpoint)
                 for snapshot in snapshots:
-                    self._write(_SNAPSHOTS, snapshot.name, snapshot)
+                    self._manifests.write(SNAPSHOTS, snapshot.name, snapshot)
             wanted = {name for state in (*kept, *snapshots) for name in state.all_chunks if name > after}
             names = heapq.nsmallest(count, wanted)
             self.chunks.scrub(names, tally)
@@ -256,8 +254,8 @@ class CheckpointStore:
             self._spread(done, check)
 
     def _spread(self, done: set[str], check: Callable[[], None]) -> None:
-        for kind, cluster_id in ((_CHECKPOINTS, self.cluster_id), (_SNAPSHOTS, None)):
-            for name, state in self._listed(kind, cluster_id, certain=True).items():
+        for kind, cluster_id in ((CHECKPOINTS, self.cluster_id), (SNAPSHOTS, None)):
+            for name, state in self._manifests.listed(kind, cluster_id, certain=True).items():
                 for chunk in set(state.all_chunks) - done:
                     self.chunks.spread(chunk)
                     done.add(chunk)
@@ -271,13 +269,13 @@ class CheckpointStore:
         """Make a state whose chunks are already here a checkpoint of this cluster."""
         with self._alone():
             own = dataclasses.replace(checkpoint, cluster_id=self.cluster_id, name="")
-            self._write(_CHECKPOINTS, f"{own.lsn:020d}", own)
+            self._manifests.write(CHECKPOINTS, f"{own.lsn:020d}", own)
 
     # -- snapshots ----------------------------------------------------------------------------------------------
 
     def snapshots(self) -> list[Checkpoint]:
         """Every readable snapshot, by name."""
-        found = self._listed(_SNAPSHOTS, None)
+        found = self._manifests.listed(SNAPSHOTS, None)
         return [found[name] for name in sorted(found)]
 
     def snapshot(self, name: str) -> Checkpoint:
@@ -291,7 +289,7 @@ class CheckpointStore:
         """Raises StorageError for a name that can't be used, or is in use."""
         if not _NAME.fullmatch(name):
             raise StorageError(f"{name!r} is no name for a snapshot: a letter, then letters, digits, '-', '_' or '.'")
-        if self._has_snapshot(name):
+        if self._manifests.has_snapshot(name):
             raise StorageError(f"there is a snapshot {name!r} already")
 
     def add_snapshot(
@@ -319,7 +317,7 @@ class CheckpointStore:
                 name=name,
                 root=self.chunks.codec.root_id,
             )
-            self._write_new(_SNAPSHOTS, name, snapshot, check)
+            self._manifests.write_new(SNAPSHOTS, name, snapshot, check)
         return snapshot
 
     def copy_snapshot(
@@ -337,7 +335,7 @@ class CheckpointStore:
             copy = dataclasses.replace(
                 recoded(snapshot, old, new, progress), name=name, created_us=time.time_ns() // 1000
             )
-            self._write_new(_SNAPSHOTS, name, copy, check)
+            self._manifests.write_new(SNAPSHOTS, name, copy, check)
         return copy
 
     def take_in(
@@ -357,7 +355,7 @@ class CheckpointStore:
             with self._alone():
                 self.check_new_name(name)
                 taken = dataclasses.replace(snapshot, name=name)
-                self._write(_SNAPSHOTS, name, taken)
+                self._manifests.write(SNAPSHOTS, name, taken)
         return taken
 
     def delete_snapshot(self, name: str) -> int:
@@ -367,9 +365,9 @@ class CheckpointStore:
             StorageError: there is none of that name.
         """
         with self._alone() as check:
-            if not _NAME.fullmatch(name) or not self._has_snapshot(name):
+            if not _NAME.fullmatch(name) or not self._manifests.has_snapshot(name):
                 raise StorageError(f"there is no snapshot {name!r}")
-            self._drop(_SNAPSHOTS, lambda where: where == f"{_SNAPSHOTS}/{name}.json")
+            self._manifests.drop(SNAPSHOTS, lambda where: where == f"{SNAPSHOTS}/{name}.json")
             return self._collect_chunks(check)
 
     # -- pins ---------------------------------------------------------------------------------------------------
@@ -399,83 +397,20 @@ class CheckpointStore:
             return False
         return True
 
-    def _has_snapshot(self, name: str) -> bool:
-        return any(f"{_SNAPSHOTS}/{name}.json" in _names(place, _SNAPSHOTS) for place in self._places)
-
-    def _write_new(self, kind: str, name: str, state: Checkpoint, check: Callable[[], None]) -> None:
-        """The manifest of chunks that were just put. It stays only if nobody can have collected them meanwhile."""
-        check()
-        self._write(kind, name, state)
-        try:
-            check()
-        except StorageError:
-            self._drop(kind, lambda where: where == f"{kind}/{name}.json")
-            raise
-
-    def _write(self, kind: str, name: str, checkpoint: Checkpoint) -> None:
-        document = encode_manifest(checkpoint)
-        where = f"{kind}/{name}.json"
-        stored = 0
-        for place in self._places:
-            try:
-                if place.read(where) != document:
-                    place.write(where, document)
-                stored += 1
-            except OSError as error:
-                log.log(level_of(error), "manifest not stored in %s: %s", place, error)
-        if stored < self._quorum:
-            raise StorageError(f"only {stored} of {len(self._places)} places could store the manifest")
-
-    def _listed(self, kind: str, cluster_id: str | None, *, certain: bool = False) -> dict[str, Checkpoint]:
-        """Readable manifests by name, the newest of each; `cluster_id` None: anybody's. One place that answers is
-        enough to find a state, but not to say that nobody needs a chunk: `certain` asks for as many as a write does.
-
-        Raises:
-            StorageError: too few places answered.
-        """
-        found: dict[str, Checkpoint] = {}
-        answered = 0
-        for place in self._places:
-            try:
-                documents = {where: place.read(where) for where in place.names(kind) if where.endswith(".json")}
-            except OSError as error:
-                log.log(level_of(error), "%s not read in %s: %s", kind, place, error)
-                continue
-            answered += 1
-            for where, document in documents.items():
-                checkpoint = read_manifest(document, f"{where} in {place}")
-                if checkpoint is None or (cluster_id is not None and checkpoint.cluster_id != cluster_id):
-                    continue
-                name = _name_of(where)
-                known = found.get(name)
-                if known is None or checkpoint.created_us > known.created_us:
-                    found[name] = checkpoint
-        if answered < (self._quorum if certain else 1):
-            raise StorageError(f"{kind}: only {answered} of {len(self._places)} places can be read")
-        return found
-
-    def _drop(self, kind: str, unwanted: Callable[[str], bool]) -> None:
-        for place in self._places:
-            try:
-                for where in [found for found in place.names(kind) if unwanted(found)]:
-                    place.remove(where)
-            except OSError as error:
-                log.log(level_of(error), "manifests not removed in %s: %s", place, error)
-
     def _thin_out(self, now_us: int) -> None:
-        known = self._listed(_CHECKPOINTS, self.cluster_id, certain=True).values()
+        known = self._manifests.listed(CHECKPOINTS, self.cluster_id, certain=True).values()
         points = [Point(checkpoint.lsn, checkpoint.time_us) for checkpoint in known]
         kept = choose_kept(points, now_us, round(self._retention.window_s * 1e6), self._log_floor())
-        wanted = {f"{_CHECKPOINTS}/{lsn:020d}.json" for lsn in kept}
-        self._drop(_CHECKPOINTS, lambda where: where not in wanted)
+        wanted = {f"{CHECKPOINTS}/{lsn:020d}.json" for lsn in kept}
+        self._manifests.drop(CHECKPOINTS, lambda where: where not in wanted)
 
     def _collect_chunks(self, check: Callable[[], None]) -> int:
         """Drop chunks that nothing names. What can't be read might name some: then nothing goes."""
-        checkpoints = self._listed(_CHECKPOINTS, self.cluster_id, certain=True)
-        snapshots = self._listed(_SNAPSHOTS, None, certain=True)
+        checkpoints = self._manifests.listed(CHECKPOINTS, self.cluster_id, certain=True)
+        snapshots = self._manifests.listed(SNAPSHOTS, None, certain=True)
         for place in self._places:
-            for where in _names(place, _SNAPSHOTS):
-                if where.endswith(".json") and _name_of(where) not in snapshots:
+            for where in names_in(place, SNAPSHOTS):
+                if where.endswith(".json") and name_of(where) not in snapshots:
                     log.warning("chunks are not collected, since %s in %s can't be read", where, place)
                     return 0
         states = [*checkpoints.values(), *snapshots.values(), *self._custody().pins()]
@@ -505,16 +440,3 @@ def recoded(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress:
         redo=tuple(copies[name] for name in state.redo),
         root=target.codec.root_id,
     )
-
-
-def _names(place: Place, kind: str) -> list[str]:
-    """None on a machine that doesn't answer."""
-    try:
-        return list(place.names(kind))
-    except UnreachableError as error:
-        log.log(level_of(error), "%s not listed in %s: %s", kind, place, error)
-        return []
-
-
-def _name_of(where: str) -> str:
-    return PurePosixPath(where).stem
