@@ -1,11 +1,12 @@
 """An idle session as bytes, so that it can go on in another process: that of the next release (see relay.py).
 
-Who brings one logs in with :data:`RESUME` and the cluster's token instead of a handshake response, is answered OK,
-sends the session, and is answered OK again. It must come from a machine of the cluster.
+Who brings one sends :func:`announcement` instead of a handshake response, is answered OK, sends the session, and is
+answered OK again. It must come from a machine of the cluster.
 """
 
 from __future__ import annotations
 
+import hashlib
 import hmac
 import logging
 from typing import TYPE_CHECKING, Any
@@ -34,6 +35,12 @@ _FIELDS = (
 )
 
 
+def announcement(token: str, scramble: bytes, digest: bytes) -> bytes:
+    """Proves the cluster's token for one session (by its SHA-256) on one connection: whoever has taken the port
+    meanwhile learns nothing with which to bring another."""
+    return RESUME + digest + hmac.digest(token.encode(), scramble + digest, "sha256")
+
+
 def packed(handler: CommandHandler) -> bytes | None:
     """None of a session that has something which only this process can hold for it."""
     ctx, statements = handler.ctx, handler.statements.as_carried()
@@ -60,12 +67,16 @@ async def resume(connection: Connection, payload: bytes) -> None:
     from aurora_mysql.session.commands import CommandHandler
 
     server = connection.server
-    token = server.settings.cluster_token.encode()
-    if not (token and connection.is_of_cluster and hmac.compare_digest(payload.removeprefix(RESUME), token)):
+    token, digest = server.settings.cluster_token, payload.removeprefix(RESUME)[:32]
+    is_proved = hmac.compare_digest(payload, announcement(token, connection.scramble, digest))
+    if not (token and connection.is_of_cluster and is_proved):
         raise mysql_error(1043)
     connection.max_packet_bytes = MAX_FRAME
     connection.send(packets.PLAIN_OK)
-    session = msgpack.unpackb(await connection.receive(), ext_hook=unpack_value, unicode_errors="surrogateescape")
+    data = await connection.receive()
+    if hashlib.sha256(data).digest() != digest:
+        raise mysql_error(1043)
+    session = msgpack.unpackb(data, ext_hook=unpack_value, unicode_errors="surrogateescape")
     ctx = _context(connection, session)
     connection.peer_host, capabilities, collation_id, expired = session["client"]
     handler = CommandHandler(connection, ctx, capabilities, collation_id, password_expired=expired)

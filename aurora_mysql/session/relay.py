@@ -4,10 +4,11 @@ the bytes on, to wherever the address that the client came by leads now."""
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import logging
 from typing import cast
 
-from aurora_mysql.session.carried_session import RESUME
+from aurora_mysql.session.carried_session import announcement
 from aurora_mysql.session.tls import TlsChannel
 from aurora_mysql.session.wire import frame
 
@@ -86,8 +87,9 @@ async def _resumed(
         writer = None
         try:
             reader, writer = await asyncio.open_connection(*address)
-            await _expect(reader)
-            for sequence, payload in ((1, RESUME + token.encode()), (3, session)):
+            fields = (await _expect(reader)).partition(b"\0")[2]  # of the greeting, behind the version
+            first = announcement(token, fields[4:12] + fields[31:43], hashlib.sha256(session).digest())
+            for sequence, payload in ((1, first), (3, session)):
                 writer.write(frame(payload, sequence))
                 await _expect(reader)
             return reader, writer
@@ -98,8 +100,9 @@ async def _resumed(
         await asyncio.sleep(_RETRY_S)
 
 
-async def _expect(reader: asyncio.StreamReader) -> None:
+async def _expect(reader: asyncio.StreamReader) -> bytes:
     """A packet that is no error."""
     payload = await reader.readexactly(int.from_bytes((await reader.readexactly(4))[:3], "little"))
     if payload[:1] == b"\xff":
         raise ConnectionRefusedError(payload[3:].decode(errors="replace"))
+    return payload

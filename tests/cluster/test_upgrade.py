@@ -12,7 +12,7 @@ import mysql.connector
 import pymysql
 import pytest
 
-from aurora_mysql.session.carried_session import RESUME
+from aurora_mysql.session.carried_session import RESUME, announcement
 from aurora_mysql.session.wire import frame
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 
@@ -98,8 +98,10 @@ def _runs(pid: int) -> bool:
 def test_nobody_brings_a_session_without_the_token(tmp_path: Path) -> None:
     with closing(Cluster(tmp_path, readers=0)) as cluster:
         cluster.start()
-        for token in (b"", b"0" * 48):
+        token = (cluster.data_dir / "run" / "token").read_text()
+        # The last one is right, but for another connection.
+        for proof in (RESUME, RESUME + token.encode(), announcement(token, b"x" * 20, bytes(32))):
             with socket.create_connection(cluster.endpoints["cluster"], 5) as raw, raw.makefile("rb") as answers:
-                raw.sendall(frame(RESUME + token, 1))
+                raw.sendall(frame(proof, 1))
                 answers.read(int.from_bytes(answers.read(4)[:3], "little"))
                 assert answers.read()[4:7] == b"\xff" + (1043).to_bytes(2, "little")
