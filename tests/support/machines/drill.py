@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import re
 import signal
+import subprocess
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -12,7 +13,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 
-from tests.support.cluster import ROOT, wait_for
+from tests.support.cluster import wait_for
 from tests.support.machines.fleet import Fleet, Host
 from tests.support.machines.load import Load
 from tests.support.machines.network import CLIENT
@@ -35,8 +36,11 @@ class Struck:
 def let_clock_jump(host: Host) -> None:
     """Before its start: its time of day is what a file says."""
     _clock_of(host).write_bytes(bytes(8))
-    path = f"{ROOT}:{Path(__file__).with_name('jumping_clock')}"
-    host.environment = {"JUMPING_CLOCK": str(_clock_of(host)), "PYTHONPATH": path}
+    library = host.data_dir.with_name("jumping_clock.so")
+    if not library.exists():
+        source = Path(__file__).with_name("jumping_clock.c")
+        subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", library, source], check=True)
+    host.environment = {"JUMPING_CLOCK": str(_clock_of(host)), "LD_PRELOAD": str(library)}
 
 
 def set_clock(host: Host, ahead_s: int) -> None:

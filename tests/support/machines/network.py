@@ -21,7 +21,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 def lacking() -> str:
     """Why there can be no hosts here; empty when there can."""
-    missing = [tool for tool in ("ip", "nft", "etcd", "wirefilter", "vde_switch") if not shutil.which(tool)]
+    missing = [tool for tool in ("cc", "ip", "nft", "etcd", "wirefilter", "vde_switch") if not shutil.which(tool)]
     if missing or os.geteuid():
         return f"needs {', '.join(missing) or 'root'}"
     return "" if subprocess.run(["unshare", "--net", "true"]).returncode == 0 else "needs network namespaces"
