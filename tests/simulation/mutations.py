@@ -292,6 +292,7 @@ OF_MACHINES = (
 )
 #: Rules of all volumes that are broken once more across machines, and a seed that notices it there.
 _SEEDS_APART = {
+    "write quorum of three": 171, "read quorum of two": 39, "either six for ever": 61,
     "no fence check after the sync": 1, "acknowledged before the sync": 2, "undecided tails stay": 5,
     "recovered tail shown at once": 2, "recovered tail not synced": 3, "lost copies rejoin empty": 0,
     "shortest log wins": 0, "commits end anywhere": 11, "nonce ignored": 0,
