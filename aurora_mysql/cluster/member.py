@@ -45,7 +45,7 @@ class Member:
         #: Of which it is the writer.
         self.epoch = 0
         self.stopping = False
-        #: It was asked to let go of the writer's role: its process ends, and comes back as a reader.
+        #: It was asked to let go of its role: its process takes no more requests, and comes back as a reader.
         self.steps_down = False
         #: Its next process takes sessions of the release before.
         self.follows_upgrade = False
@@ -62,8 +62,9 @@ class Member:
 
     @property
     def available(self) -> bool:
-        """It runs, is connected, and serves reads."""
-        return self.control is not None and not self.stopping and self.beat.get("state") == "available"
+        """It runs, is connected, and serves reads. A heartbeat may be older than the request to end."""
+        is_ending = self.stopping or self.steps_down
+        return self.control is not None and not is_ending and self.beat.get("state") == "available"
 
     @property
     def is_unknown(self) -> bool:

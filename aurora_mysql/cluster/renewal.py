@@ -88,9 +88,8 @@ class Renewal:
             await self._requests.fail_over(readers[0].id if readers else None)
         else:
             member.steps_down = True
+            await supervisor.assign()  # another listens for its clients before it stops to
             await control.call("stop")
-            member.beat["state"] = "stopping"
-            await supervisor.assign()
 
         async def has_files() -> str:
             return (

@@ -356,6 +356,8 @@ class Supervisor:
         endpoints = assign_endpoints([*(m.id for m in live), *elsewhere], writer.id if writer else None)
         # Who gives an endpoint up goes first, so that the address is free for who takes it.
         for member in sorted(live, key=lambda m: endpoints[m.id].cluster_endpoint):
+            if member.steps_down:
+                continue
             wanted: dict[str, Any] = {
                 **common,
                 "cluster_endpoint": endpoints[member.id].cluster_endpoint,

@@ -306,6 +306,8 @@ class Connection(asyncio.Protocol):
         assert handler is not None
         if time.monotonic() > self.server.awake_until_s:
             self.server.on_waking()
+        if self.server.carries and self.server.sends_away(self, payload):
+            return
         try:
             answer = handler.dispatch(payload)
             if answer is not None:
@@ -392,8 +394,6 @@ class Connection(asyncio.Protocol):
             self._end_session()
         elif self.phase != Phase.COMMAND or (handler is not None and handler.ctx.killed):
             self.close()  # a login that did not end in a session, or a killed session
-        elif self.server.carries:
-            self.loop.call_soon(self.server.session_rests, self)
 
     # --- writing ---
 
@@ -471,21 +471,23 @@ class Connection(asyncio.Protocol):
         return self._transport is not None and is_from_here(self._transport)
 
     @property
-    def is_idle(self) -> bool:
-        """Nothing of a command has come, and nothing of an answer waits."""
-        return not (self.busy or self._buffer or self._parts or self._held or self.write_paused)
+    def is_receiving(self) -> bool:
+        """A part of the next command has come."""
+        return bool(self._buffer or self._parts)
 
-    def carry_over(self) -> Coroutine[Any, Any, None] | None:
-        """Let an idle session go on in another instance: here it ends, and what is returned passes its bytes on. None,
-        and nothing happens, when it can't."""
+    def carry_over(self, command: bytes | None) -> Coroutine[Any, Any, None] | None:
+        """Let the session go on in another instance, with `command` if that has come: here it ends, and what is
+        returned passes its bytes on. None, and nothing happens, when it can't."""
         session = None if self.handler is None else packed(self.handler)
         if session is None or self._transport is None:
             return None
         transport, self._transport = self._transport, None
         door = transport.get_extra_info("sockname")[:2] if self._passed is None else self._passed.door
-        relay = Relay(transport, self._tls)
+        relay, unread = Relay(transport, self._tls), b"" if command is None else frames(command, 0)[0] + self._buffer
+        if self.write_paused:
+            relay.pause_writing()
         self.close()
-        return relay.run(door, self.server.settings.cluster_token, session)
+        return relay.run(door, self.server.settings.cluster_token, session, unread)
 
     def close(self, error: MySQLError | None = None) -> None:
         """Tell the client `error`, if given, and close. Nothing is read or written after this."""

@@ -31,11 +31,12 @@ class Relay(asyncio.Protocol):
         client.pause_reading()
         client.set_protocol(self)
 
-    async def run(self, address: tuple[str, int], token: str, session: bytes) -> None:
-        """Until either side has ended."""
+    async def run(self, address: tuple[str, int], token: str, session: bytes, unread: bytes) -> None:
+        """Until either side has ended. `unread` came from the client before."""
         try:
             async with asyncio.timeout(_PATIENCE_S):
                 answers, self._instance = await _resumed(address, token, session)
+            self._instance.write(unread)
             self._client.resume_reading()
             while not self._client.is_closing() and (piece := await answers.read(_PIECE_BYTES)):
                 self._client.write(piece if self._tls is None else self._tls.encrypt(piece))

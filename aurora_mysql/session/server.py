@@ -266,11 +266,8 @@ class SqlServer:
         deadline_s = self.loop.time() + timeout_s
         while self._sessions or self._half_open:
             for connection in list(self._sessions.values()):
-                handler = connection.handler
-                if not connection.busy and handler is not None:
-                    in_transaction = self.executor.status_flags(handler.ctx) & STATUS_IN_TRANS
-                    if not in_transaction:
-                        self._send_away(connection)
+                if not (connection.busy or (self.carries and connection.is_receiving)):
+                    self.sends_away(connection)
             if not (self._sessions or self._half_open) or self.loop.time() >= deadline_s:
                 break
             await asyncio.sleep(0.02)
@@ -280,20 +277,19 @@ class SqlServer:
             self._sweeper.cancel()
             self._sweeper = None
 
-    def session_rests(self, connection: Connection) -> None:
-        """Its command has ended while sessions are carried over. A busy client would never be found between two."""
+    def sends_away(self, connection: Connection, command: bytes | None = None) -> bool:
+        """Close or carry over a session that runs no command, unless its transaction is open. `command` has come, and
+        is not begun: a client that never rests is found only so."""
         handler = connection.handler
-        if handler is not None and not self.executor.status_flags(handler.ctx) & STATUS_IN_TRANS:
-            self._send_away(connection)
-
-    def _send_away(self, connection: Connection) -> None:
-        if self.relays is None:
+        if handler is None or self.executor.status_flags(handler.ctx) & STATUS_IN_TRANS:
+            return False
+        if self.relays is not None and (relay := connection.carry_over(command)) is not None:
+            self.relays.append(self.loop.create_task(relay))
+        elif command is None:
             connection.disconnect(mysql_error(1053))
-        elif connection.is_idle:
-            if (relay := connection.carry_over()) is None:
-                connection.disconnect(mysql_error(1053))
-            else:
-                self.relays.append(self.loop.create_task(relay))
+        else:
+            connection.close(mysql_error(1053))
+        return True
 
     async def _sessions_ended(self, timeout_s: float) -> None:
         """Interrupted statements need a moment to notice; their sessions roll back after that."""

@@ -15,6 +15,7 @@ import pytest
 from aurora_mysql.session.carried_session import RESUME, announcement
 from aurora_mysql.session.wire import frame
 from tests.support.cluster import PASSWORD, Cluster, wait_for
+from tests.support.raw_client import RawClient
 
 pytestmark = pytest.mark.cluster
 
@@ -88,6 +89,43 @@ def test_sessions_go_on(tmp_path: Path, readers: int) -> None:
         cluster.assert_clean_logs()
         assert cluster.stop() == 0
         wait_for(lambda: not any(map(_runs, pids.values())), 10, "those that passed sessions on to end")
+
+
+def test_a_client_that_never_rests_goes_on_and_sessions_that_hold_something_are_told(tmp_path: Path) -> None:
+    with closing(Cluster(tmp_path, readers=1)) as cluster:
+        cluster.start()
+        rows(cluster.connect(), "CREATE DATABASE d", "CREATE TABLE d.t (i INT)", "CREATE TABLE d.u (i INT)")
+        rows(cluster.connect(), "CREATE USER app IDENTIFIED WITH mysql_native_password", "GRANT ALL ON d.* TO app")
+        holding = [cluster.connect(autocommit=True) for _ in range(3)]
+        rows(holding[0], "LOCK TABLES d.u READ")
+        rows(holding[1], "SELECT GET_LOCK('mine', 0)")
+        rows(holding[2], "BEGIN", "INSERT INTO d.t VALUES (0)")
+        client, done, answers = RawClient(cluster.endpoints["cluster"][1], 60), threading.Event(), []
+        assert client.log_in("app")[:1] == b"\0"
+        insert = frame(b"\3INSERT INTO d.t VALUES (1)", 0)
+
+        def write() -> None:
+            # Twenty commands and a half are always on their way.
+            client.raw(insert * 20 + insert[:9])
+            while not done.is_set() and answers[-1:] in ([], [b"\0"]):
+                client.raw(insert[9:] + insert[:9])
+                answers.append(client.read()[:1])
+            answers.extend(client.read()[:1] for _ in range(20))
+
+        writing = threading.Thread(target=write)
+        writing.start()
+        try:
+            assert cluster.cli("upgrade").returncode == 0
+        finally:
+            done.set()
+            writing.join()
+            client.close()
+        assert set(answers) == {b"\0"}
+        assert cluster.query("SELECT i, COUNT(*) FROM d.t GROUP BY i") == [(1, len(answers))]
+        for session in holding:
+            with pytest.raises(pymysql.OperationalError, match=r"1053|20(06|13)"):
+                rows(session, "COMMIT")
+        cluster.assert_clean_logs()
 
 
 def _runs(pid: int) -> bool:
