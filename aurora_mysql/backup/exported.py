@@ -73,5 +73,5 @@ def import_snapshot(
     """
     snapshot, source = open_export(directory)
     if snapshot.root and snapshot.root not in keyrings.root_ids():
-        keyrings.write(Keyrings([directory]).newest(snapshot.root))
+        keyrings.add(Keyrings([directory]).newest(snapshot.root))
     return store.take_in(snapshot, source, name or snapshot.name, progress)

@@ -168,7 +168,7 @@ class BackupCommands:
         else:
             source = unlock_root(keyrings, snapshot.root, key=options.source_key or "") if snapshot.root else None
             root, keyring = make_key(directory.root, options.key or "")
-            keyrings.write(keyring)
+            keyrings.add(keyring)
             try:
                 with store.pinned(lambda _: snapshot):
                     store.copy_snapshot(

@@ -12,10 +12,11 @@ from aurora_mysql.encryption.providers import KeyProvider, open_provider
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.storage.keyrings import Keyrings
+from aurora_mysql.storage.reach import reach_of
 
 
 def keyrings_of(directory: DataDir) -> Keyrings:
-    return Keyrings.of_volume(directory.root / "volume")
+    return reach_of(directory.root).keyrings(directory.root / "volume")
 
 
 def provider_apart_from(data_dir: Path, key: str) -> KeyProvider:

@@ -53,6 +53,11 @@ class Site:
         return self._current()[2]
 
     @property
+    def last_roster(self) -> Roster | None:
+        """As it was read last, without a look at the disk; None: never."""
+        return None if self._read is None else self._read[2]
+
+    @property
     def own(self) -> Machine:
         return next(machine for machine in self.roster.machines if machine.name == self.name)
 

@@ -67,6 +67,10 @@ class Keyrings:
         if stored < self._quorum:
             raise StorageError(f"only {stored} zones could store the keyring")
 
+    def add(self, keyring: Keyring) -> None:
+        """As :meth:`write`, for a root key that is new to the volume."""
+        self.write(keyring)
+
     def remove(self, root_id: str) -> None:
         """Nothing is encrypted with this root key any more."""
         for directory in self._directories:

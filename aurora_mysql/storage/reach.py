@@ -10,10 +10,12 @@ from aurora_mysql.network.site import Site
 from aurora_mysql.storage.copy import LocalCopy
 from aurora_mysql.storage.custody import LocalCustody
 from aurora_mysql.storage.disk import Disk
+from aurora_mysql.storage.keyrings import Keyrings
 from aurora_mysql.storage.layout import CopyLayout
 from aurora_mysql.storage.places import LocalPlace, Place
 from aurora_mysql.storage.remote.copy import RemoteCopy
 from aurora_mysql.storage.remote.custody import SharedCustody
+from aurora_mysql.storage.remote.keyrings import SharedKeyrings
 from aurora_mysql.storage.remote.place import RemotePlace
 from aurora_mysql.storage.remote.sockets import SocketLink
 from aurora_mysql.storage.remote.wire import Link
@@ -42,6 +44,11 @@ class Reach:
     def machine_of(self, place: CopyLayout) -> str:
         return place.machine or self.site.roster.founder
 
+    def told_machine_of(self, place: CopyLayout) -> str:
+        """For a status, which waits for no disk. Empty on one machine alone."""
+        roster = self.site.last_roster
+        return place.machine or ("" if roster is None else roster.founder)
+
     def where(self, place: CopyLayout) -> Path:
         """The copy's path as its own machine finds it from its data directory."""
         return place.path.relative_to(self._root) if place.path.is_relative_to(self._root) else place.path
@@ -61,6 +68,9 @@ class Reach:
         if not keeper or keeper == self.site.name:
             return LocalPlace(volume_dir / zone)
         return RemotePlace(zone, keeper, self.link(keeper))
+
+    def keyrings(self, volume_dir: Path) -> Keyrings:
+        return SharedKeyrings(volume_dir, self) if self.site.exists else Keyrings.of_volume(volume_dir)
 
     def custody(self, volume_dir: Path) -> LocalCustody | SharedCustody:
         return SharedCustody(self) if self.site.exists else LocalCustody(volume_dir)

@@ -304,7 +304,7 @@ class Volume:
                 self._health.latency_ms(w.id),
                 room.get(w.id, _UNSEEN)[1],
                 w.id in tails,
-                self._reach.machine_of(w.copy.layout) if self._reach.site.exists else "",
+                self._reach.told_machine_of(w.copy.layout),
             )
             for w in self._writers.values()
         )

@@ -72,7 +72,7 @@ class StorageConversation:
 
     def _place(self, zone: str, verb: str, name: str, *more: Any) -> Any:
         parts = PurePosixPath(name).parts
-        if zone not in ZONES or not parts or parts[0] not in _OF_ZONES or ".." in parts:
+        if zone not in ZONES or not parts or parts[0] not in (*_OF_ZONES, "keyrings") or ".." in parts:
             raise StorageError(f"{zone}/{name} is nothing of a zone")
         place = LocalPlace(self._root / "volume" / zone)
         if verb == "names":
