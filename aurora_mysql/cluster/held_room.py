@@ -22,6 +22,12 @@ _PART = 10
 _LEAST_BYTES = 32 << 20
 
 
+def is_roomy(directory: Path) -> bool:
+    """Whether any writer would take rows there. Raises OSError when the disk can't be looked at."""
+    disk = shutil.disk_usage(directory)
+    return disk.free >= 2 * min(_MOST_BYTES, disk.total // _PART)
+
+
 class HeldRoom:
     """For one thread at a time. `path`: of the file; while it is there, rows are taken."""
 

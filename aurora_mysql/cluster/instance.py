@@ -8,7 +8,6 @@ import os
 import random
 import signal
 import time
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -33,7 +32,6 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.errors import (
     AuroraError,
-    CheckpointHeldUpError,
     ConfigError,
     FencedError,
     KeyUnavailableError,
@@ -194,7 +192,6 @@ class Instance:
         turning = asyncio.create_task(self._turn())
         try:
             await self._start()
-            self.garbage.begin()
             await self._stopping.wait()
             await self._stop()
         finally:
@@ -282,6 +279,7 @@ class Instance:
         self._scheduler = EventScheduler(executor)
         self._server = SqlServer(executor, services, self._session_settings())
         self._server.on_waking = self._stay_awake
+        self.garbage.begin()  # takes a tenth of a second: before anybody waits
         await self._server.add_listener(self.spec.host, self.spec.port)
         self._status = "available"
         self.loop_watch.serving = True
@@ -351,8 +349,7 @@ class Instance:
             if self._read_server is not None:
                 await self._read_server.stop()
             if self._engine is not None:
-                with suppress(CheckpointHeldUpError):  # the next start replays a little more
-                    await self._engine.checkpoint()
+                await self._engine.last_checkpoint()
             await self._let_go()
             if self._engine is not None:
                 await self._engine.close()

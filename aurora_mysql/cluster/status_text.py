@@ -33,7 +33,10 @@ def machine_lines(document: Mapping[str, Any]) -> list[str]:
         address = f"{row['address']}:{row['port']}"
         lines.append(f"{row['name']:<16}  {address:<21}  {row['region']} {row['zone']}  {'  '.join(facts)}")
     lines.append(f"agreement         {document['etcd']}")
-    return lines if document["settled"] else [*lines, "copies, chunks or the writer are not yet where they belong"]
+    why = f" ({document['held_up']})" if document.get("held_up") else ""
+    if not document["settled"]:
+        lines.append(f"copies, chunks or the writer are not yet where they belong{why}")
+    return lines
 
 
 def status_text(document: Mapping[str, Any]) -> str:

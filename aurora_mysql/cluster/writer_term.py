@@ -149,7 +149,13 @@ class WriterTerm:
         if self.tenure is None:
             return {}
         places = [place_to_json(place) for place in self.volume.membership.places(Path())]
-        return {"has_tenure": True, "placed": self.placement.placed, "places": places}
+        return {
+            "has_tenure": True,
+            "is_full": not self.volume.has_room,
+            "placed": self.placement.placed,
+            "held_up": self.placement.held_up,
+            "places": places,
+        }
 
     def _publish(self, items: list[InFlight]) -> None:
         for item in items:

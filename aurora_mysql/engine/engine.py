@@ -17,6 +17,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import duckdb
+
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, Table
 from aurora_mysql.engine.applier import Applier
 from aurora_mysql.engine.apply_queue import ApplyQueue
@@ -40,7 +42,7 @@ from aurora_mysql.engine.temporary import TemporaryRows
 from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.engine.transaction.read_view import TransactionView
 from aurora_mysql.engine.transaction.row_write import RowWrite
-from aurora_mysql.errors import MySQLError, StalePlanError, StorageError, mysql_error
+from aurora_mysql.errors import CheckpointHeldUpError, MySQLError, StalePlanError, StorageError, mysql_error
 from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
 from aurora_mysql.storage.hydrating_file import HydratingFile
 from aurora_mysql.threads import ThreadPool
@@ -450,6 +452,15 @@ class Engine:
         """
         await self.apply_queue.wait(self.visible_lsn)
         return await self.apply_queue.checkpoint()
+
+    async def last_checkpoint(self) -> None:
+        """Before :meth:`close`. Where it can't be had, the next start replays a little more."""
+        try:
+            await self.checkpoint()
+        except CheckpointHeldUpError as error:
+            log.info("no checkpoint at the end: %s", error)
+        except (duckdb.IOException, duckdb.FatalException) as error:
+            log.warning("the disk took no checkpoint at the end (%s)", type(error).__name__)
 
     async def copy_file(self, target: Path) -> tuple[int, int]:
         """Copy the checkpointed file to `target` while reads and writes go on; returns its LSN, and when the last

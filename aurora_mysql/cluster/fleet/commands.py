@@ -17,6 +17,8 @@ from aurora_mysql.cluster.status_text import machine_lines
 from aurora_mysql.errors import ConfigError
 
 _POLL_S = 0.3
+#: How long a move stands still until the command says why, and until it ends.
+_TELL_S, _GIVE_UP_S = 5.0, 60.0
 _DETACH_S = 3600.0
 
 
@@ -94,6 +96,15 @@ class FleetCommands:
         return 0
 
     def _wait(self, options: argparse.Namespace, done: Callable[[dict[str, Any]], bool]) -> None:
-        """The cluster goes on with it when this command is interrupted."""
-        while not done(self._ask(options, "machines")):
+        """As long as things are moving. The cluster goes on with it when this command has ended."""
+        moved_s, said = time.monotonic(), ""
+        while not done(found := self._ask(options, "machines")):
+            why, now_s = found.get("held_up", ""), time.monotonic()
+            if not why:
+                moved_s = now_s
+            elif now_s - moved_s > _GIVE_UP_S:
+                raise ControlError(f"it is held up ({why}); the cluster goes on with it by itself when that is mended")
+            elif now_s - moved_s > _TELL_S and why != said:
+                print(f"held up: {why}", flush=True)
+                said = why
             time.sleep(_POLL_S)

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.cluster.control import ControlError
-from aurora_mysql.cluster.fleet import detachment
+from aurora_mysql.cluster.fleet import detachment, election
 from aurora_mysql.cluster.fleet.helpers import STORAGE
 from aurora_mysql.network.roster import Roster
 from aurora_mysql.storage.medium import ChunkMedium
@@ -42,6 +42,7 @@ class Duties:
             fleet.steward.look()
             roster = self._site.roster
             is_due = own not in (*roster.home(), *roster.keepers()) and fleet.steward.is_placed()
+            is_due |= bool(writer.beat.get("is_full")) and election.has_room_elsewhere(fleet.view())
             if is_due and time.monotonic() >= self._retry_s:
                 try:
                     await fail_over(None)

@@ -55,11 +55,18 @@ def is_vacant(view: View) -> bool:
 
 
 def best_candidate(view: View) -> tuple[str, str] | None:
-    """Machine and instance that should become the writer."""
-    home = [machine.name for machine in view.roster.home() if machine.name in view.reports]
+    """Machine and instance that should become the writer: where the disk is full only if there is no other."""
+    home = [one.name for one in view.roster.home() if one.name in view.reports and view.reports[one.name].candidates]
+    home = [name for name in home if view.reports[name].has_room] or home
     machines = {one: name for name in home for one in view.reports[name].candidates}
     best = choose_writer(list(machines))
     return next(((name, best) for one, name in machines.items() if one.id == best), None)
+
+
+def has_room_elsewhere(view: View) -> bool:
+    """Whether a failover would bring the writer to another disk, that takes rows."""
+    best = best_candidate(view)
+    return best is not None and best[0] != view.own and view.reports[best[0]].has_room
 
 
 def takes_over(view: View, vacant_s: float) -> bool:

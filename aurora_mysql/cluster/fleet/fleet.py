@@ -25,6 +25,7 @@ from aurora_mysql.cluster.fleet.peers import Peer
 from aurora_mysql.cluster.fleet.reports import Claim, Report
 from aurora_mysql.cluster.fleet.requests import FleetRequests
 from aurora_mysql.cluster.fleet.stewardship import Steward
+from aurora_mysql.cluster.held_room import is_roomy
 from aurora_mysql.durable_files import write_durably
 from aurora_mysql.errors import StorageError
 from aurora_mysql.network.roster import Roster
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-_TICK_S = 0.1
+_TICK_S, _ROOM_EVERY_S = 0.1, 1.0
 #: Lag is measured around it; the times of commits, by which the past is found, are not.
 _MOST_CLOCK_OFFSET_S = 0.5
 _HELPER_MODULE = "aurora_mysql.cluster.fleet.helper_main"
@@ -76,13 +77,15 @@ class Fleet:
         self._places: tuple[Any, ...] = ()
         self._told: set[str] = set()
         self.is_removed = False
+        self._has_room = True
         self._looked_s = self._awake_since_s = time.monotonic()
         self.steward, self.duties = Steward(supervisor, self), Duties(supervisor, self)
         self.requests = FleetRequests(supervisor, self)
-        self._task = asyncio.create_task(self._run(), name="fleet")
+        self._tasks = asyncio.create_task(self._run(), name="fleet"), asyncio.create_task(self._watch_room())
 
     async def close(self, *, with_helpers: bool) -> None:
-        self._task.cancel()
+        for task in self._tasks:
+            task.cancel()
         for peer in self.peers.values():
             peer.close()
         self._drop_gateway()
@@ -105,6 +108,15 @@ class Fleet:
             except Exception:
                 log.exception("looking after this machine has failed")
             await asyncio.sleep(_TICK_S)
+
+    async def _watch_room(self) -> None:
+        while True:
+            try:
+                self._has_room = await asyncio.to_thread(is_roomy, self._directory.root)
+            except OSError as error:
+                self._has_room = False
+                self._complain("disk", logging.WARNING, "the disk of the data directory can't be looked at: %s", error)
+            await asyncio.sleep(_ROOM_EVERY_S)
 
     async def _keep_helpers(self) -> None:
         for name in (STORAGE, GATEWAY):
@@ -168,6 +180,8 @@ class Fleet:
             () if writer is None else tuple(writer.beat.get("places", ())),
             -1 if writer is None else writer.beat.get("placed", -1),
             aurora_mysql.__version__,
+            "" if writer is None else writer.beat.get("held_up", ""),
+            self._has_room,
         )
 
     def view(self) -> View:

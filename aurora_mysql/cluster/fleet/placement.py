@@ -42,11 +42,12 @@ class Placement:
 
     Attributes:
         placed: the roster's `moves`, when everything is where they say; else -1.
+        held_up: why the last step has led nowhere; empty when things are moving, or in their places.
     """
 
     def __init__(self, volume: Volume, checkpoints: CheckpointStore, reach: Reach) -> None:
         self._volume, self._checkpoints, self._reach = volume, checkpoints, reach
-        self._complaint = ""
+        self.held_up = ""
         self.placed = -1
 
     def step(self) -> bool:
@@ -54,10 +55,11 @@ class Placement:
         try:
             self._step(self._reach.site.roster)
         except (StorageError, OSError) as error:
-            if str(error) != self._complaint:
+            if str(error) != self.held_up:
                 log.info("the zones are not with their keepers yet: %s", error)
-            self._complaint = str(error)
+            self.held_up = str(error)
             return False
+        self.held_up = ""
         return True
 
     def _step(self, roster: Roster) -> None:
@@ -68,10 +70,12 @@ class Placement:
         elif membership.phase != "stable":
             return
         elif misplaced(roster, membership):
-            if move := next_move(roster, membership, [writer.id for writer in volume.writers() if writer.live]):
-                leaving, zone, keeper = move
-                path = Path("volume", zone, f"copy-{membership.next_id}")
-                volume.replace_copy(leaving, path, zone, "" if keeper == roster.founder else keeper)
+            move = next_move(roster, membership, [writer.id for writer in volume.writers() if writer.live])
+            if move is None:
+                raise StorageError("no copy can be spared while others are away")
+            leaving, zone, keeper = move
+            path = Path("volume", zone, f"copy-{membership.next_id}")
+            volume.replace_copy(leaving, path, zone, "" if keeper == roster.founder else keeper)
         elif self.placed != roster.moves:
             self._checkpoints.spread()
             self._clear_out(roster, membership)

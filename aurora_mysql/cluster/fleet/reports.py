@@ -26,7 +26,8 @@ class Report:
         epoch: the highest that it knows. writer: its instance that is the writer of that epoch, or empty.
         candidates: its instances that could be promoted.
         instances: all of them, as `aurora-mysql status` shows them.
-        places: where its writer has the copies. placed: see :class:`~.placement.Placement`.
+        places: where its writer has the copies. placed, held_up: see :class:`~.placement.Placement`.
+        has_room: its disk has enough for a writer.
     """
 
     version: tuple[int, int, int]
@@ -39,6 +40,8 @@ class Report:
     places: tuple[Mapping[str, Any], ...] = ()
     placed: int = -1
     release: str = ""
+    held_up: str = ""
+    has_room: bool = True
 
     @property
     def readers(self) -> list[str]:

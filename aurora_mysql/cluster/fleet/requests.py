@@ -16,6 +16,7 @@ from aurora_mysql.cluster.data_dir import write_private
 from aurora_mysql.cluster.fleet import detachment, election, joining
 from aurora_mysql.cluster.fleet.agreement import NoAgreementError
 from aurora_mysql.cluster.fleet.reports import Claim
+from aurora_mysql.cluster.fleet.stewardship import obstacle
 from aurora_mysql.network.roster import ZONES
 
 if TYPE_CHECKING:
@@ -123,7 +124,15 @@ class FleetRequests:
         holder = view.reports.get(fleet.writer.machine) if fleet.writer is not None else None
         is_home = fleet.writer is not None and fleet.writer.machine in [machine.name for machine in roster.home()]
         is_settled = roster.is_settled and is_home and holder is not None and holder.placed == roster.moves
-        return {"own": view.own, "region": roster.region, "settled": is_settled, "etcd": trouble or "ok", "list": rows}
+        states = {row["name"]: row["state"] for row in rows}
+        return {
+            "own": view.own,
+            "region": roster.region,
+            "settled": is_settled,
+            "held_up": "" if is_settled else obstacle(roster, states, holder, trouble),
+            "etcd": trouble or "ok",
+            "list": rows,
+        }
 
     # -- an ordered failover ----------------------------------------------------------------------------------------
 

@@ -6,13 +6,14 @@ import asyncio
 import logging
 import secrets
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.cluster.config import MAX_READERS
 from aurora_mysql.cluster.control import ControlError
 from aurora_mysql.cluster.fleet import joining
 from aurora_mysql.cluster.fleet.election import View
+from aurora_mysql.cluster.fleet.reports import Report
 from aurora_mysql.network.roster import ZONES, Roster
 
 if TYPE_CHECKING:
@@ -37,6 +38,17 @@ def next_roster(view: View, *, is_placed: bool, writer: str) -> Roster | None:
         return roster.handed_over((urgent or moves)[0])
     gone = [one.name for one in roster.machines if one.leaving and one not in roster.keepers() and one.name != writer]
     return roster.without(gone) if gone and is_placed else None
+
+
+def obstacle(roster: Roster, states: Mapping[str, str], holder: Report | None, of_etcd: str) -> str:
+    """Why an unsettled cluster gets no further; empty when nothing is known against it. `states` are the machines',
+    `holder` is the report of the writer's, `of_etcd` what is wrong with that."""
+    needed = dict.fromkeys(roster.wanted(zone).name for zone in ZONES)
+    if away := [f"{name}: {states[name]}" for name in needed if states[name] != "ok"]:
+        return ", ".join(away)
+    if holder is None:
+        return "there is no writer"
+    return holder.held_up or (of_etcd if holder.placed == roster.moves else "")
 
 
 class Steward:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
+from unittest.mock import Mock
 
+import duckdb
 import pytest
 
 from aurora_mysql.engine import apply_queue
@@ -40,6 +42,20 @@ def test_a_checkpoint_is_taken_beside_a_read_view_that_commits_have_left_behind(
         await node.crash()
 
     run(work)
+
+
+def test_a_disk_that_fills_under_the_last_checkpoint_is_a_warning(tmp_path: Path, monkeypatch, caplog) -> None:
+    async def work() -> None:
+        new_volume(tmp_path)
+        node = await Node(tmp_path, "instance-1").open()
+        await node.promote()
+        await node.create_table()
+        monkeypatch.setattr(Materialisation, "checkpoint", Mock(side_effect=duckdb.IOException("No space left")))
+        await node.engine.last_checkpoint()
+        await node.crash()
+
+    run(work)
+    assert "the disk took no checkpoint at the end" in caplog.text
 
 
 def test_deleted_rows_go_though_some_transaction_is_always_open(tmp_path: Path, monkeypatch) -> None:

@@ -13,7 +13,7 @@ from aurora_mysql.cluster.fleet.election import View, Writer
 from aurora_mysql.cluster.fleet.etcd import voters
 from aurora_mysql.cluster.fleet.joining import Token
 from aurora_mysql.cluster.fleet.reports import Claim, Report
-from aurora_mysql.cluster.fleet.stewardship import next_roster
+from aurora_mysql.cluster.fleet.stewardship import next_roster, obstacle
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.roster import ZONES, Machine, Roster
 
@@ -62,6 +62,14 @@ def test_the_best_takes_over_and_the_others_when_it_does_not() -> None:
     assert not election.takes_over(behind, 0.5) and election.takes_over(behind, 1.0)
     assert election.takes_over(view({"c": report("c", 4)}, {}), 0.0)
     assert not election.takes_over(view({}, {}, own="w"), 100.0)
+
+
+def test_a_machine_whose_disk_is_full_comes_last() -> None:
+    full = {"b": report("b", 9, has_room=False)}
+    assert election.best_candidate(view({**full, "c": report("c")}, {})) == ("c", "c-1")
+    assert election.has_room_elsewhere(view({**full, "c": report("c")}, {}))
+    assert election.best_candidate(view(full, {})) == ("b", "b-1")
+    assert not election.has_room_elsewhere(view({**full, "c": report("c", 10, has_room=False)}, {}))
 
 
 def test_clients_stay_with_a_writer_whose_supervisor_is_silent_but_not_with_a_replaced_one() -> None:
@@ -123,3 +131,18 @@ def test_a_token_is_read_as_it_was_written(address: str) -> None:
     for wrong in ("", "amj1-", str(token)[:-3], f"{token}ä"):
         with pytest.raises(ConfigError, match="no whole join token"):
             Token.parse(wrong)
+
+
+@pytest.mark.parametrize(
+    ("states", "holder", "of_etcd", "said"),
+    [
+        ({"c": "lost"}, report("a", placed=0), "", "c: lost"),
+        ({"a": "lost", "w": "lost"}, report("b"), "", ""),
+        ({}, None, "", "there is no writer"),
+        ({}, report("a", held_up="no room"), "", "no room"),
+        ({}, report("a"), "etcd is away", ""),
+        ({}, report("a", placed=0), "etcd is away", "etcd is away"),
+    ],
+)
+def test_what_holds_a_removal_up(states: dict[str, str], holder: Report | None, of_etcd: str, said: str) -> None:
+    assert obstacle(THREE.leaving("a"), {**dict.fromkeys("abcw", "ok"), **states}, holder, of_etcd) == said
