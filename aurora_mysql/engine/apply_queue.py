@@ -33,6 +33,8 @@ _FEW_ROWS = 250
 _MOST_INTERVALS = 4
 #: A checkpoint comes when it frees this part of DuckDB's memory.
 _LARGE_PART = 8
+#: One that is due by time, and held up, is tried so much more often.
+_TRIES_A_PERIOD = 60
 #: A checkpoint waits for the end of transactions that have read DuckDB for less time, and looks so often.
 _SHORT_READ_S = 4.0
 _LOOK_EVERY_S = 0.005
@@ -223,6 +225,7 @@ class ApplyQueue:
             if self._lateness is not None:
                 self._lateness.cancel()
                 self._lateness = None
+            self._is_late = False
             self.checkpointed_lsn, self.checkpointed_time_us = lsn, self._applier.checkpointed_time_us
         return lsn
 
@@ -283,8 +286,9 @@ class ApplyQueue:
         self._on_failure(error)
 
     def _late(self) -> None:
-        self._is_late = True
-        self._lateness = asyncio.get_running_loop().call_later(self._options.checkpoint_after_s, self._late)
+        """Comes again until there was a checkpoint: what is not freed meanwhile piles up."""
+        self._is_late, again_s = True, self._options.checkpoint_after_s / _TRIES_A_PERIOD
+        self._lateness = asyncio.get_running_loop().call_later(again_s, self._late)
         self._work.set()
 
     def _is_checkpoint_due(self) -> bool:

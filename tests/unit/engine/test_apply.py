@@ -371,6 +371,19 @@ def test_a_checkpoint_after_so_many_rows(tmp_path: Path) -> None:
     with_queue(tmp_path, work, checkpoint_rows=3, apply_interval_s=0.01)
 
 
+def test_a_checkpoint_that_was_held_up_does_not_wait_for_another_period(tmp_path: Path) -> None:
+    async def work(q: Queue) -> None:
+        q.queue.add(created(1, ITEMS))
+        async with q.queue.file_lock:
+            await q.queue.wait(1)
+            q.queue._late()  # as the timer does, after a minute
+            await until(lambda: not q.queue._is_late)
+        assert q.queue.checkpointed_lsn == 0
+        await until(lambda: q.queue.checkpointed_lsn == 1)
+
+    with_queue(tmp_path, work, checkpoint_after_s=60.0)
+
+
 def test_small_tables_are_checkpointed_after_fewer_rows(tmp_path: Path) -> None:
     """Their file stays small, and what was replaced does not fill the memory."""
 
