@@ -49,11 +49,14 @@ class Way(Session):
     def _begin(self) -> None:
         """The connection is new."""
         self._effects = Effects()
+        #: An error tells no status, and a procedure that has failed may have begun or ended a transaction.
+        self._status_is_old = False
         self._tables: dict[str, _Table] | None = None
 
     def run(self, sql: str) -> Observation:
         found = self._send(sql)
         self._effects.note(sql)
+        self._status_is_old |= bool(found.error) and sql.lstrip().upper().startswith("CALL")
         if re.match(r"\s*(CREATE|ALTER|DROP|RENAME|USE)\b", sql, re.IGNORECASE):
             self._tables = None
         return found
@@ -67,6 +70,9 @@ class Way(Session):
 
     @property
     def _commits_each(self) -> bool:
+        if self._status_is_old:
+            self.connection.ping(reconnect=False)
+            self._status_is_old = False
         status = self.connection.server_status
         return bool(
             status & SERVER_STATUS.SERVER_STATUS_AUTOCOMMIT and not status & SERVER_STATUS.SERVER_STATUS_IN_TRANS
