@@ -385,6 +385,9 @@ class Applier:
         for table in change.delta.tables.values():
             if table is not None and table.id not in catalog.tables_by_id:
                 self._learn(table, gone, change.statements)
+        for table in gone:
+            if table.id not in after.tables_by_id:
+                self.letter_cases.forget(table.id)
         for table_id in [id_ for id_ in self._layouts if id_ not in after.tables_by_id]:
             self._layouts.pop(table_id).close()
         return after

@@ -65,8 +65,8 @@ class KeyPage(Generic[K]):
     """
 
     __slots__ = (
-        "_derived", "_derived_bytes", "_ordered", "_undo", "changed_lsn", "home", "is_filed", "rows", "since_lsn",
-        "size_bytes", "used",
+        "__weakref__", "_derived", "_derived_bytes", "_ordered", "_undo", "changed_lsn", "home", "is_filed", "rows",
+        "since_lsn", "size_bytes", "used",
     )  # fmt: skip
 
     def __init__(self, rows: dict[K, Row], since_lsn: int, size_bytes: int, home: Home | None = None) -> None:
@@ -94,6 +94,8 @@ class KeyPage(Generic[K]):
             undo = self._undo
             if undo is None:
                 undo = self._undo = deque()
+                if self.home is not None:
+                    self.home.use.pasts.add(lsn, self)
             undo.append((lsn, key, old))
             while undo and (undo[0][0] <= oldest_view_lsn or len(undo) > _MOST_UNDO):
                 self.since_lsn = max(self.since_lsn, undo.popleft()[0])
@@ -110,6 +112,11 @@ class KeyPage(Generic[K]):
             if old is None:
                 self._ordered = None
                 self._resize(estimate_row_bytes(row))
+
+    def forget_past(self) -> None:
+        """From now on it knows only the state since its last change."""
+        if self._undo is not None:
+            self._undo, self.since_lsn = None, max(self.since_lsn, self.changed_lsn)
 
     def row_at(self, key: K, lsn: int) -> tuple[bool, Row | None]:
         """(known, row): the row as a view of `lsn` sees it; not known when the page doesn't reach back so far."""

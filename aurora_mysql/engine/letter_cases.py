@@ -82,6 +82,10 @@ class LetterCases:
         self._tables[table.id] = [0] * len(table.columns)
         self.version += 1
 
+    def forget(self, table_id: int) -> None:
+        """A table is gone."""
+        self._tables.pop(table_id, None)
+
     def take_over(self, old: Table, table: Table) -> None:
         """A new table has the rows of an `old` one; what was added to them is noted already."""
         known, found = self._tables.get(old.id), self._tables[table.id]
@@ -110,7 +114,9 @@ class LetterCases:
 
     def note(self, table_id: int, column: int, texts: bytes) -> None:
         """Learn of texts (end to end) on their way into DuckDB, of a column that is open."""
-        known = self._tables[table_id]
+        known = self._tables.get(table_id)
+        if known is None:
+            return
         found = known[column] | _letters(texts, known[column])
         if found != known[column]:
             known[column] = found

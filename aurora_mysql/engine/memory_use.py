@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
+from aurora_mysql.engine.page_pasts import PagePasts
 from aurora_mysql.redo.record import Row
 
 
@@ -25,6 +26,7 @@ class MemoryUse:
     bytes: int = 0
     #: Of that, what is known of pages that are in the cache file.
     filed_bytes: int = 0
+    pasts: PagePasts = field(default_factory=PagePasts)
 
     @property
     def most_filed_bytes(self) -> int:

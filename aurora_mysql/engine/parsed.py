@@ -12,7 +12,7 @@ from typing import Any
 
 import duckdb
 
-#: Characters of all texts that are kept, which take some twenty bytes each as trees.
+#: Characters of all texts that are kept, which take some forty bytes each as trees.
 _MOST_CHARACTERS = 400_000
 #: A text that is longer is hardly asked for again.
 _LONGEST = 20_000
@@ -49,10 +49,17 @@ class ParsedStatements:
                     self._characters -= len(self._kept.popitem(last=False)[0])
         return statement
 
+    def forget(self, sql: str) -> None:
+        """It is of a table that is gone, or has changed."""
+        with self._lock:
+            if self._kept.pop(sql, None) is not None:
+                self._characters -= len(sql)
+
 
 _STATEMENTS = ParsedStatements()
 #: See :meth:`ParsedStatements.of`. Trees depend on texts only, so one store does for a process.
 parsed = _STATEMENTS.of
+forget_parsed = _STATEMENTS.forget
 
 #: What a text has beside code, and the places of its parameters.
 _PLACES = re.compile(r"""'(?:[^']|'')*+'|"(?:[^"]|"")*+"|\$(\d+)""")

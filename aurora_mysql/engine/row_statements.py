@@ -14,7 +14,7 @@ from aurora_mysql.engine.fetched import bindable
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.letter_cases import LetterCases
 from aurora_mysql.engine.odd_values import OddValues
-from aurora_mysql.engine.parsed import parsed
+from aurora_mysql.engine.parsed import forget_parsed, parsed
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
 
@@ -95,3 +95,5 @@ class RowStatements:
         """The definition is not in force any more."""
         self._rows.close()
         self._keys.close()
+        for sql in (self._insert, self._delete_one, self._delete):
+            forget_parsed(sql)

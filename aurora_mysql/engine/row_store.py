@@ -193,6 +193,7 @@ class RowStore:
     def install_all(self, commits: Iterable[tuple[int, Sequence[TableChange]]]) -> None:
         """As :meth:`install`, for commits (LSN, changes) that become visible together."""
         oldest_view_lsn = self.oldest_view_lsn()
+        self.use.pasts.release(oldest_view_lsn)
         for lsn, changes in commits:
             self._install(lsn, changes, oldest_view_lsn)
 

@@ -13,6 +13,7 @@ import pytest
 
 from aurora_mysql.catalog.model import CatalogDelta, Column, ColumnType, Database, Index, IndexPart, Table
 from aurora_mysql.catalog.physical import create_table_statements
+from aurora_mysql.engine import parsed
 from aurora_mysql.engine.applier import Applier
 from aurora_mysql.engine.apply_queue import ApplyQueue
 from aurora_mysql.engine.materialisation import Materialisation
@@ -382,6 +383,22 @@ def test_a_checkpoint_that_was_held_up_does_not_wait_for_another_period(tmp_path
         await until(lambda: q.queue.checkpointed_lsn == 1)
 
     with_queue(tmp_path, work, checkpoint_after_s=60.0)
+
+
+def test_nothing_stays_of_a_dropped_table(tmp_path: Path) -> None:
+    async def work(q: Queue) -> None:
+        q.queue.add(created(1, ITEMS))
+        q.queue.add(up(2, (1, "c1", 1)))
+        await q.queue.wait(2)
+        applier, kept = q.queue._applier, parsed._STATEMENTS._kept
+        insert = applier._layouts[ITEMS.id]._insert
+        assert insert in kept and ITEMS.id in applier.letter_cases._tables
+        delta = CatalogDelta(tables={(ITEMS.database, ITEMS.name): None})
+        q.queue.add(Commit(3, schema=SchemaChange(delta, (f"DROP TABLE vol.main.{ITEMS.storage_name}",))))
+        await q.queue.wait(3)
+        assert insert not in kept and not applier.letter_cases._tables
+
+    with_queue(tmp_path, work)
 
 
 def test_small_tables_are_checkpointed_after_fewer_rows(tmp_path: Path) -> None:

@@ -70,6 +70,25 @@ def test_undo_is_bounded() -> None:
     assert len(page._undo) <= 512 and page.row_at(1, 0) == (False, None)
 
 
+def test_old_rows_go_with_the_last_view_that_needs_them(loop: asyncio.AbstractEventLoop) -> None:
+    store = RowStore({1: TableKeys(ITEMS)}.get, 1 << 20)
+    table = store.table(1)
+    store.end_load(table, begin(table, range(0, 2), loop), PagesRead.of([row(1), row(100)], 0, range(0, 2)))
+    page = table.pages.pages[0]
+
+    def commit(lsn: int, key: int, oldest_view_lsn: int) -> None:
+        store.oldest_view_lsn = lambda: oldest_view_lsn
+        store.install(lsn, [TableChange(1, [row(key, lsn)], [])])
+
+    commit(11, 1, 10)
+    commit(12, 1, 10)
+    commit(13, 100, 11)
+    assert page.row_at(1, 11) == (True, row(1, 11))
+    commit(14, 100, 12)  # of another page
+    assert page._undo is None
+    assert page.row_at(1, 11) == (False, None) and page.row_at(1, 12) == (True, row(1, 12))
+
+
 def test_missing_stretches(loop: asyncio.AbstractEventLoop) -> None:
     store = RowStore({1: TableKeys(ITEMS)}.get, 1 << 20)
     table = store.table(1)
