@@ -67,7 +67,7 @@ class ConnectionServer:
         task.add_done_callback(self._tasks.discard)
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        if self.connections >= self._most:
+        if self.connections >= self._most or writer.is_closing():
             writer.close()
             return
         task = asyncio.current_task()
@@ -78,6 +78,10 @@ class ConnectionServer:
             await self._serve(reader, writer)
         except (OSError, EOFError, ValueError, asyncio.CancelledError) as error:
             log.debug("a %s connection ended: %s", self._name, error or type(error).__name__)
+        except RuntimeError as error:
+            if "the handler is closed" not in str(error):  # how uvloop refuses a write to who has hung up
+                raise
+            log.debug("a %s connection ended before its answer", self._name)
         finally:
             self.connections -= 1
             writer.close()

@@ -27,7 +27,7 @@ def run_command(info: str | None, payload: bytes, dispatch: Any) -> None:
     """As a connection does it on its loop."""
     connection = Connection.__new__(Connection)
     connection.busy = True
-    connection.server = SimpleNamespace(awake_until_s=float("inf"))
+    connection.server = SimpleNamespace(awake_until_s=float("inf"), carries=False)
     connection.handler = SimpleNamespace(dispatch=dispatch, ctx=SimpleNamespace(info=info))  # type: ignore[assignment]
     connection._command(payload)
 

@@ -91,7 +91,7 @@ def test_records_go_on_through_segments_and_pages_but_not_past_a_gap_or_a_fence(
         append(copy, batch(8))
 
 
-@pytest.mark.parametrize("name", ["../../cluster.json", "/etc/passwd", "chunks/../../x", "keyrings/a.json", ""])
+@pytest.mark.parametrize("name", ["../../cluster.json", "/etc/passwd", "chunks/../../x", "copies.json", ""])
 def test_only_a_zone_s_own_objects_are_served(tmp_path: Path, name: str) -> None:
     with pytest.raises(StorageError, match="nothing of a zone"):
         wire.ask(Wire(tmp_path), "place", "az-a", "read", name)
