@@ -13,6 +13,7 @@ from typing import Any, NoReturn
 
 from setproctitle import getproctitle, setproctitle
 
+from aurora_mysql.cluster import native_memory
 from aurora_mysql.cluster.backtracking import Backtracking
 from aurora_mysql.cluster.config import ClusterConfig
 from aurora_mysql.cluster.control import ControlError, ControlServer
@@ -189,13 +190,15 @@ class Instance:
         self.directory.announce(self.spec.id, await self._control.start())
         await self._metrics.start()
         self._heartbeat.start()
-        turning = asyncio.create_task(self._turn())
+        watches = [asyncio.create_task(self._turn())]
         try:
             await self._start()
+            watches.append(asyncio.create_task(native_memory.follow_the_work()))
             await self._stopping.wait()
             await self._stop()
         finally:
-            turning.cancel()
+            for watch in watches:
+                watch.cancel()
             self._heartbeat.stop()
             await self._metrics.stop()
             await self._control.stop()

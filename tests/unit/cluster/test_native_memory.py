@@ -6,12 +6,16 @@ import sys
 
 import pytest
 
+from aurora_mysql.cluster.native_memory import BulkWatch
+
 _WORK = """
 from aurora_mysql.cluster import native_memory
 from tests.support.process_cost import resident_kib
 import os, sys
-if sys.argv[1] == "yes":
+if sys.argv[1] != "no":
     native_memory.give_back()
+if sys.argv[1] == "after bulk":
+    native_memory.reuse_large_blocks(True)
 bytes(30_000_000)
 before = resident_kib(os.getpid())
 kept = []
@@ -22,6 +26,8 @@ for _ in range(50):
     other = [b"z" * 2_000_000 for _ in range(3)]
     kept.append(bytearray(b"y" * 100_000))
     del other
+if sys.argv[1] == "after bulk":
+    native_memory.reuse_large_blocks(False)
 print(resident_kib(os.getpid()) - before)
 """
 
@@ -32,7 +38,16 @@ def test_holes_are_given_back() -> None:
         wanted: int(
             subprocess.run([sys.executable, "-c", _WORK, wanted], capture_output=True, text=True, check=True).stdout
         )
-        for wanted in ("yes", "no")
+        for wanted in ("yes", "no", "after bulk")
     }
-    assert grown_kib["yes"] < 12_000, "what is kept takes 10,000 KiB"
+    assert max(grown_kib["yes"], grown_kib["after bulk"]) < 12_000, "what is kept takes 10,000 KiB"
     assert grown_kib["no"] > 1.3 * grown_kib["yes"], "there is something to give back"
+
+
+def test_bulk_work_is_told_from_a_steady_load_and_ends() -> None:
+    watch, pages, changed_s = BulkWatch(), 0, []
+    for tenth in range(600):
+        pages += 8_000 if 100 <= tenth < 120 else 1_500
+        if watch.changes(tenth / 10, pages):
+            changed_s.append(round(tenth / 10))
+    assert changed_s == [10, 33] and not watch.is_bulk
