@@ -60,7 +60,7 @@ def collation_keys(texts: Any, collation: str | None) -> Any:
 
 def _characters(texts: Any) -> str:
     """The texts of an Arrow array end to end, without those that are ASCII."""
-    return "".join(texts.filter(pc.invert(pc.string_is_ascii(texts))).to_pylist())
+    return end_to_end(texts.filter(pc.invert(pc.string_is_ascii(texts)))).decode()
 
 
 def arrow_type(column_type: ColumnType) -> Any:
