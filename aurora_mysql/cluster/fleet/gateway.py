@@ -189,9 +189,11 @@ class Gateway:
             writer.write(line_of({}))
             if wanted["to"] in ("writer", "reader"):
                 near[1].write(line_of({**wanted, "token": self._token}))
-            recode = tunnels.packing() if wanted.get("packed") else None
+            recode, gather_s = (tunnels.packing(), tunnels.GATHER_S) if wanted.get("packed") else (None, 0.0)
             await self._as_passing(
-                machine.name, f"here: {wanted['to']}", lambda: tunnels.join_ends((reader, writer), near, recode)
+                machine.name,
+                f"here: {wanted['to']}",
+                lambda: tunnels.join_ends((reader, writer), near, recode, gather_s),
             )
 
     def _port_of(self, wanted: dict[str, Any]) -> int:

@@ -20,7 +20,9 @@ Ends = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Recode = Callable[[bytes], bytes]
 
 _OPEN_S = 1.0
-_PIECE_BYTES = 256 << 10
+_PIECE_BYTES, _SMALL_BYTES = 256 << 10, 16 << 10
+#: Between regions. After a quiet time TCP sends ten packets and waits a round trip: one for each commit is too many.
+GATHER_S = 0.008
 
 
 class RefusedError(OSError):
@@ -74,12 +76,12 @@ def unpacking() -> Recode:
     return recode
 
 
-async def join_ends(asking: Ends, serving: Ends, recode: Recode | None = None) -> None:
-    """Pass bytes both ways until one side ends; `recode` has those of the serving side. Who reads slowly holds up the
-    other end, and nobody else."""
+async def join_ends(asking: Ends, serving: Ends, recode: Recode | None = None, gather_s: float = 0.0) -> None:
+    """Pass bytes both ways until one side ends; `recode` has those of the serving side, whose small pieces are
+    gathered for `gather_s`. Who reads slowly holds up the other end, and nobody else."""
     ways = [
         asyncio.create_task(_pass(asking[0], serving[1], None)),
-        asyncio.create_task(_pass(serving[0], asking[1], recode)),
+        asyncio.create_task(_pass(serving[0], asking[1], recode, gather_s)),
     ]
     try:
         await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
@@ -93,8 +95,12 @@ async def join_ends(asking: Ends, serving: Ends, recode: Recode | None = None) -
         serving[1].close()
 
 
-async def _pass(source: asyncio.StreamReader, target: asyncio.StreamWriter, recode: Recode | None) -> None:
+async def _pass(
+    source: asyncio.StreamReader, target: asyncio.StreamWriter, recode: Recode | None, gather_s: float = 0.0
+) -> None:
     with contextlib.suppress(OSError, RuntimeError):  # either end is gone, which the other learns by its own end
         while piece := await source.read(_PIECE_BYTES):
             target.write(piece if recode is None else recode(piece))
             await target.drain()
+            if gather_s and len(piece) < _SMALL_BYTES:
+                await asyncio.sleep(gather_s)
