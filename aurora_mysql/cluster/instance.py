@@ -116,6 +116,7 @@ class Instance:
         self._read_server: ReadServer | None = None
         self.backtracking = Backtracking(self)
         self._status = "starting"
+        self._follows_upgrade = False
         self._engine: Engine | None = None
         self._server: SqlServer | None = None
         self._processes = ProcessList()
@@ -282,6 +283,7 @@ class Instance:
         self._scheduler = EventScheduler(executor)
         self._server = SqlServer(executor, services, self._session_settings())
         self._server.on_waking = self._stay_awake
+        self._server.follows_upgrade = lambda: self._follows_upgrade
         self.garbage.begin()  # takes a tenth of a second: before anybody waits
         await self._server.add_listener(self.spec.host, self.spec.port)
         self._status = "available"
@@ -398,6 +400,7 @@ class Instance:
         if op == "hello":
             self._heartbeat.aim(int(args["heartbeat_port"]))
             if args.get("follows_upgrade"):
+                self._follows_upgrade = True
                 self._processes.count_from(random.randrange(1 << 25, 1 << 31))
             return self.report()
         if op == "carry_sessions":

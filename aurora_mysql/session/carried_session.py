@@ -69,12 +69,14 @@ async def resume(connection: Connection, payload: bytes) -> None:
     server = connection.server
     token, digest = server.settings.cluster_token, payload.removeprefix(RESUME)[:32]
     is_proved = hmac.compare_digest(payload, announcement(token, connection.scramble, digest))
-    if not (token and connection.is_of_cluster and is_proved):
+    # The release before sends the token itself; only who has taken its place accepts that.
+    is_earlier = server.follows_upgrade() and hmac.compare_digest(payload, RESUME + token.encode())
+    if not (token and connection.is_of_cluster and (is_proved or is_earlier)):
         raise mysql_error(1043)
     connection.max_packet_bytes = MAX_FRAME
     connection.send(packets.PLAIN_OK)
     data = await connection.receive()
-    if hashlib.sha256(data).digest() != digest:
+    if is_proved and hashlib.sha256(data).digest() != digest:
         raise mysql_error(1043)
     session = msgpack.unpackb(data, ext_hook=unpack_value, unicode_errors="surrogateescape")
     ctx = _context(connection, session)

@@ -67,6 +67,7 @@ class SqlServer:
         #: A command that comes later (by time.monotonic) may have been slept through: `on_waking` is called before it.
         self.awake_until_s = math.inf
         self.on_waking: Callable[[], None] = lambda: None
+        self.follows_upgrade: Callable[[], bool] = lambda: False
         login_key = LoginKey(settings.data_dir, settings.secrets_key)
         self.authenticator = Authenticator(
             executor.find_account,

@@ -125,6 +125,10 @@ def test_a_client_that_never_rests_goes_on_and_sessions_that_hold_something_are_
         for session in holding:
             with pytest.raises(pymysql.OperationalError, match=r"1053|20(06|13)"):
                 rows(session, "COMMIT")
+        with closing(RawClient(cluster.endpoints["cluster"][1])) as earlier_release:
+            earlier_release.read()
+            earlier_release.send(RESUME + (cluster.data_dir / "run" / "token").read_bytes())
+            assert earlier_release.read()[:1] == b"\0"
         cluster.assert_clean_logs()
 
 
