@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.give_way import give_way
-from aurora_mysql.errors import AuroraError, StorageError
+from aurora_mysql.errors import AuroraError, QuorumLostError, StorageError
 from aurora_mysql.redo.codec import CommitAssembler, takes_long
 from aurora_mysql.redo.frame_link import FrameLink
 from aurora_mysql.redo.frames import ACK, GONE, HEARTBEAT, HELLO, PROGRESS, PROTOCOL_VERSION, REDO, WELCOME, frame
@@ -176,6 +176,9 @@ class Receiver:
                 if self._on_lost is not None:
                     self._on_lost(str(error))
                 return
+            except QuorumLostError as error:
+                # After a cut the way to the writer may be open a moment before those to the copies.
+                self._tell_once(logging.WARNING, f"waiting for the volume: {error}")
             except (AuroraError, KeyError, TypeError, ValueError) as error:
                 self._tell_once(logging.ERROR, f"following the writer failed: {error}")
             finally:

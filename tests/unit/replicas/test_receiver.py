@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.errors import StorageError
+from aurora_mysql.errors import QuorumLostError, StorageError
 from aurora_mysql.redo.codec import encode_commit
 from aurora_mysql.redo.frames import HELLO, PROTOCOL_VERSION, frame, read_frame
 from aurora_mysql.redo.record import Commit, TableChange
@@ -227,6 +227,28 @@ def test_an_instance_the_log_does_not_reach_is_lost(tmp_path: Path) -> None:
         await until(lambda: bool(ahead.lost))
         assert "beyond" in ahead.lost[0]
         await ahead.crash()
+        await writer.crash()
+
+    run(work)
+
+
+def test_copies_that_come_back_later_than_the_writer_are_waited_for(tmp_path, monkeypatch, caplog) -> None:
+    def cut_off(*_: int) -> None:
+        raise QuorumLostError("only 0 of the 6 copies")
+
+    async def work() -> None:
+        writer, reader = await pair(tmp_path)
+        await writer.stream.stop()
+        await writer.insert(2)
+        await writer.serve(writer.volume.epoch)
+        monkeypatch.setattr(reader.reader, "read", cut_off)
+        reader.follow(writer)
+        await until(lambda: "only 0 of the 6" in caplog.text)
+        monkeypatch.undo()
+        await level(writer, reader)
+        assert await reader.ids() == [1, 2]
+        assert [record.levelname for record in caplog.records if "only 0" in record.message] == ["WARNING"]
+        await reader.crash()
         await writer.crash()
 
     run(work)
