@@ -31,11 +31,18 @@ pymysql.connections.Connection._create_ssl_ctx = lambda own, wish: _tls_context(
 
 class Cluster:
     """`start()` returns when the cluster is ready. Every process is ended by :meth:`close`. `limits` are those of
-    its processes (RLIMIT_...)."""
+    its processes (RLIMIT_...), `code` is the checkout that they run."""
 
     def __init__(
-        self, directory: Path, *, readers: int = 2, config: str = "", limits: Mapping[int, int] | None = None
+        self,
+        directory: Path,
+        *,
+        readers: int = 2,
+        config: str = "",
+        limits: Mapping[int, int] | None = None,
+        code: Path = ROOT,
     ) -> None:
+        self._code = code
         self.data_dir = directory / "data"
         self._config = directory / "cluster.toml"
         directory.mkdir(parents=True, exist_ok=True)
@@ -51,10 +58,10 @@ class Cluster:
         """Start the supervisor; seconds until ``ready``."""
         began_s = time.monotonic()
         self._lines, self._ready = [], threading.Event()
-        command = [sys.executable, "-m", "aurora_mysql.cluster.cli", "start", "--config", str(self._config)]
+        command = [sys.executable, "-P", "-m", "aurora_mysql.cluster.cli", "start", "--config", str(self._config)]
         command += ["--data-dir", str(self.data_dir), "--port", "0", "--reader-port", "0"]
         command += ["--readers", str(self._readers)]
-        environment = {**os.environ, "AURORA_MYSQL_ADMIN_PASSWORD": PASSWORD, "PYTHONPATH": str(ROOT)}
+        environment = {**os.environ, "AURORA_MYSQL_ADMIN_PASSWORD": PASSWORD, "PYTHONPATH": str(self._code)}
 
         def limit() -> None:
             for resource_id, most in self._limits.items():
@@ -105,7 +112,7 @@ class Cluster:
 
     def cli(self, *arguments: str, timeout_s: float = 120.0) -> subprocess.CompletedProcess[str]:
         command = [sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments, "--data-dir", str(self.data_dir)]
-        environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+        environment = {**os.environ, "PYTHONPATH": str(self._code)}
         return subprocess.run(
             command, capture_output=True, text=True, env=environment, timeout=timeout_s, cwd=self.data_dir
         )
