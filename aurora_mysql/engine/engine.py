@@ -438,6 +438,7 @@ class Engine:
             self._keys.pop(table_id, None)
             self._layouts.pop(table_id, None)
             if current is None:
+                self.row_store.table_ended(table_id, lsn)
                 self.numbering.forget(table_id)
             elif current.auto_increment > table.auto_increment:
                 self.numbering.define(current)

@@ -8,6 +8,7 @@ It belongs to the event loop thread.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -128,6 +129,8 @@ class RowStore:
         self.file = file or CacheFile(Path(), 0)
         self._tables: dict[int, TableRows] = {}
         self._last_lsn: dict[int, int] = {}
+        #: (LSN of its end, id) of tables that a read view may still ask about.
+        self._gone: deque[tuple[int, int]] = deque()
         self._schema_lsn = 0
         #: LSN of the newest bulk change of any table.
         self.bulk_lsn = 0
@@ -169,6 +172,13 @@ class RowStore:
                 rows.pages.drop()
             if rows.leaves is not None:
                 rows.leaves.drop()
+
+    def table_ended(self, table_id: int, lsn: int) -> None:
+        """With the commit `lsn`. Those that ended before every open read view began are known no more."""
+        oldest_view_lsn = self.oldest_view_lsn()
+        while self._gone and (oldest_view_lsn is None or self._gone[0][0] <= oldest_view_lsn):
+            self._last_lsn.pop(self._gone.popleft()[1], None)
+        self._gone.append((lsn, table_id))
 
     def schema_changed(self, lsn: int) -> None:
         """Tables may have come or changed with the commit `lsn`: nothing loaded from now on tells of before."""

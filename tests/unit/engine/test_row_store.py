@@ -205,3 +205,15 @@ def test_a_value_given_and_taken_again() -> None:
         assert unique.get(("a",)) == (1,)
     rows.applied(3, up((1, "A", 3)))
     assert unique == {}
+
+
+def test_a_dropped_table_is_known_as_long_as_an_older_view_is_open() -> None:
+    rows = store()
+    rows.oldest_view_lsn = lambda: 1
+    rows.install(2, up((1, "a", 1)))
+    rows.table_ended(1, 3)
+    rows.table_ended(2, 4)
+    assert rows.changed_since(1) == {1}
+    rows.oldest_view_lsn = lambda: 3
+    rows.table_ended(3, 5)
+    assert rows.changed_since(0) == set()
