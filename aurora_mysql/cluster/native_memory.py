@@ -22,6 +22,8 @@ _MOST_AREAS = 4
 #: So many new pages within a second are bulk work, which is taken to last so long.
 _BULK_PAGES, _BULK_S = 25_000, 20.0
 _LOOK_S = 0.1
+#: Holes between smaller blocks are given back so often.
+_TRIM_S = 30.0
 
 _LIBRARY = ctypes.CDLL(None)
 _IS_GLIBC = hasattr(_LIBRARY, "mallopt") and hasattr(_LIBRARY, "malloc_trim")
@@ -35,7 +37,7 @@ def give_back() -> None:
 
 
 def reuse_large_blocks(reuses: bool) -> None:
-    """To end it gives the holes back, which takes some milliseconds: not on the event loop."""
+    """Without, the holes that there are go back, which takes some milliseconds: not on the event loop."""
     if _IS_GLIBC:
         large_bytes = _LARGE_IN_BULK_BYTES if reuses else _LARGE_BYTES
         _LIBRARY.mallopt(_M_MMAP_THRESHOLD, large_bytes)
@@ -66,8 +68,10 @@ class BulkWatch:
 
 async def follow_the_work() -> None:
     """For as long as the instance serves."""
-    watch = BulkWatch()
+    watch, told_s = BulkWatch(), time.monotonic()
     while True:
-        if watch.changes(time.monotonic(), resource.getrusage(resource.RUSAGE_SELF).ru_minflt):
+        now_s = time.monotonic()
+        if watch.changes(now_s, resource.getrusage(resource.RUSAGE_SELF).ru_minflt) or now_s - told_s > _TRIM_S:
+            told_s = now_s
             await asyncio.to_thread(reuse_large_blocks, watch.is_bulk)
         await asyncio.sleep(_LOOK_S)

@@ -26,6 +26,7 @@ from aurora_mysql.catalog.convert_text import mysql_convert
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine import own_files
+from aurora_mysql.engine.eviction_queues import EvictionQueues
 from aurora_mysql.engine.memory_limit import MemoryLimit
 from aurora_mysql.errors import CheckpointHeldUpError
 from aurora_mysql.redo.catalog_codec import decode_catalog, decode_delta, encode_catalog, encode_delta
@@ -125,6 +126,7 @@ class Materialisation:
         connection.execute("SET lock_configuration = true")
         #: Not in ``vol``, where a query that ends counts as a commit, which all open transactions are then older than.
         self._outside = connection.cursor()
+        self._eviction_queues = EvictionQueues(self._outside)
         self._pool: list[duckdb.DuckDBPyConnection] = []
         #: Guards the pool, and tells when no cursor is borrowed.
         self._pool_lock = threading.Condition()
@@ -284,6 +286,7 @@ class Materialisation:
                 self._root.execute("CHECKPOINT vol")
         except duckdb.TransactionException as error:
             raise CheckpointHeldUpError("an older transaction is open: no checkpoint until it has ended") from error
+        self._eviction_queues.tidy()
 
     def close(self) -> None:
         with self._pool_lock:

@@ -24,6 +24,12 @@ def resident_kib(pid: int) -> int:
     return int(text.partition("VmRSS:")[2].split()[0])
 
 
+def anonymous_kib(pid: int) -> int:
+    """As :func:`resident_kib`, without pages of files: those go whenever the system likes, which may hide growth."""
+    text = Path(f"/proc/{pid}/status").read_text()
+    return int(text.partition("RssAnon:")[2].split()[0])
+
+
 def share_kib(pid: int) -> int:
     """As :func:`resident_kib`, but what several processes map is divided among them."""
     text = Path(f"/proc/{pid}/smaps_rollup").read_text()
