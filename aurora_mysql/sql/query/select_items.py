@@ -20,7 +20,8 @@ _MARK = re.compile(
 )
 #: The same where no select list is being read.
 _OTHER_MARK = re.compile(rf"{_SIGN}|(?<![\w$@.])SELECT(?![\w$])", re.IGNORECASE)
-_BLANKS = re.compile(r"(?:\s+|/\*.*?\*/|--(?=[\s\x00-\x1f]|\Z)[^\n]*|\#[^\n]*)*+", re.DOTALL)
+#: Not possessive: before Python 3.11.5 that keeps what a failed round has passed over.
+_BLANKS = re.compile(r"(?>(?:\s+|/\*.*?\*/|--(?=[\s\x00-\x1f]|\Z)[^\n]*|\#[^\n]*)*)", re.DOTALL)
 _MODIFIERS = re.compile(rf"(?:{_BLANKS.pattern}(?:{'|'.join(SELECT_MODIFIERS)})(?![\w$]))*", re.IGNORECASE | re.DOTALL)
 _SELECT = re.compile("SELECT", re.IGNORECASE)
 #: Characters that are searched at once, since others wait meanwhile; no mark is longer than the second number.

@@ -25,3 +25,8 @@ def test_items_are_found(
 ) -> None:
     monkeypatch.setattr(select_items, "_SLICE_CHARS", slice_chars)
     assert [[sql[begin:end] for begin, end in items] for items in select_items.item_spans(sql)] == expected
+
+
+def test_two_signs_begin_no_comment() -> None:
+    sql = "SELECT --1, -- c\n--a"
+    assert [sql[begin:end] for begin, end in select_items.item_spans(sql)[0]] == ["--1", "--a"]
