@@ -94,6 +94,8 @@ def _extreme(choose: Callable[..., Any]) -> Call:
 def _abs(_: RowCompiler, arguments: list[Part]) -> Part:
     need(arguments, 1)
     part = number_of(arguments[0])
+    if part.t.integral:
+        return changed(part, part.t.plain(), abs)
     return changed(part, part.t.plain(), lambda value: value.copy_abs() if isinstance(value, Decimal) else abs(value))
 
 

@@ -11,7 +11,17 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.functions import strings
 from aurora_mysql.sql.query import types
-from aurora_mysql.sql.query.memory.computed import Beyond, Doubt, Part, changed, collation_of, combined, short, text_of
+from aurora_mysql.sql.query.memory.computed import (
+    LONGEST_TEXT,
+    Beyond,
+    Doubt,
+    Part,
+    changed,
+    collation_of,
+    combined,
+    short,
+    text_of,
+)
 from aurora_mysql.sql.query.types import T
 from aurora_mysql.sql.result import Value
 
@@ -163,18 +173,19 @@ _MOST_REPLACED = 1 << 20
 def _replace(c: RowCompiler, arguments: list[Part]) -> Part:
     need(arguments, 3)
     made = texts(arguments)
-    most = None if c.certain else _MOST_REPLACED
+    is_bounded = not c.certain
     source, what, by = (part.run for part in made)
+    what_at, by_at = made[1].index, made[2].index
 
     def run(row: Row, params: Sequence[Value], ctx: SessionContext) -> Value:
         text: Any = source(row, params, ctx)
-        old: Any = what(row, params, ctx)
-        new: Any = by(row, params, ctx)
+        old: Any = what(row, params, ctx) if what_at is None else params[what_at]
+        new: Any = by(row, params, ctx) if by_at is None else params[by_at]
         if old == "" or text is None:
             return text
         if old is None or new is None:
             return None
-        if most is not None and len(text) * len(new) > most:
+        if is_bounded and (len(text) > LONGEST_TEXT or len(text) * len(new) > _MOST_REPLACED):
             raise Doubt
         return text.replace(old, new)
 
@@ -265,7 +276,6 @@ _CALLS: dict[str, Call] = {
     "left": _left,
     "right": _right,
     "mid": _cut,
-    "replace": _replace,
     "hex": _hex,
     "unhex": _unhex,
     "sha2": _sha2,
@@ -273,4 +283,5 @@ _CALLS: dict[str, Call] = {
     "uuid_to_bin": _uuid_to_bin,
     "bin_to_uuid": _bin_to_uuid,
 }
-CALLS = {name: of_short_texts(make) for name, make in _CALLS.items()}
+#: REPLACE() is often nested deeply, and has a bound of its own.
+CALLS = {"replace": _replace, **{name: of_short_texts(make) for name, make in _CALLS.items()}}
