@@ -15,7 +15,6 @@ import duckdb
 from aurora_mysql.catalog.model import Catalog, User
 from aurora_mysql.catalog.passwords import NATIVE
 from aurora_mysql.deep_stack import too_deep
-from aurora_mysql.engine.held_stream import close
 from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.engine.waiting import in_task
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
@@ -48,11 +47,11 @@ from aurora_mysql.sql.plan_memory import settle
 from aurora_mysql.sql.plan_run import run_plan
 from aurora_mysql.sql.planning import LONG_TEXT, Planning, are_heavy
 from aurora_mysql.sql.prepared_statement import Prepared, can_be_prepared
-from aurora_mysql.sql.repeated_items import RepeatedItems, repeated_items
 from aurora_mysql.sql.result import Ok, PackedResult, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.shortcuts import Encoding, Shortcuts, ShortcutTables
 from aurora_mysql.sql.statement import SHAPED, Statement, bind, literal_kinds, split
 from aurora_mysql.sql.statement_times import counter_of
+from aurora_mysql.sql.wide_selects import run_wide, wide_select
 
 log = logging.getLogger(__name__)
 
@@ -96,8 +95,9 @@ class Executor:
                 yield await self._run_scanned(ctx, sql, scanned)
                 return
         long = len(sql) > LONG_TEXT
-        if long and (repeated := await asyncio.to_thread(repeated_items, sql)) is not None:
-            yield await self._run_repeated(ctx, sql, repeated)
+        if long and (way := await asyncio.to_thread(wide_select, sql)) is not None:
+            work = run_wide(self.planning, self._run, ctx, sql, way)
+            yield await self._guarded(ctx, "SELECT", counter_of("SELECT"), sql, work)
             return
         listed = None
         if len(sql) > LONGEST_CHARS:  # shorter ones are known the next time
@@ -157,19 +157,6 @@ class Executor:
             raise mysql_error(1412)
 
         return await self._guarded(ctx, first.verb, counter_of(first.verb), sql, work())
-
-    async def _run_repeated(self, ctx: SessionContext, sql: str, repeated: RepeatedItems) -> Result:
-        """One SELECT of very many items, of which few differ."""
-        (narrow,) = await self.planning.split_aside(ctx, repeated.narrow)
-        check_parameters(narrow)
-        ctx.takes_packed = ""
-        result = await self._guarded(ctx, narrow.verb, counter_of(narrow.verb), sql, self._run(ctx, narrow))
-        assert isinstance(result, ResultSet)
-        try:
-            return await asyncio.to_thread(repeated.spread, result)
-        except BaseException:
-            await close(result.rows)
-            raise
 
     # -- stored programs ------------------------------------------------------------------------------------------
 

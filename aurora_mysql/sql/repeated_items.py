@@ -22,7 +22,7 @@ _NAME = r"(?:[A-Za-z_]\w*|`\w+`)"
 _TEXT = r"'[!-&(-\[\]-~][ -&(-\[\]-~]{0,199}'"
 _ITEM = rf"(?>{_NAME}(?:\.{_NAME})?|[1-9]\d{{0,17}}|0|{_TEXT})"
 _EACH = re.compile(_ITEM, re.ASCII)
-_HEAD = re.compile(r"\s*SELECT\s+", re.IGNORECASE | re.ASCII)
+HEAD = re.compile(r"\s*SELECT\s+", re.IGNORECASE | re.ASCII)
 _ITEMS = re.compile(rf"(?:{_ITEM}\s*,\s*){{1,{_SLICE}}}", re.ASCII)
 _LAST = re.compile(rf"({_ITEM})(?=\s+FROM\b|\s*\Z)", re.IGNORECASE | re.ASCII)
 #: What counts the items or names one by its place, and what may hide the like.
@@ -83,9 +83,14 @@ async def _batches(rows: _Rows | AsyncIterator[_Rows]) -> AsyncIterator[_Rows]:
             yield batch
 
 
+def is_blind_to_items(rest: str) -> bool:
+    """Whether what follows the items of a SELECT means the same however many there are."""
+    return len(rest) <= _LONGEST_REST and not _COUNTS.search(rest)
+
+
 def repeated_items(sql: str) -> RepeatedItems | None:
     """None for whatever is not quite plain, and where it spares less than half of the items."""
-    head = _HEAD.match(sql)
+    head = HEAD.match(sql)
     if head is None:
         return None
     items: list[str] = []
@@ -94,10 +99,7 @@ def repeated_items(sql: str) -> RepeatedItems | None:
         items += _EACH.findall(run[0])
         at = run.end()
     last = _LAST.match(sql, at)
-    if last is None or len(items) < MANY_ITEMS or len(sql) - last.end() > _LONGEST_REST:
-        return None
-    rest = sql[last.end() :]
-    if _COUNTS.search(rest):
+    if last is None or len(items) < MANY_ITEMS or not is_blind_to_items(rest := sql[last.end() :]):
         return None
     items.append(last[1])
     kinds: dict[str, int] = {}

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 from pathlib import Path
 
 import pytest
 
-from aurora_mysql.sql import executor, repeated_items
+from aurora_mysql.sql import executor, repeated_items, sliced_items
 from aurora_mysql.sql.admin.variables import SystemVariables
 from aurora_mysql.sql.query import select
 from tests.support.query_session import rows_in
@@ -16,7 +17,9 @@ from tests.support.schema_session import SchemaSession, with_session
 ITEMS = ", ".join(["id", "7", "t.s", "`v`", "0", "123456789012345678", "NULL", "42", "43", "ID"] * 4)
 
 
-def answers_with(tmp_path: Path, patch: pytest.MonkeyPatch, sql: str, *changes: tuple[object, str, int]) -> list:
+def answers_with(
+    tmp_path: Path, patch: pytest.MonkeyPatch, sql: str, *changes: tuple[object, str, int], memory: bool = False
+) -> list:
     """Columns and rows of `sql`: as things are, and with the changes."""
 
     async def work(schema: SchemaSession) -> list:
@@ -24,7 +27,7 @@ def answers_with(tmp_path: Path, patch: pytest.MonkeyPatch, sql: str, *changes: 
         await schema.run("CREATE TABLE t (id INT PRIMARY KEY, v INT, s TEXT)")
         rows = "INSERT INTO t VALUES (3, 1, 'a'), (1, NULL, 'B'), (2, 1, 'c'), (4, 1, 'a')"
         await anext(executor.Executor(schema.services).execute(schema.ctx, rows))
-        schema.ctx.variables["aurora_memory_plans"] = 0
+        schema.ctx.variables["aurora_memory_plans"] = int(memory)
         found = []
         for now in ((), changes):
             for change in now:
@@ -81,6 +84,69 @@ def test_what_counts_the_items_goes_the_long_way(sql: str) -> None:
     items = ", ".join([ITEMS] * 300)
     assert repeated_items.repeated_items(f"SELECT {items} FROM t") is not None
     assert repeated_items.repeated_items(sql.format(items)) is None
+
+
+COMPUTED = ", ".join(
+    form.format(n=n)
+    for n in range(95, 115)
+    for form in (
+        "v + {n}",
+        "-{n}",
+        "t.id AS c{n}",
+        "CONCAT(s, 'a,{n}')",
+        "CASE WHEN `v` = 1 THEN {n}.5 END",
+        "ABS({n})",
+    )
+)
+SLICED = (repeated_items, "MANY_ITEMS", 10), (sliced_items, "_SLICE", 4), (executor, "LONG_TEXT", 100)
+
+
+@pytest.fixture
+def sliced(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
+    """For each statement that was tried in slices, whether these answered it."""
+    tried, result = [], sliced_items.SlicedItems.result
+
+    async def watched(*arguments):
+        found = await result(*arguments)
+        tried.append(found is not None)
+        return found
+
+    monkeypatch.setattr(sliced_items.SlicedItems, "result", watched)
+    return tried
+
+
+@pytest.mark.parametrize(
+    ("sql", "tried"),
+    [
+        ("SELECT {} FROM t WHERE id = 2", [True]),
+        ("SELECT {} FROM t WHERE id = 9", [True]),
+        ("SELECT {} FROM t WHERE id > 1 LIMIT 2", [True]),
+        ("SELECT {}, 1 / 0 FROM t WHERE id = 2", [False]),
+        ("SELECT DISTINCT {} FROM t WHERE id > 0", []),
+        ("SELECT {}, SUM(v) FROM t WHERE id = 2 GROUP BY id", []),
+        ("SELECT {}, COUNT(id) OVER () FROM t WHERE id > 0", []),
+        ("SELECT {}, -id AS v FROM t WHERE id > 0 ORDER BY v", []),
+        ("SELECT {}, t.* FROM t WHERE id = 2", []),
+        ("SELECT {} FROM t WHERE id = 2 AND SLEEP(0) = 0", []),
+    ],
+)
+def test_slices_answer_as_the_whole(tmp_path: Path, monkeypatch, sliced, sql: str, tried: list[bool]) -> None:
+    long_way, short_way = answers_with(tmp_path, monkeypatch, sql.format(COMPUTED), *SLICED, memory=True)
+    assert short_way == long_way and sliced == tried
+
+
+def test_slices_of_different_states_are_not_put_together(tmp_path: Path, monkeypatch, sliced) -> None:
+    few_rows, count = sliced_items._few_rows, itertools.count()
+
+    async def overtaken(run, sql: str):
+        if next(count) == 5:
+            await run("UPDATE t SET v = 1000")
+        return await few_rows(run, sql)
+
+    monkeypatch.setattr(sliced_items, "_few_rows", overtaken)
+    sql = f"SELECT {COMPUTED} FROM t WHERE id = 2"
+    _, (_, rows) = answers_with(tmp_path, monkeypatch, sql, *SLICED, memory=True)
+    assert sliced == [False] and list(rows[0][::6]) == list(range(1095, 1115))
 
 
 @pytest.mark.parametrize(

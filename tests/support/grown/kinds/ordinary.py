@@ -38,6 +38,9 @@ _BORROWED = {
     "select items (columns)": 40_000,
     "select items (numbers)": 40_000,
     "select items (texts)": 40_000,
+    "select items (sums)": 40_000,
+    "select items (negative numbers)": 40_000,
+    "select items (function calls)": 40_000,
 }
 #: By name: what stands before and behind each level, and how many there are.
 _NESTED = {
