@@ -273,9 +273,12 @@ class Applier:
         return True
 
     def _may_lack_memory(self, commits: Sequence[Commit]) -> bool:
-        """To lift the limit takes a millisecond, which a small batch with DuckDB to itself is spared."""
-        if self._duck.is_read or any([commit.schema is not None or is_large(commit) for commit in commits]):
+        """With each change of its limit DuckDB gives all free pages back, and new ones cost bulk work a tenth of its
+        speed. To ask what is in use takes half a millisecond, which a small batch is spared."""
+        if self._duck.is_read:
             return True
+        if any([commit.schema is not None or is_large(commit) for commit in commits]):
+            return not self._duck.has_headroom()
         return not self._duck.memory.is_ample(self.held_bytes + sum([commit.size_bytes for commit in commits]))
 
     @property

@@ -28,6 +28,7 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine import own_files
 from aurora_mysql.engine.eviction_queues import EvictionQueues
 from aurora_mysql.engine.memory_limit import MemoryLimit
+from aurora_mysql.engine.parsed import parsed
 from aurora_mysql.errors import CheckpointHeldUpError
 from aurora_mysql.redo.catalog_codec import decode_catalog, decode_delta, encode_catalog, encode_delta
 from aurora_mysql.storage.hydrating_file import HydratingFile
@@ -185,6 +186,12 @@ class Materialisation:
             "SELECT sum(memory_usage_bytes) FROM duckdb_memory() WHERE tag IN ('ART_INDEX', 'IN_MEMORY_TABLE')"
         ).fetchall()
         return int(rows[0][0])
+
+    def has_headroom(self) -> bool:
+        """See MemoryLimit.has_headroom. Only from the applier's thread."""
+        sql = "SELECT sum(memory_usage_bytes + temporary_storage_bytes) FROM duckdb_memory() WHERE tag <> 'BASE_TABLE'"
+        ((used_bytes,),) = self._outside.execute(parsed(self._outside, sql)).fetchall()
+        return self.memory.has_headroom(used_bytes, self.path.stat().st_size)
 
     def table_rows(self) -> dict[str, int]:
         """Estimated number of rows by `Table.storage_name`."""

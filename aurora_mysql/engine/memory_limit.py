@@ -18,6 +18,8 @@ from aurora_mysql.engine.parsed import parsed
 log = logging.getLogger(__name__)
 
 _MACHINE_BYTES = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+#: What queries may take that begin while a COMMIT lasts.
+_OVERTAKING_BYTES = 512 << 20
 
 
 class MemoryLimit:
@@ -30,6 +32,11 @@ class MemoryLimit:
     def is_ample(self, needed_bytes: int) -> bool:
         """Whether the usual limit holds, and is several times `needed_bytes`."""
         return 8 * needed_bytes < self._usual_bytes == self._limit_bytes
+
+    def has_headroom(self, used_bytes: int, file_bytes: int) -> bool:
+        """Whether a COMMIT is safe within the usual limit, given what DuckDB has beside its file, in memory or spilled:
+        it may copy that, load the file's indexes, and be overtaken by a query."""
+        return 2 * used_bytes + file_bytes + _OVERTAKING_BYTES < self._usual_bytes == self._limit_bytes
 
     def widen_for(self, error: Exception) -> bool:
         """Whether what failed with `error` lacked memory, and has twice as much until :meth:`lifted` ends."""

@@ -425,3 +425,17 @@ def test_large_tables_are_checkpointed_after_more_rows(tmp_path: Path) -> None:
         assert q.queue.checkpointed_lsn == 2
 
     with_queue(tmp_path, work, checkpoint_rows=50)
+
+
+@pytest.mark.parametrize(
+    ("limit_mib", "is_read", "is_lifted"), [(1024, False, False), (1024, True, True), (256, False, True)]
+)
+def test_the_limit_is_lifted_only_where_a_commit_may_lack_memory(tmp_path, monkeypatch, limit_mib, is_read, is_lifted):
+    duck = Materialisation(tmp_path / "m.duckdb", threads=1, memory_limit_bytes=limit_mib << 20, bootstrap=bootstrap)
+    applier, lifted, lifts = Applier(duck), duck.memory.lifted, []
+    monkeypatch.setattr(duck.memory, "lifted", lambda: lifts.append(True) or lifted())
+    if is_read:
+        duck.borrow()
+    applier.apply([created(1, ITEMS), up(2, *[(n, "a", n) for n in range(5000)])], None)
+    assert len(rows(applier)) == 5000 and bool(lifts) == is_lifted
+    close(applier)
