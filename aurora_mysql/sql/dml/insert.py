@@ -335,8 +335,8 @@ class InsertPlan:
         count = len(params) // step if step else 1
         run.rows_to_come = len(self.rows) * count
         plain = all(type(source) is int for source in self.rows[0])
-        alone = not self.writer.triggers and not any(self.given_generated) and hangs_on_literals(self.rows[0])
-        if not step or len(self.rows) > 1 or not (plain or (alone and count > 1)):
+        may_be_columns = count > 1 and not self.writer.triggers and not any(self.given_generated)
+        if not step or len(self.rows) > 1 or not (plain or (may_be_columns and hangs_on_literals(self.rows[0]))):
             await self._each_given(run, params, range(count))
             return
         given = GivenColumns(self.rows[0], self.alike, params, step, run.pc)
