@@ -46,6 +46,8 @@ _COMMITS_A_TURN = 64
 _ROWS_A_TURN = 1000
 #: After so many applied rows, and after a schema change, DuckDB is asked how much memory waits for a checkpoint.
 _ROWS_A_LOOK = 5000
+#: Before it commits more, it is asked whether it has room.
+_BULKY_ROWS, _BULKY_BYTES = 10_000, 1 << 20
 
 
 @dataclass(slots=True)
@@ -89,6 +91,13 @@ class _Columns:
     rows: list[ColumnRows] = field(default_factory=list)
     replaced: list[ColumnRows] = field(default_factory=list)
     count: int = 0
+
+
+def _are_bulky(commits: Iterable[Commit]) -> bool:
+    """By their rows, and by what those take that are columns: their redo is compressed, and does not tell."""
+    parts = [part for commit in commits for change in commit.changes for part in (change.upserts, change.deletes)]
+    size_bytes = sum([part.table.nbytes for part in parts if isinstance(part, ColumnRows)])
+    return size_bytes > _BULKY_BYTES or sum(map(len, parts)) > _BULKY_ROWS
 
 
 def _united(changes: Sequence[TableChange]) -> Iterator[TableChange | _Columns]:
@@ -277,7 +286,7 @@ class Applier:
         speed. To ask what is in use takes half a millisecond, which a small batch is spared."""
         if self._duck.is_read:
             return True
-        if any([commit.schema is not None or is_large(commit) for commit in commits]):
+        if any([commit.schema is not None for commit in commits]) or _are_bulky(filter(is_large, commits)):
             return not self._duck.has_headroom()
         return not self._duck.memory.is_ample(self.held_bytes + sum([commit.size_bytes for commit in commits]))
 

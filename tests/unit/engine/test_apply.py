@@ -436,6 +436,6 @@ def test_the_limit_is_lifted_only_where_a_commit_may_lack_memory(tmp_path, monke
     monkeypatch.setattr(duck.memory, "lifted", lambda: lifts.append(True) or lifted())
     if is_read:
         duck.borrow()
-    applier.apply([created(1, ITEMS), up(2, *[(n, "a", n) for n in range(5000)])], None)
-    assert len(rows(applier)) == 5000 and bool(lifts) == is_lifted
+    applier.apply([created(1, ITEMS), up(2, *[(n, "a", n) for n in range(11_000)])], None)
+    assert len(rows(applier)) == 11_000 and bool(lifts) == is_lifted
     close(applier)
