@@ -22,8 +22,9 @@ _MOST_AREAS = 4
 #: So many new pages within a second are bulk work, which is taken to last so long.
 _BULK_PAGES, _BULK_S = 25_000, 20.0
 _LOOK_S = 0.1
-#: Holes between smaller blocks are given back so often.
-_TRIM_S = 30.0
+#: Holes between smaller blocks are given back so often, and for no more than this part of the time: whoever wants a
+#: block meanwhile waits.
+_TRIM_S, _TRIM_SHARE = 2.0, 0.001
 
 _LIBRARY = ctypes.CDLL(None)
 _IS_GLIBC = hasattr(_LIBRARY, "mallopt") and hasattr(_LIBRARY, "malloc_trim")
@@ -36,14 +37,16 @@ def give_back() -> None:
         _LIBRARY.mallopt(_M_ARENA_MAX, _MOST_AREAS)
 
 
-def reuse_large_blocks(reuses: bool) -> None:
-    """Without, the holes that there are go back, which takes some milliseconds: not on the event loop."""
+def reuse_large_blocks(reuses: bool) -> float:
+    """Without, the holes that there are go back: not on the event loop. Returns the processor's seconds for that."""
+    began_s = time.thread_time()
     if _IS_GLIBC:
         large_bytes = _LARGE_IN_BULK_BYTES if reuses else _LARGE_BYTES
         _LIBRARY.mallopt(_M_MMAP_THRESHOLD, large_bytes)
         _LIBRARY.mallopt(_M_TRIM_THRESHOLD, 2 * large_bytes)
         if not reuses:
             _LIBRARY.malloc_trim(0)
+    return time.thread_time() - began_s
 
 
 class BulkWatch:
@@ -68,10 +71,10 @@ class BulkWatch:
 
 async def follow_the_work() -> None:
     """For as long as the instance serves."""
-    watch, told_s = BulkWatch(), time.monotonic()
+    watch, due_s = BulkWatch(), time.monotonic() + _TRIM_S
     while True:
         now_s = time.monotonic()
-        if watch.changes(now_s, resource.getrusage(resource.RUSAGE_SELF).ru_minflt) or now_s - told_s > _TRIM_S:
-            told_s = now_s
-            await asyncio.to_thread(reuse_large_blocks, watch.is_bulk)
+        if watch.changes(now_s, resource.getrusage(resource.RUSAGE_SELF).ru_minflt) or now_s > due_s:
+            took_s = await asyncio.to_thread(reuse_large_blocks, watch.is_bulk)
+            due_s = now_s + max(_TRIM_S, took_s / _TRIM_SHARE)
         await asyncio.sleep(_LOOK_S)
