@@ -39,5 +39,6 @@ class EvictionQueues:
             " FROM duckdb_memory()"
         ).fetchall()
         if is_worth_emptying(records, blocks_bytes):
-            with suppress(duckdb.OutOfMemoryException):  # the limit is refused after all else was evicted
+            # The limit is refused after all else was evicted; or sooner, when a query's blocks find the disk full.
+            with suppress(duckdb.OutOfMemoryException, duckdb.IOException):
                 self._connection.execute("SET memory_limit = '0B'")
