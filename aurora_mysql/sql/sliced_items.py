@@ -37,8 +37,8 @@ _WORDS = rf"(?!(?:FROM|AS)\b)\w++|`\w++`|{_TEXT}|(?<!\s)\.(?!\s)|[\s+*%<>=]|-(?!
 _INNER = rf"\((?>(?:{_WORDS}|,|\((?>(?:{_WORDS}|,){{0,99}})\)){{0,99}})\)"
 _ITEM = re.compile(rf"((?>(?:{_WORDS}|{_INNER}){{1,99}}))(?:AS\s+({_NAME})\s*)?(,|(?=FROM\b)|\Z)", re.I | re.A)
 _NAMED = re.compile(rf"{_TEXT}|\d++\b|([\w`][\w`.]*+)(\s*\()?", re.A)
-#: Behind the items: calls, subqueries and variables may do something each time.
-_ACTS = re.compile(r"[(@]")
+#: Behind the items: calls, subqueries and variables may do something each time; a ``?`` is to be refused.
+_NOT_PLAIN = re.compile(r"[(@?]")
 _DIGITS = str.maketrans("012345678", "9" * 9)
 #: Any other word is taken for a column, so that a clause or an option among the items fails each slice.
 _OPERATORS = frozenset(
@@ -134,7 +134,7 @@ def sliced_items(sql: str) -> SlicedItems | None:
     rest = sql[at:]
     if len(items) < repeated_items.MANY_ITEMS or max(map(len, items)) > _LONGEST_ITEM:
         return None
-    if not repeated_items.is_blind_to_items(rest) or _ACTS.search(rest):
+    if not repeated_items.is_blind_to_items(rest) or _NOT_PLAIN.search(rest):
         return None
     moulds = [item.translate(_DIGITS) for item in items]
     columns = _columns_of(items)

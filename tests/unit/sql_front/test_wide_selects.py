@@ -135,6 +135,12 @@ def test_slices_answer_as_the_whole(tmp_path: Path, monkeypatch, sliced, sql: st
     assert short_way == long_way and sliced == tried
 
 
+def test_a_stray_parameter_is_left_to_the_whole_statement() -> None:
+    sql = "SELECT " + ", ".join(f"v + {n}" for n in range(2000)) + " FROM t WHERE id = "
+    assert sliced_items.sliced_items(sql + "1") is not None
+    assert sliced_items.sliced_items(sql + "?") is None
+
+
 def test_slices_of_different_states_are_not_put_together(tmp_path: Path, monkeypatch, sliced) -> None:
     few_rows, count = sliced_items._few_rows, itertools.count()
 
