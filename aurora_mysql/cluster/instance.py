@@ -188,8 +188,8 @@ class Instance:
         loop.set_default_executor(ThreadPool(min(32, (os.cpu_count() or 1) + 4), "aside", least=2))
         loop.add_signal_handler(signal.SIGTERM, self._stopping.set)
         loop.add_signal_handler(signal.SIGINT, self._stopping.set)
-        self.directory.announce(self.spec.id, await self._control.start())
         await self._metrics.start()
+        self.directory.announce(self.spec.id, await self._control.start())
         self._heartbeat.start()
         watches = [asyncio.create_task(self._turn())]
         try:

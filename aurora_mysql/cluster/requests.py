@@ -96,7 +96,7 @@ class Requests:
         supervisor, volume = self._supervisor, None
         with contextlib.suppress(ControlError):  # the instances tell why
             volume = await self.handle("volume", {})
-        metrics_ports = {m.id: m.beat.get("metrics_port", 0) for m in supervisor.members.values()}
+        metrics_ports = {m.id: m.beat["metrics_port"] for m in supervisor.members.values() if "metrics_port" in m.beat}
         document = {
             "supervisor": True,
             "endpoints": endpoints_of(supervisor.config, supervisor.state, metrics_ports),

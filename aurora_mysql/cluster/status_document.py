@@ -14,12 +14,14 @@ _PATIENCE_S = 5.0
 
 
 def endpoints_of(config: ClusterConfig, state: ClusterState, metrics_ports: Mapping[str, int]) -> dict[str, Any]:
-    """Where clients and Prometheus find the cluster. `metrics_ports` are those of instances that serve some."""
+    """Where clients and Prometheus find the cluster. `metrics_ports` are what instances have told, 0 for none. Of one
+    that is silent or starts, the port that it was given stands: monitoring has to miss it."""
+    ports = {spec.id: metrics_ports.get(spec.id, spec.metrics_port) for spec in state.members}
     return {
         "cluster": f"{config.host}:{state.port}",
         "reader": f"{config.reader_host}:{state.reader_port}",
         "instances": {spec.id: f"{spec.host}:{spec.port}" for spec in state.members},
-        "metrics": {name: f"{config.metrics_host}:{port}" for name, port in metrics_ports.items() if port},
+        "metrics": {name: f"{config.metrics_host}:{port}" for name, port in ports.items() if port},
     }
 
 

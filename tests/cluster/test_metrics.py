@@ -69,6 +69,7 @@ def test_metrics_count_and_outlive_writer_and_supervisor(own: Cluster) -> None:
     assert follows["writer"] == 0 and follows["replica_lag_seconds"] > 0 and "volume_vdl" not in follows
 
     own.kill(writer)
+    assert own.status()["endpoints"]["metrics"] == addresses, "also of the one that is gone"
     wait_for(lambda: scrape(addresses[reader])["writer"], 30, "the reader to be the writer")
     promoted = scrape(addresses[reader])
     assert promoted["volume_epoch"] > after["volume_epoch"] and promoted["volume_writable"] == 1
