@@ -17,6 +17,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.dml.view_definition import definition_of, outer_columns, replaced
 from aurora_mysql.sql.dml.view_target import PLAIN_SELECT, base_of_view, table_node
 from aurora_mysql.sql.plan import PlanContext
+from aurora_mysql.sql.query.headings import named_part
 from aurora_mysql.sql.rights import SESSION, actor_of, used_by
 
 _DEPTH = 32
@@ -168,7 +169,7 @@ class _Reader:
 
     def finish(self, select: exp.Select) -> JoinOfView | None:
         found, view = self._found, self._view
-        items = [self.resolved(i.this if isinstance(i, exp.Alias) else i) for i in select.expressions]
+        items = [self.resolved(named_part(item.unalias())) for item in select.expressions]
         if len(items) != len(view.columns):
             return None
         found.names = list(view.columns)

@@ -21,6 +21,7 @@ from aurora_mysql.sql.dml.update import UpdatePlan
 from aurora_mysql.sql.dml.view_definition import definition_of, reads, refuse_broken, replaced
 from aurora_mysql.sql.plan import Plan, PlanContext
 from aurora_mysql.sql.query.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.query.headings import named_part
 from aurora_mysql.sql.rights import SESSION, Actor, set_actor, used_by
 
 #: The parts of a SELECT that a view that is written may have.
@@ -75,7 +76,7 @@ def base_of_view(view: View, catalog: Catalog, alias: str = "", depth: int = 0) 
         if isinstance(item, exp.Star) or (isinstance(item, exp.Column) and isinstance(item.this, exp.Star)):
             found += [inner.columns[name.lower()].copy() for name in inner.names]
         else:
-            found.append(_inside(item.this if isinstance(item, exp.Alias) else item, inner, here, catalog, ""))
+            found.append(_inside(named_part(item.unalias()), inner, here, catalog, ""))
     if len(found) != len(view.columns):
         return None
     columns = {name.lower(): node for name, node in zip(view.columns, found, strict=True)}

@@ -10,10 +10,14 @@ from operator import attrgetter
 from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.grammar.words import BARE_FUNCTIONS
 from aurora_mysql.sql.heading import LONGEST_HEADING, Heading
 from aurora_mysql.sql.lexer import Token, tokenize
 from aurora_mysql.sql.query.select_items import item_spans
 from aurora_mysql.sql.result import Value
+
+_NAMED = (exp.Column, exp.Literal, exp.Null)
+_ROUND = "() \t\r\n"
 
 
 class Headings:
@@ -58,6 +62,7 @@ class Headings:
         return self._whole(select, position, node)[:LONGEST_HEADING]
 
     def _whole(self, select: exp.Expression, position: int, node: exp.Expression) -> str:
+        node = named_part(node)
         if isinstance(node, exp.Column):
             return str(node.name)
         if isinstance(node, exp.Introducer) and isinstance(node.expression, exp.Literal):
@@ -72,11 +77,12 @@ class Headings:
         spans = self._spans.get(id(select))
         if spans is None:
             return node.sql(dialect="mysql")
-        start, end = spans[position]
+        start, end = self._of_item(spans[position], node)
         return self._sql[start : min(end, start + LONGEST_HEADING)]
 
     def pattern(self, select: exp.Expression, position: int, node: exp.Expression) -> Heading | None:
         """The heading of the unaliased item `node` for any literals; None when it can't be told."""
+        node = named_part(node)
         if isinstance(node, exp.Introducer | exp.Concat):
             return None
         if isinstance(node, exp.Anonymous) and str(node.this).upper() == "NAME_CONST":
@@ -84,7 +90,7 @@ class Headings:
         spans = self._spans.get(id(select))
         if spans is None or self._literals is None:
             return None
-        start, end = spans[position]
+        start, end = self._of_item(spans[position], node)
         parts: list[str | int] = []
         first, last = (bisect_left(self._literals, at, key=attrgetter("start")) for at in (start, end))
         for index in range(first, last):
@@ -94,6 +100,23 @@ class Headings:
             parts += [self._sql[start:written], index]
             start = token.end
         return Heading((*parts, self._sql[start:end]), shown=isinstance(node, exp.Literal) and bool(node.is_string))
+
+    def _of_item(self, span: tuple[int, int], node: exp.Expression) -> tuple[int, int]:
+        """Where `node` stands, which is the :func:`named_part` of the item at `span`."""
+        start, end = span
+        if not isinstance(node, _NAMED) or self._sql[start : start + 1] != "(":
+            return span
+        text = self._sql[start:end]
+        return end - len(text.lstrip(_ROUND)), start + len(text.rstrip(_ROUND))
+
+
+def named_part(item: exp.Expression) -> exp.Expression:
+    """Columns and literals have names of their own, which parentheses don't change: ``DISTINCT(a)`` is headed ``a``."""
+    inner = item
+    while isinstance(inner, exp.Paren):
+        inner = inner.this
+    is_call = isinstance(inner, exp.Column) and not inner.table and inner.name.upper() in BARE_FUNCTIONS
+    return inner if isinstance(inner, _NAMED) and not is_call else item
 
 
 def _selects(node: exp.Expression) -> list[exp.Expression]:

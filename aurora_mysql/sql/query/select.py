@@ -22,7 +22,7 @@ from aurora_mysql.sql.query.expression import WARN, Ex, is_long
 from aurora_mysql.sql.query.extent import chars_of
 from aurora_mysql.sql.query.from_clause import FromClause
 from aurora_mysql.sql.query.grouping import Item, group_by, only_full_group_by
-from aurora_mysql.sql.query.headings import Headings
+from aurora_mysql.sql.query.headings import Headings, named_part
 from aurora_mysql.sql.query.listed import has_list
 from aurora_mysql.sql.query.order import MOST_SORTED, key_order, order_terms, sorted_first
 from aurora_mysql.sql.query.output import OutputColumn, Query, converted, item_of, unified
@@ -285,7 +285,7 @@ class SelectTranslator:
                 found.append((item.this, item.alias, None))
             else:
                 heading = self.headings.of(node, position, item)
-                if not (isinstance(item, exp.Column) or node.meta.get(_NAMELESS) or self.b.pc.once):
+                if not (isinstance(named_part(item), exp.Column) or node.meta.get(_NAMELESS) or self.b.pc.once):
                     pattern = self.headings.pattern(node, position, item) if node is self.top else None
                     if pattern is None:
                         self.b.bake(item)

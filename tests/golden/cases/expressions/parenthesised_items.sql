@@ -1,0 +1,22 @@
+-- Parentheses round a column or a literal change neither its heading nor what it is.
+CREATE TABLE t (id INT PRIMARY KEY, i INT, s VARCHAR(20));
+INSERT INTO t VALUES (1, 10, 'a'), (2, 20, 'b'), (3, 20, 'b');
+SELECT DISTINCT(s) FROM t ORDER BY s;
+SELECT DISTINCT(s), i FROM t WHERE id = 2;
+SELECT (i), ((t.s)), (i + 1) FROM t ORDER BY id;
+SELECT ( 1 ), ('a'), ('('), (1.50), (NULL), (-1);
+SELECT ( 2 ), ('b'), (')'), (1.50), (NULL), (-3);
+SELECT d.i FROM (SELECT (i) FROM t) d ORDER BY 1;
+SELECT (s) FROM t UNION SELECT 'c' ORDER BY s DESC;
+SELECT (i), COUNT(*) FROM t GROUP BY i HAVING i > 10;
+CREATE TABLE u (id INT PRIMARY KEY, n INT);
+INSERT INTO u VALUES (1, 1), (2, 2);
+CREATE VIEW v AS SELECT (id), (i), (s) AS name FROM t;
+UPDATE v SET i = 11, name = 'z' WHERE id = 1;
+CREATE VIEW w AS SELECT (t.id), (n) FROM t JOIN u ON u.id = t.id;
+UPDATE w SET n = 5 WHERE id = 2;
+SELECT t.id, i, s, n FROM t JOIN u ON u.id = t.id ORDER BY 1;
+CREATE TABLE c AS SELECT DISTINCT(s) FROM t;
+SELECT s FROM c ORDER BY s;
+SELECT i, COUNT(*) FROM t GROUP BY i HAVING i > 11;
+SELECT t.i AS i, COUNT(*) FROM t GROUP BY i HAVING i > 11;
