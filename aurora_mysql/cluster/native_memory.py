@@ -3,6 +3,8 @@
 Left to itself, glibc takes ever larger blocks from the areas that small ones come from, once some of that size were
 freed, and has an area for each thread. A few BLOBs a second leave holes there as large as all that is in use. But new
 pages for every large block cost bulk work a tenth of its speed: so blocks are used again as long as that lasts.
+
+Huge pages are for bulk work, too. Otherwise the kernel goes on joining pages of which few are used to ones of 2 MiB.
 """
 
 from __future__ import annotations
@@ -16,6 +18,8 @@ from collections import deque
 
 #: Numbers of malloc.h.
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_ARENA_MAX = -1, -3, -8
+#: Of prctl.h.
+_PR_SET_THP_DISABLE = 41
 #: Blocks of this size have pages of their own, which go with them; the second is the most that glibc takes.
 _LARGE_BYTES, _LARGE_IN_BULK_BYTES = 256 << 10, 32 << 20
 _MOST_AREAS = 4
@@ -35,6 +39,12 @@ def give_back() -> None:
     if _IS_GLIBC:
         _LIBRARY.mallopt(_M_MMAP_THRESHOLD, _LARGE_BYTES)
         _LIBRARY.mallopt(_M_ARENA_MAX, _MOST_AREAS)
+        _allow_huge_pages(False)
+
+
+def _allow_huge_pages(allows: bool) -> None:
+    """As far as the machine's settings do. A kernel without them refuses, and has none."""
+    _LIBRARY.prctl(_PR_SET_THP_DISABLE, *map(ctypes.c_ulong, (not allows, 0, 0, 0)))
 
 
 def reuse_large_blocks(reuses: bool) -> float:
@@ -44,6 +54,7 @@ def reuse_large_blocks(reuses: bool) -> float:
         large_bytes = _LARGE_IN_BULK_BYTES if reuses else _LARGE_BYTES
         _LIBRARY.mallopt(_M_MMAP_THRESHOLD, large_bytes)
         _LIBRARY.mallopt(_M_TRIM_THRESHOLD, 2 * large_bytes)
+        _allow_huge_pages(reuses)
         if not reuses:
             _LIBRARY.malloc_trim(0)
     return time.thread_time() - began_s

@@ -3,6 +3,7 @@
 import ctypes
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -42,6 +43,24 @@ def test_holes_are_given_back() -> None:
     }
     assert max(grown_kib["yes"], grown_kib["after bulk"]) < 12_000, "what is kept takes 10,000 KiB"
     assert grown_kib["no"] > 1.3 * grown_kib["yes"], "there is something to give back"
+
+
+_HUGE = """
+from aurora_mysql.cluster import native_memory
+def tell():
+    print(next(line.split()[1] for line in open("/proc/self/status") if line.startswith("THP_enabled")))
+native_memory.give_back()
+tell()
+for is_bulk in (True, False):
+    native_memory.reuse_large_blocks(is_bulk)
+    tell()
+"""
+
+
+@pytest.mark.skipif(not Path("/sys/kernel/mm/transparent_hugepage").exists(), reason="the kernel has no huge pages")
+def test_huge_pages_are_for_bulk_work() -> None:
+    told = subprocess.run([sys.executable, "-c", _HUGE], capture_output=True, text=True, check=True).stdout
+    assert told.split() == ["0", "1", "0"]
 
 
 def test_bulk_work_is_told_from_a_steady_load_and_ends() -> None:
