@@ -181,7 +181,7 @@ class Executor:
         if statement.verb in verbs.VERBS:
             raise mysql_error(1422)
         for _ in range(_REPLANS):
-            found, params = await self._plan(ctx, statement)
+            found, params = await self.planning.plan_any(ctx, statement)
             if found.plan.is_ddl:
                 raise mysql_error(1422)
             if found.plan.writes:
@@ -349,11 +349,6 @@ class Executor:
         limit_ms = (hint and int(hint[1])) or ctx.variables.get("max_execution_time", 0)
         return int(limit_ms) / 1000 if limit_ms else None
 
-    async def _plan(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
-        if self.planning.is_heavy(statement):
-            return await self.planning.plan_aside(ctx, statement)
-        return self.planning.plan(ctx, statement)
-
     async def _run(self, ctx: SessionContext, statement: Statement, text: str | None = None) -> Result:
         verb, environment = statement.verb, self.planning.environment(ctx)
         if verb in verbs.VERBS or verbs.sets_transaction(statement):
@@ -366,7 +361,7 @@ class Executor:
         if verb == "DROP" and len(statement.pieces) > 1 and statement.pieces[1].upper() == "PREPARE":
             return await self._sql_prepared(ctx, statement)
         for _ in range(_REPLANS):
-            found, params = await self._plan(ctx, statement)
+            found, params = await self.planning.plan_any(ctx, statement)
             self.planning.check_privileges(ctx, found)
             catalog = self.engine.catalog
             try:
@@ -398,7 +393,7 @@ class Executor:
             probe = statement
             if statement.param_count:
                 probe = await self._bound(ctx, statement, [1] * statement.param_count)
-            found, _ = await self._plan(ctx, probe)
+            found, _ = await self.planning.plan_any(ctx, probe)
             self.planning.check_privileges(ctx, found)
             prepared.columns = found.plan.columns
             prepared.shared = found.plan.cacheable
@@ -441,7 +436,7 @@ class Executor:
                 key, environment, KnownStatement(None, statement.verb, counter_of(statement.verb), statement)
             )
         elif statement.verb in SHAPED:
-            found, lifted = await self._plan(ctx, statement)
+            found, lifted = await self.planning.plan_any(ctx, statement)
             values = prepared.values(params)
             columns = None
             if found.headings and found.plan.columns is not None:

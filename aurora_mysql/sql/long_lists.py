@@ -50,7 +50,7 @@ _BEHIND = {"OR": frozenset(_ENDS), "AND": frozenset((*_ENDS, "XOR", "AND"))}
 
 Literals = dict[int, tuple[str, Any]]
 #: A piece, or a literal: its kind and value.
-_Made = str | tuple[str, Any]
+Made = str | tuple[str, Any]
 
 
 def gathered(statement: Statement) -> tuple[list[str], Literals]:
@@ -89,6 +89,37 @@ def opened(statement: Statement) -> tuple[list[str], Literals]:
     return pieces, literals
 
 
+class Rewriting:
+    """Pieces and their literals, of which stretches become something else, from left to right."""
+
+    def __init__(self, given: Sequence[str], literals: Literals) -> None:
+        self._given, self._literals = given, literals
+        self._pieces: list[str] = []
+        self._found: Literals = {}
+        self._done = 0
+
+    def replace(self, start: int, end: int, made: Sequence[Made]) -> None:
+        """What was given from `start` to `end` is `made`."""
+        self._copy(start)
+        for piece in made:
+            if isinstance(piece, tuple):
+                self._found[len(self._pieces)] = piece
+                piece = "?"
+            self._pieces.append(piece)
+        self._done = end
+
+    def finished(self) -> tuple[list[str], Literals]:
+        self._copy(len(self._given))
+        return self._pieces, self._found
+
+    def _copy(self, end: int) -> None:
+        """Take over what was given up to `end`, with its literals."""
+        shift, known = len(self._pieces) - self._done, self._literals
+        self._found.update([(at + shift, known[at]) for at in range(self._done, end) if at in known])
+        self._pieces += self._given[self._done : end]
+        self._done = end
+
+
 @dataclass(frozen=True, slots=True)
 class _Unit:
     """What repeats: `columns` are compared with the literals at `slots`, which count from its first piece."""
@@ -100,9 +131,7 @@ class _Unit:
 class _Gatherer:
     def __init__(self, statement: Statement) -> None:
         self._given, self._literals = list(statement.pieces), statement.literals
-        self._pieces: list[str] = []
-        self._found: Literals = {}
-        self._done = 0
+        self._made = Rewriting(self._given, self._literals)
         #: Up to here there is no long run of unlike comparisons.
         self._unlike_from = 0
 
@@ -116,8 +145,7 @@ class _Gatherer:
         for at, way in words:
             if at >= following:
                 following = way(at)
-        self._copy(len(self._given))
-        return self._pieces, self._found
+        return self._made.finished()
 
     def _in(self, at: int) -> int:
         """Behind IN: literals, or rows of them."""
@@ -131,7 +159,7 @@ class _Gatherer:
         count = self._count(first, stride, slots, last=")") if slots else 0
         end = first + count * stride
         if count >= MANY_LISTED and given[end - 1] == ")":
-            self._replace(first, end - 1, self._listed(first, stride, slots, count))
+            self._made.replace(first, end - 1, self._listed(first, stride, slots, count))
         return max(end, first)
 
     def _conditions(self, at: int) -> int:
@@ -161,7 +189,7 @@ class _Gatherer:
         row = [piece for column in unit.columns for piece in (",", *column)][1:]
         if len(unit.columns) > 1:
             row = ["(", *row, ")"]
-        self._replace(start, end, [*lead, *row, *(["IN"] if joint == "OR" else ["NOT", "IN"]), "(", *lists, ")"])
+        self._made.replace(start, end, [*lead, *row, *(["IN"] if joint == "OR" else ["NOT", "IN"]), "(", *lists, ")"])
         return end
 
     def _ends_condition(self, at: int, joint: str) -> bool:
@@ -187,14 +215,14 @@ class _Gatherer:
         self._unlike_from = end
         if sum(map(len, values.values())) < max(MANY_LISTED, 2 * len(values)):
             return 0
-        made: list[_Made] = []
+        made: list[Made] = []
         for (*column, compared), found in values.items():
             listed = ("*i", tuple(found))
             if (joint, compared) in (("OR", "="), ("AND", "<>"), ("AND", "!=")):
                 made += [joint, *column, *(["IN"] if joint == "OR" else ["NOT", "IN"]), "(", listed, ")"]
             else:
                 made += [joint, OF_LIST[joint], "(", *column, compared, listed, ")"]
-        self._replace(start, end, made)
+        self._made.replace(start, end, made)
         return end
 
     def _case(self, at: int) -> int:
@@ -220,20 +248,20 @@ class _Gatherer:
         return self._case_of_lists(at, end, unit.columns[0], keys, results)
 
     def _case_of_lists(
-        self, at: int, end: int, column: Sequence[str], keys: Sequence[_Made], results: Sequence[_Made]
+        self, at: int, end: int, column: Sequence[str], keys: Sequence[Made], results: Sequence[Made]
     ) -> int:
         """The CASE at `at`, whose ELSE or END is at `end`."""
         given = self._given
         made = [CASE_OF_LIST, "(", *column, ",", *keys, ",", *results, ","]
         if given[end].upper() == "END":
-            self._replace(at, end + 1, [*made, "NULL", ")"])
+            self._made.replace(at, end + 1, [*made, "NULL", ")"])
             return end + 1
         close, depth = end, 1
         while depth and close + 1 < len(given):
             close += 1
             depth += {"CASE": 1, "END": -1}.get(given[close].upper() if len(given[close]) < 5 else "", 0)
         given[close] = ")"
-        self._replace(at, end + 1, made)
+        self._made.replace(at, end + 1, made)
         return end + 1
 
     def _union(self, at: int) -> int:
@@ -250,10 +278,10 @@ class _Gatherer:
             count, end = count - 1, end - stride
         if count < MANY_LISTED or slots[-1] != stride - 1:
             return max(end, at + 1)
-        made: list[_Made] = []
+        made: list[Made] = []
         for slot in slots:
             made += [",", EACH, "(", *self._listed(at, stride, [slot], count), ")"]
-        self._replace(at, end, [*given[at : select + 1], *made[1:]])
+        self._made.replace(at, end, [*given[at : select + 1], *made[1:]])
         return end
 
     # --- what repeats ----------------------------------------------------------------------------------------------
@@ -342,28 +370,11 @@ class _Gatherer:
 
     # --- what is made ----------------------------------------------------------------------------------------------
 
-    def _listed(self, first: int, stride: int, slots: Sequence[int], count: int) -> list[_Made]:
+    def _listed(self, first: int, stride: int, slots: Sequence[int], count: int) -> list[Made]:
         """The lists of the literals at `slots` of `count` units; of several, as a row."""
         end = first + count * stride
-        lists: list[_Made] = []
+        lists: list[Made] = []
         for slot in slots:
             values = [self._literals[at][1] for at in range(first + slot, end, stride)]
             lists += [",", (f"*{self._literals[first + slot][0]}", tuple(values))]
         return lists[1:] if len(slots) == 1 else ["(", *lists[1:], ")"]
-
-    def _replace(self, start: int, end: int, made: Sequence[_Made]) -> None:
-        """What was given from `start` to `end` is `made`."""
-        self._copy(start)
-        for piece in made:
-            if isinstance(piece, tuple):
-                self._found[len(self._pieces)] = piece
-                piece = ""
-            self._pieces.append(piece)
-        self._done = end
-
-    def _copy(self, end: int) -> None:
-        """Take over what was given up to `end`, with its literals."""
-        shift, known = len(self._pieces) - self._done, self._literals
-        self._found.update([(at + shift, known[at]) for at in range(self._done, end) if at in known])
-        self._pieces += self._given[self._done : end]
-        self._done = end

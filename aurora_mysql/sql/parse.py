@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import hashlib
 import re
 from collections.abc import Sequence
 from dataclasses import replace
@@ -15,6 +16,7 @@ from sqlglot.errors import ParseError, TokenError
 
 from aurora_mysql.deep_stack import too_deep
 from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.deep_nests import NESTED
 from aurora_mysql.sql.dialect import DEFAULT_OF  # importing it tells sqlglot to leave function calls alone
 from aurora_mysql.sql.expression_depth import check_depth
 from aurora_mysql.sql.fingerprint import Shape, lift
@@ -29,11 +31,15 @@ from aurora_mysql.sql.statement import MOST_PIECES, double_text, split, too_many
 _BASE = 918_273_645_000_000_000
 _STRING = "\x01lit"
 _LONG_DIGITS = 1000
+_DIGESTED = 10_000
 
 #: In the meta of an ``IN``: its literals are one, which stands for a list of values, the parameter with this index.
 LISTED = "listed"
 #: In that of one whose rows are one row of such literals.
 LISTED_ROWS = "listed_rows"
+
+#: Among the arguments of a literal that stands for a list: without it, lists that begin alike would be equal nodes.
+_ALL_VALUES = "all_values"
 
 _FIRST = frozenset(("ALL", "DISTINCT", "DISTINCTROW"))
 
@@ -101,6 +107,8 @@ def parse_shape(shape: Shape, text: str) -> ParsedShape:
                 node.args["is_string"] = isinstance(shape.params[index], str)
             if not isinstance(node, exp.Literal) or isinstance(node.parent, exp.DataTypeParam | exp.DataType):
                 fixed.add(index)
+        if type(node) is exp.Literal and "param" in node.meta and isinstance(shape.params[node.meta["param"]], tuple):
+            node.args[_ALL_VALUES] = _digest(shape.params[node.meta["param"]])
     if len(seen) != len(sentinels):
         # A literal became part of something else in the parser: take the text as it is, and cache nothing.
         whole = shape if shape.single is None else shape.single()
@@ -133,6 +141,11 @@ def _take_long_bytes(pieces: list[str]) -> dict[str, str]:
 def _takes_list(node: exp.Expr, index: int) -> bool:
     """Whether the literal `node`, which stands for a list of values, is where one may be; what it is in knows then."""
     holder = node.parent
+    level = holder.parent if isinstance(holder, exp.Neg) else holder
+    if level is not None and any(
+        isinstance(call, exp.Anonymous) and call.this == NESTED for call in (level, level.parent)
+    ):
+        return True
     if isinstance(holder, exp.Tuple) and isinstance(holder.parent, exp.In):
         holder.parent.meta[LISTED_ROWS] = True
         return True
@@ -141,6 +154,14 @@ def _takes_list(node: exp.Expr, index: int) -> bool:
     if isinstance(holder, exp.Binary):
         return isinstance(holder.parent, exp.Anonymous) and holder.parent.this in OF_LIST.values()
     return isinstance(holder, exp.In) or (isinstance(holder, exp.Anonymous) and holder.this in (CASE_OF_LIST, EACH))
+
+
+def _digest(values: Any) -> str:
+    """Of a list of values; in slices, so that others have their turn."""
+    digest = hashlib.blake2b(digest_size=16)
+    for at in range(0, len(values), _DIGESTED):
+        digest.update(ascii(values[at : at + _DIGESTED]).encode())
+    return digest.hexdigest()
 
 
 def text_of(value: Value) -> str:

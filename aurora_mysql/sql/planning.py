@@ -6,11 +6,12 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql import transaction_verbs as verbs
 from aurora_mysql.sql.admin import privileges
 from aurora_mysql.sql.changed_tables import changed_tables
 from aurora_mysql.sql.context import SessionContext
+from aurora_mysql.sql.deep_nests import folded, may_have_nests
 from aurora_mysql.sql.dispatch import SHAPED, plan_shaped, plan_text
 from aurora_mysql.sql.fingerprint import Shape, lift
 from aurora_mysql.sql.instance_services import InstanceServices
@@ -92,8 +93,30 @@ class Planning:
         mode = ctx.variables.get("sql_mode")
         return split(sql) if mode is None else split_in_mode(sql, str(mode))
 
-    def plan(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
-        """The plan of a statement, and its literals in the plan's order.
+    async def plan_any(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
+        """As :meth:`plan`, of a statement of any size."""
+        if may_have_nests(statement):
+            fold, chars = partial(folded, statement), statement.chars
+            short = await self._threads.run(ctx, chars, fold) if chars > LONG_TEXT else fold()
+            if short is not None:
+                try:
+                    return await self._plan_any(ctx, short.statement, short.levels)
+                except MySQLError:
+                    if ctx.kill_query:
+                        raise  # all else the whole statement tells, in its own words
+        return await self._plan_any(ctx, statement, ())
+
+    async def _plan_any(
+        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...]
+    ) -> tuple[CachedPlan, Sequence[Value]]:
+        if self._is_heavy(statement):
+            return await self.plan_aside(ctx, statement, levels)
+        return self.plan(ctx, statement, levels)
+
+    def plan(
+        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()
+    ) -> tuple[CachedPlan, Sequence[Value]]:
+        """The plan of a statement, and its literals in the plan's order. `levels`: those that were folded in it.
 
         Raises:
             MySQLError: 1064, 1146 and whatever else a planner has to say.
@@ -102,7 +125,7 @@ class Planning:
             pc = self.context(ctx, statement.text, ())
             return self._planned(pc, _plan(None, statement, pc), None), pc.params
         shape = lift(statement)
-        key = (shape.key, *self.environment(ctx))
+        key = (shape.key, levels, *self.environment(ctx))
         found = self._plans.get(key, shape.params)
         if found is None:
             pc = self.context(ctx, statement.text, shape.params)
@@ -119,11 +142,13 @@ class Planning:
         return await self._threads.run(ctx, chars, partial(bind, statement, values))
 
     @staticmethod
-    def is_heavy(statement: Statement) -> bool:
+    def _is_heavy(statement: Statement) -> bool:
         """Whether planning it would hold up the event loop."""
         return len(statement.pieces) > MANY_PIECES or max(len(statement.text), statement.chars) > LONG_TEXT
 
-    async def plan_aside(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
+    async def plan_aside(
+        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()
+    ) -> tuple[CachedPlan, Sequence[Value]]:
         """As :meth:`plan`, of a heavy statement: on a thread, while the event loop turns."""
         chars = statement.chars
         shape = key = None
@@ -132,7 +157,7 @@ class Planning:
         for _ in range(_REPLANS):
             environment, catalog = self.environment(ctx), self._engine.catalog
             if shape is not None:
-                key = (shape.key, *environment)
+                key = (shape.key, levels, *environment)
                 found = self._plans.get(key, shape.params)
                 if found is not None:
                     return found, shape.params

@@ -255,12 +255,12 @@ def _add_plain(statement: Statement, pieces: list[str]) -> None:
 def _lists(statement: Statement) -> bool:
     """Whether a list of literals may begin behind the parenthesis that `statement` ends with."""
     pieces = statement.pieces
-    return len(pieces) > 1 and pieces[-2].upper() == "IN" and statement.verb in _LISTING
+    return len(pieces) > 1 and pieces[-2].upper() == "IN" and statement.verb in LISTING
 
 
 def _branches(statement: Statement, word: str) -> bool:
     """Whether `word` is the first WHEN of a CASE that compares a column."""
-    if len(word) != len("WHEN") or word.upper() != "WHEN" or statement.verb not in _LISTING:
+    if len(word) != len("WHEN") or word.upper() != "WHEN" or statement.verb not in LISTING:
         return False
     pieces = statement.pieces
     before = len(pieces) - (4 if pieces[-2:-1] == ["."] else 2)
@@ -268,7 +268,7 @@ def _branches(statement: Statement, word: str) -> bool:
 
 
 #: Statements whose long lists may be one literal. (An INSERT's literals are its rows.)
-_LISTING = frozenset(("SELECT", "WITH", "(", "UPDATE", "DELETE"))
+LISTING = frozenset(("SELECT", "WITH", "(", "UPDATE", "DELETE"))
 _PROGRAMS = frozenset(("PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"))
 _OBJECTS = _PROGRAMS | {"TABLE", "VIEW", "USER", "DATABASE", "SCHEMA", "INDEX", "ROLE"}
 #: What may stand before the first word of a statement in a body.

@@ -10,6 +10,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.string_converters import TEXT_BYTES
+from aurora_mysql.sql.deep_nests import NESTED
 from aurora_mysql.sql.grammar.words import words
 from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.aggregates import call_name
@@ -29,6 +30,7 @@ _FIXED |= {"dayname": 9, "monthname": 9, "inet_ntoa": 31, "bin": 65, "oct": 65, 
 _FACTORS = {"concat": 1, "insert": 1, "hex": 8, "unhex": 1, "quote": 4, "date_format": 32, "time_format": 32}
 #: Functions that may make a long text of short ones; others that are not named here stay within `_USUAL_CHARS` then.
 _GROWING = words("repeat space lpad rpad replace regexp_replace group_concat export_set uncompress load_file")
+_GROWING |= {NESTED.lower()}
 _USUAL_CHARS = 255
 #: What is NULL only where an operand is.
 _STRICT = (exp.Paren, exp.Add, exp.Sub, exp.Mul, exp.Neg, exp.Not, exp.And, exp.Or, exp.EQ, exp.NEQ, exp.LT, exp.LTE,

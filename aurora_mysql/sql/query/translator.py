@@ -19,6 +19,7 @@ from aurora_mysql.sql.query import (
     listed,
     literals,
     long_conditions,
+    nested,
     operators,
     predicates,
     types,
@@ -31,6 +32,7 @@ from aurora_mysql.sql.query.expression import Ex, boolean, text_literal, unsigne
 from aurora_mysql.sql.query.extent import Extents
 from aurora_mysql.sql.query.function_table import FUNCTIONS, NODE_FUNCTIONS, RAW_FUNCTIONS, call
 from aurora_mysql.sql.query.grouping import as_column, first_of_group
+from aurora_mysql.sql.query.headings import named_part
 from aurora_mysql.sql.query.parentheses import unwrap
 from aurora_mysql.sql.query.scope import RelationColumn, Scope, display_name, note_read
 from aurora_mysql.sql.query.shared_values import SharedValues, takes_marks
@@ -124,7 +126,9 @@ class Translator:
             column = None if scope.group is None or not scope.group.nodes else scope.find(name, "", "")
             if column is None or scope.group is None or not scope.group.has(column):
                 return scope.aliases[name.lower()]
-            self.b.pc.ctx.warn("Warning", 1052, mysql_error(1052, name, scope.clause).message)
+            named = named_part(scope.items[name.lower()]) if name.lower() in scope.items else None
+            if not isinstance(named, exp.Column) or scope.find(named.name, named.table, named.db) is not column:
+                self.b.pc.ctx.warn("Warning", 1052, mysql_error(1052, name, scope.clause).message)
         found = self._find(node, scope, quiet=True)
         if found is None:
             if not table and name.lower() in scope.aliases:
@@ -380,6 +384,8 @@ class Translator:
             return self.selects.exists(unwrap(node.expressions[0]), scope)
         if listed.has_list(self, node):
             return listed.call(self, node, scope)
+        if nested.is_nest(self, node):
+            return nested.repeated(self, node, scope)
         if column_values.is_own(node):
             return column_values.called(node, self.expr(node.expressions[0], scope))
         if name in RAW_FUNCTIONS:
