@@ -213,11 +213,13 @@ def lift(statement: Statement) -> Shape:
 
 
 def _lift(statement: Statement, *, lists: bool = True) -> Shape:
-    has_lists = len(statement.literals) >= long_lists.MANY_LISTED or long_lists.has_lists(statement)
+    has_lists = long_lists.may_have_lists(statement)
     if not has_lists:
         pieces, literals = list(statement.pieces), statement.literals
     else:
-        pieces, literals = long_lists.gathered(statement) if lists else long_lists.opened(statement)
+        pieces, literals = (
+            long_lists.gathered(statement, _rows_begin(statement)) if lists else long_lists.opened(statement)
+        )
     params: list[Value] = []
     kinds: list[str] = []
     places: list[int] = []
@@ -232,6 +234,20 @@ def _lift(statement: Statement, *, lists: bool = True) -> Shape:
     if has_lists and lists:
         shape.single = lambda: _lift(statement, lists=False)
     return shape
+
+
+def _rows_begin(statement: Statement) -> int | None:
+    """Where an INSERT goes on with what is computed row by row, without its parameters, and so can't have lists."""
+    if statement.verb != "INSERT":
+        return None
+    depth = 0
+    for at, piece in enumerate(statement.pieces):
+        depth += (piece == "(") - (piece == ")")
+        if not depth and at > 2 and len(piece) <= len("VALUES"):
+            gives_rows = piece.upper() in ("VALUES", "VALUE") and statement.pieces[at + 1 : at + 2] == ["("]
+            if gives_rows or _on_duplicate(statement.pieces, at):
+                return at
+    return None
 
 
 def _bytes_at(statement: Statement, at: int) -> tuple[bytes, int] | None:

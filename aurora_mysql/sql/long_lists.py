@@ -4,6 +4,7 @@
 what a client writes                     what the parser sees
 ======================================== ==============================
 ``a IN (1, 2, ...)``                     ``a IN (L)``
+``a IN (-1, 2.5, x'4A', NULL, ...)``     ``a IN (_ANY_OF(L))``
 ``(a, b) IN ((1, 'x'), (2, 'y'), ...)``  ``(a, b) IN ((L, L))``
 ``a = 1 OR a = 2 OR ...``                ``a IN (L)``
 ``(a = 1 AND b = 2) OR ...``             ``(a, b) IN ((L, L))``
@@ -15,8 +16,8 @@ what a client writes                     what the parser sees
 ``UNION SELECT 1, 2 UNION SELECT 3, 4``  ``UNION SELECT _EACH(L), _EACH(L)``
 ======================================== ==============================
 
-A list L is a tuple of kind ``*i`` or ``*s``. Only what must mean the same is changed: whatever a run's first or last
-part might belong to besides (``x AND a = 1 OR a = 2``, ``a = 5 + 1``) stays as it is written.
+A list L is a tuple of kind ``*i``, ``*s`` or, with any values, ``*m``. Only what must mean the same is changed:
+whatever a run's first or last part might belong to besides (``x AND a = 1 OR a = 2``, ``a = 5 + 1``) stays as it is.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, cast
 
+from aurora_mysql.sql.mixed_lists import ANY_OF, values_at
 from aurora_mysql.sql.statement import Statement
 
 #: So many alike literals are a list.
@@ -53,12 +55,17 @@ Literals = dict[int, tuple[str, Any]]
 Made = str | tuple[str, Any]
 
 
-def gathered(statement: Statement) -> tuple[list[str], Literals]:
-    """The pieces and the literals of `statement`, with its long runs as lists."""
-    return _Gatherer(statement).run()
+def gathered(statement: Statement, end: int | None = None) -> tuple[list[str], Literals]:
+    """The pieces and the literals of `statement`, with the long runs that begin before `end` as lists."""
+    return _Gatherer(statement).run(end)
 
 
-def has_lists(statement: Statement) -> bool:
+def may_have_lists(statement: Statement) -> bool:
+    """Whether it is long enough to have a run, or has a list already."""
+    return len(statement.pieces) >= 2 * MANY_LISTED or _has_lists(statement)
+
+
+def _has_lists(statement: Statement) -> bool:
     """Whether some came as one literal (:mod:`aurora_mysql.sql.literal_runs`)."""
     return any([kind[0] == "*" for kind, _ in statement.literals.values()])
 
@@ -135,11 +142,11 @@ class _Gatherer:
         #: Up to here there is no long run of unlike comparisons.
         self._unlike_from = 0
 
-    def run(self) -> tuple[list[str], Literals]:
+    def run(self, end: int | None) -> tuple[list[str], Literals]:
         """Each way looks at one place and returns where to go on."""
         ways = {"IN": self._in, "OR": self._conditions, "AND": self._conditions, "CASE": self._case}
         ways["UNION"] = self._union
-        short = ((at, piece.upper()) for at, piece in enumerate(self._given) if len(piece) < 6)
+        short = ((at, piece.upper()) for at, piece in enumerate(self._given[:end]) if len(piece) < 6)
         words = [(at, ways[word]) for at, word in short if word in ways]
         following = 0
         for at, way in words:
@@ -160,6 +167,10 @@ class _Gatherer:
         end = first + count * stride
         if count >= MANY_LISTED and given[end - 1] == ")":
             self._made.replace(first, end - 1, self._listed(first, stride, slots, count))
+        elif stride == 2:
+            values, end = values_at(given, self._literals, first)
+            if len(values) >= MANY_LISTED:
+                self._made.replace(first, end, [ANY_OF, "(", ("*m", tuple(values)), ")"])
         return max(end, first)
 
     def _conditions(self, at: int) -> int:

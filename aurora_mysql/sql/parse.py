@@ -24,6 +24,7 @@ from aurora_mysql.sql.grammar.statements import check_pieces
 from aurora_mysql.sql.grammar.words import RESERVED, SELECT_MODIFIERS
 from aurora_mysql.sql.long_lists import CASE_OF_LIST, EACH, OF_LIST
 from aurora_mysql.sql.long_pieces import SLICE_CHARS
+from aurora_mysql.sql.mixed_lists import ANY_OF
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statement import MOST_PIECES, double_text, split, too_many_pieces
 
@@ -77,7 +78,7 @@ def parse_shape(shape: Shape, text: str) -> ParsedShape:
             kind = "s" if value is None or isinstance(value, str | bytes) else "i" if isinstance(value, int) else "d"
         number = str(_BASE + index)
         kind = kind.lstrip("*")
-        if kind == "s":
+        if kind in ("s", "m"):
             pieces[at] = f"'{_STRING}{index}'"
             sentinels[f"{_STRING}{index}"] = index
         else:
@@ -153,7 +154,9 @@ def _takes_list(node: exp.Expr, index: int) -> bool:
         holder.meta[LISTED] = index
     if isinstance(holder, exp.Binary):
         return isinstance(holder.parent, exp.Anonymous) and holder.parent.this in OF_LIST.values()
-    return isinstance(holder, exp.In) or (isinstance(holder, exp.Anonymous) and holder.this in (CASE_OF_LIST, EACH))
+    return isinstance(holder, exp.In) or (
+        isinstance(holder, exp.Anonymous) and holder.this in (CASE_OF_LIST, EACH, ANY_OF)
+    )
 
 
 def _digest(values: Any) -> str:

@@ -1,6 +1,7 @@
 """Long lists of literals (:mod:`aurora_mysql.sql.long_lists`) behind IN and in CASE, bound as one value per column.
 
-That takes values that are compared as they are, or folded. Others are written out one by one, and the plan is for them.
+That takes values that are compared as they are, or folded. For others see :mod:`.listed_values`; the rest is written
+out one by one, and the plan is for them.
 """
 
 from __future__ import annotations
@@ -12,14 +13,18 @@ from typing import TYPE_CHECKING, Any, cast
 from sqlglot import exp
 
 from aurora_mysql.catalog.collation import collation_key, pads_space
+from aurora_mysql.catalog.conversion import BytesLiteral
 from aurora_mysql.engine.letter_cases import key_in_case
 from aurora_mysql.sql.long_lists import CASE_OF_LIST, EACH, OF_LIST
-from aurora_mysql.sql.parse import LISTED, LISTED_ROWS
+from aurora_mysql.sql.mixed_lists import ANY_OF
+from aurora_mysql.sql.parse import LISTED, LISTED_ROWS, text_of
 from aurora_mysql.sql.query import long_conditions, operators, types
 from aurora_mysql.sql.query.comparison_keys import by_bytes, collated, is_ci
 from aurora_mysql.sql.query.expression import CONNECTION_COLLATION, Ex, number
+from aurora_mysql.sql.query.listed_values import is_among
 from aurora_mysql.sql.query.scope import Scope
 from aurora_mysql.sql.query.sources import Converted
+from aurora_mysql.sql.result import Value
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.query.translator import Translator
@@ -44,20 +49,37 @@ def folded(tr: Translator, e: Ex) -> tuple[str, Callable[[Any], Any]]:
 
 def is_one_of(tr: Translator, node: exp.In, left: list[exp.Expression] | None, scope: Scope) -> Ex | None:
     """A value, or the row `left`, behind which a long list stands. None: its items are to be written out."""
-    if scope.clause != "where clause":
+    if scope.clause != "where clause" and (scope.clause != "field list" or scope.group is not None):
         return None
+    if (values := mixed_values(tr, node)) is not None:
+        return None if left is not None else is_among(tr.b, tr.expr(node.this, scope), values)
     rows = LISTED_ROWS in node.meta
     literals: list[exp.Expression] = node.expressions[0].expressions if rows else node.expressions
     items = [node.this] if left is None else left
     if rows == (left is None) or len(items) != len(literals):
         return None
-    found = [_compared(tr, tr.expr(item, scope), literal) for item, literal in zip(items, literals, strict=True)]
+    subjects = [tr.expr(item, scope) for item in items]
+    found = [_compared(tr, e, literal) for e, literal in zip(subjects, literals, strict=True)]
     sides = [side for side in found if side is not None]
     if len(sides) < len(found):
-        return None
+        return None if rows else is_among(tr.b, subjects[0], _baked(tr, literals[0]))
     subject = ", ".join(subject for subject, _ in sides)
     lists = ", ".join(f"unnest({values})" for _, values in sides)
     return Ex(f"({subject if len(sides) == 1 else f'({subject})'} IN (SELECT {lists}))", types.BOOL)
+
+
+def mixed_values(tr: Translator, node: exp.In) -> tuple[Value, ...] | None:
+    """The list behind IN, if it is one of :mod:`aurora_mysql.sql.mixed_lists`. The plan is for these values."""
+    only = node.expressions[0] if len(node.expressions) == 1 else None
+    if not isinstance(only, exp.Anonymous) or only.this != ANY_OF or not has_list(tr, only):
+        return None
+    return _baked(tr, only.expressions[0])
+
+
+def _baked(tr: Translator, first: exp.Expression) -> tuple[Any, ...]:
+    """The list that `first` stands for. The plan is for these values."""
+    tr.b.pc.baked.add(first.meta["param"])
+    return cast("tuple[Any, ...]", tr.b.pc.params[first.meta["param"]])
 
 
 def _compared(tr: Translator, e: Ex, literal: exp.Expression) -> tuple[str, str] | None:
@@ -82,9 +104,7 @@ def _is_short_decimal(t: types.T) -> bool:
 
 def _are_integers(tr: Translator, first: exp.Expression) -> bool:
     """Whether the texts of a list are, as drivers quote them that know no types. The plan is for these texts."""
-    tr.b.pc.baked.add(first.meta["param"])
-    texts = cast("tuple[str, ...]", tr.b.pc.params[first.meta["param"]])
-    return all(text.isascii() and text.isdigit() and len(text) < _BIGINT_DIGITS for text in texts)
+    return all(text.isascii() and text.isdigit() and len(text) < _BIGINT_DIGITS for text in _baked(tr, first))
 
 
 def _integers(texts: Any) -> Any:
@@ -101,6 +121,9 @@ def _each_folded(fold: Callable[[Any], Any], texts: Any) -> Any:
 
 def written_out(tr: Translator, node: exp.In) -> list[exp.Expression]:
     """The items of a long list, each by itself."""
+    if (values := mixed_values(tr, node)) is not None:
+        tr.b.cacheable = False  # as keys of a plan 1, 1.0 and 1e0 would be the same
+        return [_literal(value) for value in values]
     if LISTED in node.meta:
         return _literals(tr, node.expressions[0])
     columns = [_literals(tr, literal) for literal in node.expressions[0].expressions]
@@ -109,15 +132,25 @@ def written_out(tr: Translator, node: exp.In) -> list[exp.Expression]:
 
 def _literals(tr: Translator, first: exp.Expression) -> list[exp.Expression]:
     """Of the list that `first` stands for. The plan is for these values."""
-    index = first.meta["param"]
-    tr.b.pc.baked.add(index)
-    make = exp.Literal.string if first.is_string else exp.Literal.number
-    return [make(value) for value in cast("tuple[Any, ...]", tr.b.pc.params[index])]
+    return [_literal(value) for value in _baked(tr, first)]
+
+
+def _literal(value: Value) -> exp.Expression:
+    if value is None:
+        return exp.Null()
+    if isinstance(value, bytes):
+        digits = exp.HexString(this=value.hex())
+        return digits if isinstance(value, BytesLiteral) else exp.Introducer(this="_binary", expression=digits)
+    if isinstance(value, str):
+        return exp.Literal.string(value)
+    text = text_of(value)
+    number = exp.Literal(this=text.removeprefix("-"), is_string=False)
+    return exp.Neg(this=number) if text[0] == "-" else number
 
 
 def has_list(tr: Translator, node: exp.Expression) -> bool:
     """Whether `node` is a call that stands for many literals, and not a client's own of a function with its name."""
-    if not isinstance(node, exp.Anonymous) or node.this not in (CASE_OF_LIST, EACH, *OF_LIST.values()):
+    if not isinstance(node, exp.Anonymous) or node.this not in (CASE_OF_LIST, EACH, ANY_OF, *OF_LIST.values()):
         return False
     indexes = [literal.meta.get("param") for literal in node.find_all(exp.Literal)]
     return any(index is not None and isinstance(tr.b.pc.params[index], tuple) for index in indexes)

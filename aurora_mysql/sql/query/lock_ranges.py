@@ -17,6 +17,7 @@ from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.functions.temporal import zone
+from aurora_mysql.sql.mixed_lists import ANY_OF
 from aurora_mysql.sql.parse import LISTED
 from aurora_mysql.sql.query.parentheses import conjuncts
 from aurora_mysql.sql.query.sources import session_zone
@@ -140,6 +141,9 @@ def _learn(node: exp.Expression, table: Table, alias: str, wanted: dict[str, _Wa
         if LISTED in node.meta:
             _learn_many(node, column, wanted)
             return
+        if isinstance(only := node.expressions[0], exp.Anonymous) and only.this == ANY_OF and only.expressions:
+            _learn_mixed(only.expressions[0], column, wanted)
+            return
         bounds = [_bound(column, item) for item in node.expressions]
         points = [b for b in bounds if b is not None]
         if column is not None and len(points) == len(bounds):
@@ -174,6 +178,23 @@ def _learn_many(node: exp.In, column: Column | None, wanted: dict[str, _Wanted])
     about = wanted.setdefault(column.name.lower(), _Wanted())
     about.low = lambda params, ctx: store(min(cast("tuple[Any, ...]", params[listed])), ctx)
     about.high = lambda params, ctx: store(max(cast("tuple[Any, ...]", params[listed])), ctx)
+
+
+def _learn_mixed(listed: exp.Expression, column: Column | None, wanted: dict[str, _Wanted]) -> None:
+    """The same of a list of any values. Where they have no order among each other, binding raises TypeError."""
+    index = listed.meta.get("param")
+    if column is None or index is None:
+        return
+    store = _storing(column)
+
+    def end(pick: Callable[..., Any]) -> _Bound:
+        def bound(params: Sequence[Value], ctx: SessionContext) -> Any:
+            return store(pick([one for one in cast("tuple[Any, ...]", params[index]) if one is not None]), ctx)
+
+        return bound
+
+    about = wanted.setdefault(column.name.lower(), _Wanted())
+    about.low, about.high = end(min), end(max)
 
 
 def _column(node: exp.Expression, table: Table, alias: str) -> Column | None:

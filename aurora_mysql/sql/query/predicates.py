@@ -123,7 +123,7 @@ def in_(tr: Translator, node: exp.In, scope: Scope) -> Ex:
     if query is not None:
         return tr.selects.row_in(left if left is not None else [node.this], unwrap(query), scope)
     items: list[exp.Expression] = node.expressions
-    if LISTED in node.meta or LISTED_ROWS in node.meta:
+    if LISTED in node.meta or LISTED_ROWS in node.meta or listed.mixed_values(tr, node) is not None:
         found = listed.is_one_of(tr, node, left, scope)
         if found is not None:
             return found

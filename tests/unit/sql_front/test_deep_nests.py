@@ -8,13 +8,9 @@ import pytest
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql import deep_nests, long_lists
-from aurora_mysql.sql.admin.variables import SystemVariables
-from aurora_mysql.sql.executor import Executor
 from aurora_mysql.sql.query.function_table import FUNCTIONS, RAW_FUNCTIONS
-from aurora_mysql.sql.result import Ok
 from aurora_mysql.sql.statement import split
-from tests.support.query_session import rows_in
-from tests.support.schema_session import SchemaSession, with_session
+from tests.support.compared_ways import Session, in_session
 
 _TABLE = """CREATE TABLE t (id INT PRIMARY KEY, i INT, u BIGINT UNSIGNED, n DECIMAL(9, 3), f DOUBLE, s VARCHAR(30),
     c VARCHAR(30) COLLATE utf8mb4_bin, b VARBINARY(30), j JSON, d DATETIME)"""
@@ -43,47 +39,18 @@ def shown(sql: str) -> str | None:
     return "".join(str(literals[at][1]) if at in literals else piece for at, piece in enumerate(pieces[1:], 1))
 
 
-class Session:
-    def __init__(self, schema: SchemaSession, patch: pytest.MonkeyPatch) -> None:
-        schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
-        self.runs, self.ctx, self._patch = Executor(schema.services), schema.ctx, patch
-
-    async def answer(self, sql: str) -> object:
-        try:
-            result = await anext(self.runs.execute(self.ctx, sql))
-            if isinstance(result, Ok):
-                return result.affected_rows
-            return result.columns, await rows_in(result), sorted(map(str, self.ctx.warnings))
-        except MySQLError as error:
-            return error.errno, error.message
-
-    async def rows(self, sql: str) -> object:
-        return (await self.answer(sql))[1]
-
-    async def both(self, *statements: str) -> bool:
-        """Compare the answers with and without folding. Whether the first statement has run folded."""
-        answers = []
-        for many in (10**6, 6):
-            self._patch.setattr(deep_nests, "MANY_LEVELS", many)
-            answers.append([await self.answer(sql) for sql in statements])
-        assert answers[1] == answers[0], statements[0]
-        try:
-            _, params = await self.runs.planning.plan_any(self.ctx, split(statements[0])[0])
-        except MySQLError:
-            return False
-        return any(isinstance(value, tuple) for value in params)
+async def runs_folded(session: Session, *statements: str) -> bool:
+    """Compare the answers with and without folding. Whether the first statement has run folded."""
+    await session.compare(*statements)
+    try:
+        _, params = await session.runs.planning.plan_any(session.ctx, split(statements[0])[0])
+    except MySQLError:
+        return False
+    return any(isinstance(value, tuple) for value in params)
 
 
-def in_session(tmp_path: Path, patch: pytest.MonkeyPatch, work) -> None:
-    async def prepared(schema: SchemaSession) -> None:
-        await schema.run(_TABLE)
-        session = Session(schema, patch)
-        assert await session.answer(_ROWS) == 3
-        session.ctx.variables["aurora_memory_plans"] = 0  # a known text would be answered as it was before
-        patch.setattr(Executor, "_learn", lambda *_: None)
-        await work(session)
-
-    with_session(tmp_path, prepared)
+def with_rows(tmp_path: Path, patch: pytest.MonkeyPatch, work) -> None:
+    in_session(tmp_path, (_TABLE, _ROWS), lambda on: patch.setattr(deep_nests, "MANY_LEVELS", 6 if on else 10**6), work)
 
 
 @pytest.mark.parametrize(
@@ -126,10 +93,10 @@ def test_a_folded_function_answers_the_same(name: str, tmp_path: Path, monkeypat
 
     async def work(session: Session) -> None:
         nests = [nest(name, innermost, further, 7) for further in furthers for innermost in innermosts]
-        assert any([await session.both(f"SELECT {one} FROM t ORDER BY id") for one in nests])
+        assert any([await runs_folded(session, f"SELECT {one} FROM t ORDER BY id") for one in nests])
 
     assert name not in RAW_FUNCTIONS
-    in_session(tmp_path, monkeypatch, work)
+    with_rows(tmp_path, monkeypatch, work)
 
 
 def test_a_nest_means_the_same_wherever_it_stands(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -151,9 +118,9 @@ def test_a_nest_means_the_same_wherever_it_stands(tmp_path: Path, monkeypatch: p
             f"WITH RECURSIVE r (k, x) AS (SELECT 1, {text} FROM t UNION SELECT k + 1, x FROM r WHERE k < 2)"
             " SELECT * FROM r ORDER BY k, x",
         ):
-            assert await session.both(sql), sql
+            assert await runs_folded(session, sql), sql
         for sql in (f"UPDATE t SET s = {text}, c = {other} WHERE id < 3", f"DELETE FROM t WHERE {text} = 'Z'"):
-            assert await session.both(sql, "SELECT * FROM t ORDER BY id", "DELETE FROM t", _ROWS), sql
+            assert await runs_folded(session, sql, "SELECT * FROM t ORDER BY id", "DELETE FROM t", _ROWS), sql
         for sql in (
             f"SELECT {text} x, COUNT(*) FROM t GROUP BY x ORDER BY x",
             f"SELECT {number.replace('(i', '(missing')} FROM t",
@@ -164,9 +131,9 @@ def test_a_nest_means_the_same_wherever_it_stands(tmp_path: Path, monkeypatch: p
             *(f"SELECT {'(' * levels}i + 1{')' * levels} FROM t ORDER BY id" for levels in (8, 9)),
             f"{'(' * 9}SELECT id FROM {'(' * 9}t{')' * 9} WHERE id IN {'(' * 9}SELECT 2{')' * 9}{')' * 9}",
         ):
-            assert not await session.both(sql), sql
+            assert not await runs_folded(session, sql), sql
 
-    in_session(tmp_path, monkeypatch, work)
+    with_rows(tmp_path, monkeypatch, work)
 
 
 def test_hundreds_of_levels_are_answered_with_their_own_literals(
@@ -182,7 +149,7 @@ def test_hundreds_of_levels_are_answered_with_their_own_literals(
         ]
         assert (await session.answer(f"SELECT {nest('ABS', 'i', '', 1001)} FROM t"))[0] == 1436
 
-    in_session(tmp_path, monkeypatch, work)
+    with_rows(tmp_path, monkeypatch, work)
 
 
 def test_lists_that_begin_alike_are_not_the_same(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -196,4 +163,4 @@ def test_lists_that_begin_alike_are_not_the_same(tmp_path: Path, monkeypatch: py
             (3, 6),
         ]
 
-    in_session(tmp_path, monkeypatch, work)
+    with_rows(tmp_path, monkeypatch, work)

@@ -16,7 +16,7 @@ def _shown(sql: str) -> str:
     ("sql", "expected"),
     [
         ("a IN (1, 2, 3) AND b IN ('x', 'y', 'z')", "a IN ( (1, 2, 3) ) AND b IN ( ('x', 'y', 'z') )"),
-        ("a IN (1, 2) AND b IN (1, 'x', 3)", "a IN ( 1 , 2 ) AND b IN ( 1 , x , 3 )"),
+        ("a IN (1, 2) AND b IN (1, 'x', 3)", "a IN ( 1 , 2 ) AND b IN ( _ANY_OF ( (1, 'x', 3) ) )"),
         ("a IN (1, 2, 3, b)", "a IN ( 1 , 2 , 3 , b )"),
         ("(a, b) IN ((1, 'x'), (2, 'y'), (3, 'z'))", "( a , b ) IN ( ( (1, 2, 3) , ('x', 'y', 'z') ) )"),
         ("(a, b) IN ((1, 2), (3, 4), (5, c))", "( a , b ) IN ( ( 1 , 2 ) , ( 3 , 4 ) , ( 5 , c ) )"),

@@ -1,0 +1,58 @@
+"""A session in which statements run with a short way and without it."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.admin.variables import SystemVariables
+from aurora_mysql.sql.executor import Executor
+from aurora_mysql.sql.result import Ok
+from tests.support.query_session import rows_in
+from tests.support.schema_session import SchemaSession, with_session
+
+
+class Session:
+    """`switch` turns the short way on and off."""
+
+    def __init__(self, schema: SchemaSession, switch: Callable[[bool], None]) -> None:
+        schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
+        self.runs, self.ctx, self._switch = Executor(schema.services), schema.ctx, switch
+
+    async def answer(self, sql: str) -> object:
+        """All that a client is told; of warnings not how often."""
+        try:
+            result = await anext(self.runs.execute(self.ctx, sql))
+            if isinstance(result, Ok):
+                return result.affected_rows
+            return result.columns, await rows_in(result), set(map(str, self.ctx.warnings))
+        except MySQLError as error:
+            return error.errno, error.message
+
+    async def rows(self, sql: str) -> object:
+        return (await self.answer(sql))[1]
+
+    async def compare(self, *statements: str) -> None:
+        """Run them both ways, last the short one, each time without the plans of before."""
+        answers = []
+        for is_short in (False, True):
+            self._switch(is_short)
+            self.runs = Executor(self.runs.services)
+            answers.append([await self.answer(sql) for sql in statements])
+        assert answers[1] == answers[0], (statements[0], answers)
+
+
+def in_session(
+    path: Path, table: Sequence[str], switch: Callable[[bool], None], work: Callable[[Session], Awaitable[None]]
+) -> None:
+    """`table`: its definition, and the INSERT of its rows."""
+
+    async def prepared(schema: SchemaSession) -> None:
+        await schema.run(table[0])
+        session = Session(schema, switch)
+        inserted = await session.answer(table[1])
+        assert isinstance(inserted, int), inserted
+        await work(session)
+
+    with_session(path, prepared)
