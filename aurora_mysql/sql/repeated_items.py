@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import datetime as dt
 import re
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace
+from decimal import Decimal
 from functools import partial
 from operator import itemgetter
 
@@ -20,7 +22,11 @@ _SLICE = 10_000
 _NAME = r"(?:[A-Za-z_]\w*|`\w+`)"
 #: One that heads its column as it is.
 _TEXT = r"'[!-&(-\[\]-~][ -&(-\[\]-~]{0,199}'"
-_ITEM = rf"(?>{_NAME}(?:\.{_NAME})?|[1-9]\d{{0,17}}|0|{_TEXT})"
+_NUMBER = r"(?:[1-9]\d{0,17}|0)(?:\.\d{1,18})?(?:[eE][-+]?\d{1,2})?"
+#: Bytes, and a date of a day that every month has.
+_MARKED = r"[xX]'(?:[0-9a-fA-F]{2}){1,99}'|DATE ?'[1-9]\d{3}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])'"
+_ITEM = rf"(?>{_MARKED}|{_NAME}(?:\.{_NAME})?|{_NUMBER}|{_TEXT})"
+_ALIKE = str.maketrans("0123456789abcdefABCDEF", "1" * 22)
 _EACH = re.compile(_ITEM, re.ASCII)
 HEAD = re.compile(r"\s*SELECT\s+", re.IGNORECASE | re.ASCII)
 _ITEMS = re.compile(rf"(?:{_ITEM}\s*,\s*){{1,{_SLICE}}}", re.ASCII)
@@ -36,7 +42,7 @@ _Rows = Sequence[Sequence[Value]]
 
 @dataclass(frozen=True, slots=True)
 class RepeatedItems:
-    """`narrow` is the statement with each name once, and one integer or text of each length. For each of the `items`
+    """`narrow` is the statement with each name once, and one literal of each type and length. For each of the `items`
     as they are written, `places` has the column of its result that is like it."""
 
     narrow: str
@@ -50,7 +56,7 @@ class RepeatedItems:
 
     def _columns(self, narrow: Sequence[ResultColumn]) -> list[ResultColumn]:
         return [
-            narrow[place] if _value(item) is None else replace(narrow[place], name=item.strip("'"))
+            narrow[place] if _is_name(item) else replace(narrow[place], name=_heading(item))
             for item, place in zip(self.items, self.places, strict=True)
         ]
 
@@ -65,14 +71,34 @@ class RepeatedItems:
                 await asyncio.sleep(0)
 
 
-def _value(item: str) -> int | str | None:
+def _is_name(item: str) -> bool:
+    return item[-1] != "'" and not item[0].isdigit()
+
+
+def _heading(literal: str) -> str:
+    return literal[1:-1] if literal[0] == "'" else literal
+
+
+def _value(item: str) -> Value:
     """None of a name."""
-    return int(item) if item.isdigit() else item[1:-1] if item[0] == "'" else None
+    if item[0].isdigit():
+        return int(item) if item.isdigit() else float(item) if "e" in item.lower() else Decimal(item)
+    if item[-1] != "'":
+        return None
+    text = item[item.index("'") + 1 : -1]
+    return text if item[0] == "'" else dt.date.fromisoformat(text) if item[0] == "D" else bytes.fromhex(text)
 
 
 def _like(item: str) -> str:
     """What stands for all items of its type."""
-    return "9" * len(item) if item.isdigit() else f"'{'?' * (len(item) - 2)}'" if item[0] == "'" else item
+    if item[0].isdigit():  # a leading zero is no digit of the type
+        whole = "0" if item[0] == "0" and len(item) > 1 else "1"
+        return whole + "e".join([part.translate(_ALIKE) for part in item[1:].lower().split("e")])
+    if item[-1] != "'":
+        return item
+    if item[0] == "'":
+        return f"'{'?' * (len(item) - 2)}'"
+    return "DATE'2000-01-01'" if item[0] == "D" else item.translate(_ALIKE)
 
 
 async def _batches(rows: _Rows | AsyncIterator[_Rows]) -> AsyncIterator[_Rows]:

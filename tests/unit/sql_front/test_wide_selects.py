@@ -49,6 +49,27 @@ def test_repeated_items_are_spread(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     assert repeated_items.repeated_items(sql).narrow.count(",") - rest.count(",") == 7
 
 
+@pytest.mark.parametrize("memory", [False, True])
+def test_other_literals_are_spread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, memory: bool) -> None:
+    literals = [
+        "0.50",
+        "0.00",
+        "7.25",
+        "12.3",
+        "123456789012345678.123456789012345678",
+        "1e0",
+        "25E-3",
+        "0.5e+17",
+        "0e0",
+    ]
+    literals += ["x'0aFF'", "X'0000'", "x'00'", "DATE'2024-02-28'", "DATE '1000-12-01'"]
+    sql = f"SELECT {', '.join(literals * 3)} FROM t WHERE id = 2"
+    changes = (repeated_items, "MANY_ITEMS", 10), (executor, "LONG_TEXT", 100)
+    long_way, short_way = answers_with(tmp_path, monkeypatch, sql, *changes, memory=memory)
+    assert repr(short_way) == repr(long_way)
+    assert repeated_items.repeated_items(sql) is not None
+
+
 def test_texts_are_spread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     sql = "SELECT " + ", ".join(["'a, b '", "'c, d.'", "'7'", "'x'", "id", "'\"?'"] * 8) + " FROM t WHERE id = 2"
     changes = (repeated_items, "MANY_ITEMS", 10), (executor, "LONG_TEXT", 100)
@@ -74,8 +95,11 @@ def test_texts_are_spread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
         "SELECT {} a FROM t",
         "SELECT {}, FROM t",
         "SELECT {}, 007",
-        "SELECT {}, 1e3",
-        "SELECT {}, 1.5",
+        "SELECT {}, 1e300",
+        "SELECT {}, 1.",
+        "SELECT {}, 1.5x",
+        "SELECT {}, x'1'",
+        "SELECT {}, DATE'2023-02-30'",
         "SELECT {}, t.* FROM t",
         "SELECT DISTINCT {} FROM t",
     ],
