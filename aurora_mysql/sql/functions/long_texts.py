@@ -76,6 +76,15 @@ def replace_fits(
     return fits(pa.chunked_array([["replace"]]), pa.chunked_array([made]), tokens)
 
 
+@vector_udf("my_room", ["BIGINT", "BIGINT"], "BOOLEAN")
+def room(sizes: pa.ChunkedArray, tokens: pa.ChunkedArray) -> pa.Array:
+    """True for each. Raises 1317 when the statement is to end, 1041 where the machine is short of so many bytes."""
+    end_if_killed(tokens[0].as_py())
+    if pc.sum(sizes, min_count=0).as_py() > _available_bytes() // _LARGEST_PART:
+        raise mysql_error(1041)
+    return pa.array(np.ones(len(sizes), dtype=bool))
+
+
 def _find_room(size: int) -> None:
     """Raises 1041 if there is none."""
     if size > min(_MOST_TOGETHER, _available_bytes() // _LARGEST_PART):

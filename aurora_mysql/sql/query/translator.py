@@ -33,6 +33,7 @@ from aurora_mysql.sql.query.extent import Extents
 from aurora_mysql.sql.query.function_table import FUNCTIONS, NODE_FUNCTIONS, RAW_FUNCTIONS, call
 from aurora_mysql.sql.query.grouping import as_column, first_of_group
 from aurora_mysql.sql.query.headings import named_part
+from aurora_mysql.sql.query.long_text import UNASKED_LEVELS, with_room_for_more
 from aurora_mysql.sql.query.parentheses import unwrap
 from aurora_mysql.sql.query.scope import RelationColumn, Scope, display_name, note_read
 from aurora_mysql.sql.query.shared_values import SharedValues, takes_marks
@@ -46,6 +47,7 @@ if TYPE_CHECKING:
 
 #: Types of texts that have 64 KB at most.
 _SHORT = frozenset(("char", "varchar", "binary", "varbinary", "enum", "set", "tinytext", "tinyblob"))
+_TEXTS = frozenset(("string", "binary", "json"))
 
 
 def _as_compared_by_case(subject: Ex, value: Ex) -> tuple[Ex, Ex]:
@@ -67,6 +69,8 @@ class Translator:
         self.selects = selects
         self.values = SharedValues()
         self._translated: dict[int, tuple[exp.Expression, Ex]] = {}
+        #: Calls within each other that make texts, in what was translated last.
+        self._text_levels = 0
         self.extents = Extents(self._translated)
 
     # --- entry -----------------------------------------------------------------------------------------------
@@ -92,11 +96,18 @@ class Translator:
         if handler is None:
             raise unsupported(node.sql(dialect="mysql")[:64])
         values = self.values
-        marked, values.marking = values.marking, takes_marks(node)
+        is_call = takes_marks(node)
+        marked, values.marking = values.marking, is_call
+        beside, self._text_levels = self._text_levels, 0
         try:
             e = handler(self, node, scope)
         finally:
             values.marking = marked
+        if is_call and e.t.kind in _TEXTS and not (e.is_literal or e.origin or isinstance(node, exp.Case | exp.If)):
+            self._text_levels += 1
+            if self._text_levels % UNASKED_LEVELS == 0:
+                e = with_room_for_more(e)
+        self._text_levels = max(beside, self._text_levels)
         self._translated[id(node)] = node, e
         return values.finished(e, marked=marked)
 

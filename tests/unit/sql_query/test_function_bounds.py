@@ -123,6 +123,22 @@ def test_long_texts_of_many_rows_need_room(monkeypatch: pytest.MonkeyPatch) -> N
     assert caught.value.errno == 1041
 
 
+@pytest.mark.parametrize("innermost", ["s", "CAST(s AS BINARY)", "(SELECT s)"])
+def test_texts_made_of_texts_need_room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, innermost: str) -> None:
+    sql = f"SELECT {'REVERSE(' * 18}{innermost}{')' * 18} = s FROM (SELECT REPEAT('ab', {{}}) s UNION SELECT NULL) d"
+
+    async def work(schema: SchemaSession) -> None:
+        q = QuerySession(schema)
+        assert set(await q.select(sql.format(5000))) == {(1,), (None,)}
+        monkeypatch.setattr(long_texts, "_available_bytes", lambda: 100_000)
+        assert set(await q.select(sql.format(50))) == {(1,), (None,)}
+        with pytest.raises(MySQLError) as caught:
+            await q.select(sql.format(5000))
+        assert caught.value.errno == 1041
+
+    with_session(tmp_path, work)
+
+
 def test_very_many_long_texts_are_joined(tmp_path: Path) -> None:
     async def work(schema: SchemaSession) -> None:
         q = QuerySession(schema)

@@ -54,6 +54,8 @@ PLACES: dict[str, tuple[str, int]] = {
 #: Lists whose items depend on where they stand: the statement for a size.
 STATEMENTS: dict[str, tuple[int, Callable[[int], str]]] = {
     "pairs IN": (30_000, lambda n: "SELECT COUNT(*) FROM few WHERE (id, i) IN (" + _each(n, "({0}, {0})") + ")"),
+    "signed keys IN": (100_000, lambda n: "SELECT COUNT(*) FROM few WHERE b IN (" + _each(n, "-9{0:018}") + ", NULL)"),
+    "bytes IN": (100_000, lambda n: "SELECT COUNT(*) FROM few WHERE s IN (" + _each(n, "_binary X'{0:032x}'") + ")"),
     "pairs of texts IN": (30_000, lambda n: "SELECT COUNT(*) FROM few WHERE (id, s) IN (" + _each(n,
     "({0}, 'a{0}')") + ")"),
     "JSON_OBJECT": (10_000, lambda n: "SELECT LENGTH(JSON_OBJECT(" + _each(n, "'k{0}', {0}") + "))"),
