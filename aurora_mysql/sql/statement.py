@@ -141,6 +141,11 @@ def split(
             if plain:
                 _add_plain(current, plain)
                 at = read = plain_from
+        if (text := sql[at]) in "(,)" and starts is None and 0 < len(current.pieces) <= MOST_PIECES:
+            # Half of all pieces, and the space behind them, at a fraction of the time.
+            current.pieces.append(text)
+            at = read = at + 1 + (sql[at + 1 : at + 2] == " ")
+            continue
         m = match(sql, at)
         assert m is not None
         kind = m.lastgroup
