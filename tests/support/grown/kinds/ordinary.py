@@ -18,6 +18,7 @@ _BORROWED = {
     "text REGEXP '^(?=a)(a|aa)+$'": 350,
     "id IN (numbers)": 100_000,
     "id IN (decimals)": 100_000,
+    "id IN (doubles)": 100_000,
     "id IN (texts)": 100_000,
     "s IN (texts)": 30_000,
     "signed keys IN": 100_000,
