@@ -49,7 +49,9 @@ def main(arguments: Sequence[str]) -> int:
         keep_unforeseen_confidential()
     native_memory.give_back()
     from aurora_mysql.cluster.instance import Instance
+    from aurora_mysql.sql.planning_threads import mind_lost_errors
 
+    mind_lost_errors()
     # The event loop waits this long for a worker thread that computes in Python: it is part of every latency.
     sys.setswitchinterval(_SWITCH_INTERVAL_S)
     deep_stack.recurse()

@@ -15,6 +15,7 @@ from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.heading import Heading
+from aurora_mysql.sql.loose_trees import take_down, unfinished
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.rights import Needs, actor_of
 from aurora_mysql.sql.rights import Privilege as Privilege
@@ -103,6 +104,9 @@ class PlanContext:
         self.scaffolding = parts
         try:
             yield
+        except BaseException as error:
+            take_down(unfinished(error))
+            raise
         finally:
             self.scaffolding = None
             while parts:

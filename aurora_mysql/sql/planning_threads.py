@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import ctypes
 import errno
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -29,8 +30,29 @@ _MOST_THREADS = 2
 _MOST_CHARS = 64 << 20
 
 
+#: An interruption that was lost is repeated so much later, when the thread has left the place that lost it.
+_AGAIN_S = 0.02
+#: Of a planning thread: its `job`.
+_own = threading.local()
+
+
 class _EndedError(BaseException):
     """Raised within the thread whose work nobody wants any more."""
+
+
+def mind_lost_errors() -> None:
+    """Python only prints what is raised while it disposes of an object. In a planning thread that may be the
+    interruption, which has to come again, or the end of the stack, which the planner is about to meet itself."""
+    usual = sys.unraisablehook
+
+    def lost(what: sys.UnraisableHookArgs) -> None:
+        job = getattr(_own, "job", None)
+        if job is None or what.exc_type not in (_EndedError, RecursionError):
+            usual(what)
+        elif what.exc_type is _EndedError:
+            job.interrupt_again()
+
+    sys.unraisablehook = lost
 
 
 class PlanningThreads:
@@ -105,6 +127,14 @@ class _Job(Generic[_Made]):
         self._interrupted = True
         if not self.made.done():
             self.made.set_exception(mysql_error(1317))
+        self._raise_within()
+
+    def interrupt_again(self) -> None:
+        """On the thread, which has lost the interruption."""
+        with contextlib.suppress(RuntimeError):  # the loop is closed: the instance ends
+            self._loop.call_soon_threadsafe(self._loop.call_later, _AGAIN_S, self._raise_within)
+
+    def _raise_within(self) -> None:
         with self._guard:
             if self._thread:
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(self._thread), ctypes.py_object(_EndedError))
@@ -113,6 +143,7 @@ class _Job(Generic[_Made]):
         """On the thread."""
         made: list[_Made] = []
         error: BaseException | None = None
+        _own.job = self
         try:
             error = self._work_into(made)
             self._leave()

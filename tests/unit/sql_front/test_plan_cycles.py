@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import gc
+import inspect
+import itertools
+import sys
 import threading
 from pathlib import Path
 
@@ -64,3 +68,47 @@ def test_few_cycles_are_left(tmp_path: Path, form: str, item: str, joint: str) -
             gc.enable()
 
     assert with_session(tmp_path, work) < ITEMS
+
+
+class _KilledError(BaseException):
+    pass
+
+
+@pytest.mark.parametrize(("form", "item", "joint"), [LARGE[0], LARGE[4], LARGE[9]])
+def test_few_are_left_wherever_planning_is_ended(tmp_path: Path, form: str, item: str, joint: str) -> None:
+    async def work(schema: SchemaSession) -> list[int]:
+        schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
+        planning = Executor(schema.services).planning
+        await schema.run("CREATE TABLE t (id INT PRIMARY KEY, v INT, s TEXT)")
+        (statement,) = planning.split(schema.ctx, form.format(joint.join(map(item.format, range(ITEMS)))))
+
+        def calls_until(last: int) -> int:
+            calls = itertools.count()
+
+            def called(frame, event: str, _: object) -> None:
+                if event == "call" and not frame.f_code.co_flags & inspect.CO_GENERATOR and next(calls) == last:
+                    raise _KilledError
+
+            sys.setprofile(called)
+            try:
+                with contextlib.suppress(_KilledError):
+                    planning.plan(schema.ctx, statement)
+            finally:
+                sys.setprofile(None)
+            planning.memory.forget(None)
+            return next(calls)
+
+        calls_until(-1)
+        whole, left = calls_until(-1), []
+        gc.collect()
+        gc.disable()
+        try:
+            for twentieth in range(1, 18):
+                calls_until(whole * twentieth // 20)
+                left.append(gc.collect())
+        finally:
+            gc.enable()
+        return left
+
+    left = with_session(tmp_path, work)
+    assert max(left) < ITEMS, str(left)
