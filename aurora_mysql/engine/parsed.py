@@ -8,6 +8,7 @@ import threading
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from decimal import Decimal
+from functools import partial
 from typing import Any
 
 import duckdb
@@ -16,7 +17,7 @@ import duckdb
 _MOST_CHARACTERS = 400_000
 #: A text that is longer is hardly asked for again.
 _LONGEST = 20_000
-_SLICE_ITEMS = 10_000
+_SLICE_ITEMS, _SLICE_CHARS = 10_000, 1 << 20
 
 
 class ParsedStatements:
@@ -65,6 +66,10 @@ forget_parsed = _STATEMENTS.forget
 _PLACES = re.compile(r"""'(?:[^']|'')*+'|"(?:[^"]|"")*+"|\$(\d+)""")
 
 
+class Later(partial[Any]):
+    """A parameter whose value takes long to make: that is done beside the event loop, by :func:`ready`."""
+
+
 def ready(connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]) -> tuple[Any, list[Any]]:
     """What `connection` takes to run a query with `params`, and those that are left to bind.
 
@@ -74,7 +79,12 @@ def ready(connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]
     Raises:
         duckdb.Error: DuckDB can't parse it.
     """
-    if list in map(type, params):
+    kinds = set(map(type, params))
+    if Later in kinds:
+        return ready(connection, sql, [value() if type(value) is Later else value for value in params])
+    if str in kinds and len(sql) <= _LONGEST and any(map(_is_long_text, params)):
+        return _as_bytes(connection, sql, params)
+    if list in kinds:
         params = [_listed(value, sql, at) if type(value) is list else value for at, value in enumerate(params, 1)]
     if len(sql) <= _LONGEST:
         return parsed(connection, sql), list(params)
@@ -86,6 +96,22 @@ def ready(connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]
         return found[0] if found[1] is None else str(written[int(found[1]) - 1])
 
     return f"FROM query({_quoted(_PLACES.sub(place, sql))})", []
+
+
+def _is_long_text(value: Any) -> bool:
+    return type(value) is str and len(value) > _SLICE_CHARS
+
+
+def _as_bytes(connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]) -> tuple[Any, list[Any]]:
+    """As :func:`ready`, with long texts as their bytes: DuckDB keeps the interpreter while it checks a text."""
+
+    def place(found: re.Match[str]) -> str:
+        return f"decode({found[0]})" if found[1] and _is_long_text(params[int(found[1]) - 1]) else found[0]
+
+    def encoded(text: str) -> bytes:
+        return b"".join([text[at : at + _SLICE_CHARS].encode() for at in range(0, len(text), _SLICE_CHARS)])
+
+    return ready(connection, _PLACES.sub(place, sql), [encoded(one) if _is_long_text(one) else one for one in params])
 
 
 def _listed(items: list[Any], sql: str, number: int) -> Any:

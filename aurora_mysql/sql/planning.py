@@ -15,6 +15,7 @@ from aurora_mysql.sql.deep_nests import folded, may_have_nests
 from aurora_mysql.sql.dispatch import SHAPED, plan_shaped, plan_text
 from aurora_mysql.sql.fingerprint import Shape, lift
 from aurora_mysql.sql.instance_services import InstanceServices
+from aurora_mysql.sql.long_views import long_views
 from aurora_mysql.sql.plan import Plan, PlanContext
 from aurora_mysql.sql.plan_cache import CachedPlan, PlanCache
 from aurora_mysql.sql.plan_memory import PlanMemory, settle
@@ -36,6 +37,8 @@ PLAN_SETTINGS = (
 LONG_TEXT = 8_192
 #: and so is a statement of more pieces planned: each takes the parser and the planner some 50 us.
 MANY_PIECES = 400
+#: Characters of a view's definition that has about as many.
+_LONG_VIEW = 4_096
 #: The plan of more would take the room of hundreds of others.
 _MOST_KEPT_PIECES = 50_000
 #: So often it is planned anew because others changed what it hangs on meanwhile.
@@ -65,6 +68,9 @@ class Planning:
         #: That for which plans are kept; `_version` grows when one concerns all of them.
         self._catalog, self._version = services.engine.catalog, 0
         self._threads = PlanningThreads()
+        #: The catalog's views when they were looked at last, and the names of the long ones.
+        self._views: object = None
+        self._long_views = frozenset[str]()
 
     def environment(self, ctx: SessionContext) -> tuple[Any, ...]:
         """All that a plan depends on beside its text."""
@@ -141,10 +147,15 @@ class Planning:
         chars = sum([len(value) for value in values if isinstance(value, _TEXTS)])
         return await self._threads.run(ctx, chars, partial(bind, statement, values))
 
-    @staticmethod
-    def _is_heavy(statement: Statement) -> bool:
+    def _is_heavy(self, statement: Statement) -> bool:
         """Whether planning it would hold up the event loop."""
-        return len(statement.pieces) > MANY_PIECES or max(len(statement.text), statement.chars) > LONG_TEXT
+        if len(statement.pieces) > MANY_PIECES or max(len(statement.text), statement.chars) > LONG_TEXT:
+            return True
+        views = self._engine.catalog.views
+        if views is not self._views:
+            self._views, self._long_views = views, long_views(views.values(), _LONG_VIEW)
+        names = self._long_views
+        return bool(names) and any([piece.strip("`").lower() in names for piece in statement.pieces])
 
     async def plan_aside(
         self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import dataclasses
 import itertools
 from collections.abc import Sequence
@@ -132,9 +133,6 @@ def _body(cur: TokenCursor) -> tuple[str, str]:
 
 
 async def _create(run: Run, spec: ViewSpec, pc: PlanContext) -> Result:
-    from aurora_mysql.sql.dml.join_view import is_updatable
-    from aurora_mysql.sql.dml.view_definition import definition_of, reads
-
     async with run.engine.with_table_exclusive(run.ctx, ()):
         database = run.writable_schema(spec.database)
         key = (database.name, check_identifier(spec.name))
@@ -145,25 +143,36 @@ async def _create(run: Run, spec: ViewSpec, pc: PlanContext) -> Result:
             raise mysql_error(1050, spec.name)
         if spec.alter and key not in catalog.views:
             raise mysql_error(1146, *key)
-        columns, definition = _columns(run, spec, pc)
-        view = View(
-            database.name,
-            spec.name,
-            definition,
-            columns,
-            spec.definer,
-            spec.security,
-            spec.algorithm,
-            spec.check_option,
-            str(run.services.variables.get("character_set_client", run.ctx)),
-            str(run.services.variables.get("collation_connection", run.ctx)),
-        )
-        if reads(definition_of(view), key, catalog):
-            raise mysql_error(1146, *key)  # as if the name were free until the view is there
-        if view.check_option != "NONE" and not is_updatable(view, catalog):
-            raise mysql_error(1368, *key)
+        # Beside the event loop: its definition may be long, or that of a view that it reads.
+        view = await asyncio.to_thread(_defined, run, spec, pc, key)
         await run.commit(CatalogDelta(views={key: view}))
     return Ok()
+
+
+def _defined(run: Run, spec: ViewSpec, pc: PlanContext, key: tuple[str, str]) -> View:
+    """What is to be kept under `key`."""
+    from aurora_mysql.sql.dml.join_view import is_updatable
+    from aurora_mysql.sql.dml.view_definition import definition_of, reads
+
+    catalog = run.engine.catalog
+    columns, definition = _columns(run, spec, pc)
+    view = View(
+        key[0],
+        spec.name,
+        definition,
+        columns,
+        spec.definer,
+        spec.security,
+        spec.algorithm,
+        spec.check_option,
+        str(run.services.variables.get("character_set_client", run.ctx)),
+        str(run.services.variables.get("collation_connection", run.ctx)),
+    )
+    if reads(definition_of(view), key, catalog):
+        raise mysql_error(1146, *key)  # as if the name were free until the view is there
+    if view.check_option != "NONE" and not is_updatable(view, catalog):
+        raise mysql_error(1368, *key)
+    return view
 
 
 def _columns(run: Run, spec: ViewSpec, pc: PlanContext) -> tuple[tuple[str, ...], str]:

@@ -128,7 +128,7 @@ class SelectPlan:
         try:
             found = await tx.query_columns(
                 select.sql,
-                bind_sources(select.sources, ctx, tx, params),
+                bind_sources(select.sources, ctx, tx, params, later=True),
                 tables=select.tables,
                 latest=self.latest or self.lock is not None,
                 relations=await materialise(select.relations, ctx, self.services),
@@ -157,7 +157,7 @@ class SelectPlan:
             made = packing(columns, binary=binary)
             stream = await tx.query_projected(
                 select.sql,
-                bind_sources(select.sources, ctx, tx, params),
+                bind_sources(select.sources, ctx, tx, params, later=True),
                 tables=select.tables,
                 project=made.project,
                 finish=made.finish,

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.zero_date import REAL_DATE, DateRules, ZeroDate
 from aurora_mysql.engine.fetched import bindable
+from aurora_mysql.engine.parsed import Later
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.functions.diagnostics import Diagnostics, conversion_warning
 from aurora_mysql.sql.functions.temporal import zone
@@ -38,6 +39,8 @@ class Now:
     utc: bool
 
 
+#: Characters of a text that is converted on the event loop.
+_LONGEST_AT_ONCE = 1 << 15
 #: An integer of 64 bits, whatever its digits.
 _INTEGER = re.compile(r"\s*-?[0-9]{1,18}\s*")
 ParamSource = int | Converted | Now | Callable[["SessionContext", "Transaction | None"], Value]
@@ -93,9 +96,15 @@ def local(moment: dt.datetime, ctx: SessionContext) -> dt.datetime:
 
 
 def bind_sources(
-    sources: Sequence[ParamSource], ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]
+    sources: Sequence[ParamSource],
+    ctx: SessionContext,
+    tx: Transaction | None,
+    params: Sequence[Value],
+    *,
+    later: bool = False,
 ) -> list[Value]:
-    """The values to bind for one execution. NOW() is taken once.
+    """The values to bind for one execution. NOW() is taken once. `later`: they are for a query of `tx`, which converts
+    long texts on its own thread.
 
     Raises:
         MySQLError: a literal does not convert to what it is compared with (1525).
@@ -109,7 +118,8 @@ def bind_sources(
             value = params[source.index]
             if source.complain is not None and (message := source.complain(value)):
                 warning(ctx, message)
-            values.append(bindable(source.convert(value)))
+            is_long = later and value.__class__ is str and len(value) > _LONGEST_AT_ONCE
+            values.append(bindable(Later(_converted, source, value) if is_long else source.convert(value)))
         elif isinstance(source, Now):
             if now is None:
                 now = statement_time(ctx)
@@ -119,6 +129,10 @@ def bind_sources(
         else:
             values.append(bindable(source(ctx, tx)))
     return values
+
+
+def _converted(source: Converted, value: Value) -> Any:
+    return bindable(source.convert(value))
 
 
 def literal_number(value: Value) -> Value:

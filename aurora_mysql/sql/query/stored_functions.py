@@ -176,7 +176,7 @@ class Rounds:
         if self._results is not None:
             self._results.begin_round()
         try:
-            return bind_sources(self._select.sources, self._ctx, self._tx, params)
+            return bind_sources(self._select.sources, self._ctx, self._tx, params, later=True)
         finally:
             self._ctx.stored_calls = outer
 

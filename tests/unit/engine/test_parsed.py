@@ -9,7 +9,7 @@ from decimal import Decimal
 import duckdb
 import pytest
 
-from aurora_mysql.engine.parsed import ParsedStatements, ready
+from aurora_mysql.engine.parsed import Later, ParsedStatements, ready
 
 
 def test_one_statement_serves_several_threads_and_definitions() -> None:
@@ -60,6 +60,14 @@ def test_a_long_query_gives_what_a_short_one_does(monkeypatch: pytest.MonkeyPatc
                 assert bool(left) is ({"a": 1} in params)  # what has no literal is bound
                 long = connection.execute(query, left)
                 assert (long.description, long.fetchall()) == (names, rows)
+
+
+def test_long_texts_are_bound_as_bytes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("aurora_mysql.engine.parsed._SLICE_CHARS", 3)
+    with duckdb.connect() as connection:
+        query, left = ready(connection, "SELECT $1, '$1', $2, $3 || $1", ["é\0'😀x", "é", Later(str.upper, "later")])
+        assert list(map(type, left)) == [bytes, str, bytes]
+        assert connection.execute(query, left).fetchall() == [("é\0'😀x", "$1", "é", "LATERé\0'😀x")]
 
 
 def test_a_list_of_texts_is_bound_as_it_is() -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.catalog import conversion
+from aurora_mysql.catalog import collation, conversion
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql import executor, lexer, long_lists, long_pieces, parse, plain_stretches, planning, statement
 from aurora_mysql.sql.admin.variables import SystemVariables
@@ -17,6 +17,7 @@ from aurora_mysql.sql.executor import Executor
 from aurora_mysql.sql.fingerprint import lift
 from aurora_mysql.sql.parse import parse_shape
 from aurora_mysql.sql.statement import split
+from tests.support.compared_ways import Session, in_session
 from tests.support.query_session import rows_in
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -180,3 +181,36 @@ def test_many_and_long_parameters_are_bound_beside_the_event_loop(
             assert len(threads) == 1 and (threads[0] != here) == aside
 
     with_session(tmp_path, work)
+
+
+def test_long_views_and_long_literals_are_dealt_with_beside_the_event_loop(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    here, long_ones = threading.get_ident(), []
+
+    def watched(function):
+        def call(text, *others):
+            if len(text) > 5_000:
+                long_ones.append(threading.get_ident() != here)
+            return function(text, *others)
+
+        return call
+
+    monkeypatch.setattr(parse, "_parse", watched(parse._parse))
+    monkeypatch.setattr(collation, "_folded", watched(collation._folded))
+
+    async def work(session: Session) -> None:
+        for sql, answer in (
+            (f"CREATE VIEW wide AS SELECT id, {', '.join(f'id + {n} AS c{n}' for n in range(400))} FROM t", None),
+            ("CREATE VIEW Over_it AS SELECT c7 FROM wide", None),
+            ("SELECT * FROM `Over_it`", [(8,)]),
+            (f"SELECT id FROM t WHERE s IN ('a', '{'é' * 40_000}')", [(1,)]),
+            (f"SELECT id FROM t WHERE s <> '{'é' * 40_000}'", [(1,)]),
+        ):
+            long_ones.clear()
+            assert await (session.answer(sql) if answer is None else session.rows(sql)) == (answer or 0)
+            assert all(long_ones) and long_ones, sql[:40]
+
+    in_session(
+        tmp_path, ("CREATE TABLE t (id INT PRIMARY KEY, s TEXT)", "INSERT INTO t VALUES (1, 'a')"), lambda _: None, work
+    )
