@@ -17,14 +17,14 @@ _NUMBER = r"\d{1,9})(?!\d)"
 _MARK = r"[^\w\s]+"
 _SEPARATED = re.compile(
     rf"\s*(?P<year>{_NUMBER}{_MARK}(?P<month>{_NUMBER}{_MARK}(?P<day>{_NUMBER}"
-    rf"(?:(?:T|(?:[^\w\s]|\s)+)(?P<hour>{_NUMBER}(?:{_MARK}(?P<minute>{_NUMBER}(?:{_MARK}(?P<second>{_NUMBER}"
+    rf"(?:(?:T|\W++)(?P<hour>{_NUMBER}(?:{_MARK}(?P<minute>{_NUMBER}(?:{_MARK}(?P<second>{_NUMBER}"
     r"(?:\.(?P<fraction>\d*))?)?)?)?(?P<offset>[+-]\d\d:\d\d)?[^\w\s]*\s*(?P<rest>.*)",
     re.DOTALL,
 )
 _COMPACT = re.compile(r"\s*(?P<digits>\d+)(?:T(?P<time>\d+))?(?:\.(?P<fraction>\d*))?\s*(?P<rest>.*)", re.DOTALL)
 _FAST = re.compile(r"(\d{4})-(\d\d)-(\d\d)(?: (\d\d):(\d\d):(\d\d)(?:\.(\d{1,6}))?)?\Z")
 _TIME = re.compile(
-    r"\s*(?P<sign>-)?\s*(?:(?P<days>\d+)\s+(?=\d\S))?(?P<hour>\d+)(?::(?P<minute>\d+)(?::(?P<second>\d+))?)?"
+    r"\s*+(?P<sign>-)?\s*+(?:(?P<days>\d+)\s+(?=\d\S))?(?P<hour>\d+)(?::(?P<minute>\d+)(?::(?P<second>\d+))?)?"
     r"(?:\.(?P<fraction>\d*))?(?P<exponent>[eE][-+]?\d)?\s*(?P<rest>.*)",
     re.DOTALL,
 )

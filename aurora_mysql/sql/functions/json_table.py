@@ -151,7 +151,7 @@ def _converted(value: Any, column: TableColumn) -> str | None:
 
 def _number(value: Any) -> Decimal:
     if isinstance(value, str):
-        found = re.match(r"\s*[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?\s*$", value)
+        found = re.match(r"\s*[+-]?(\d+(?:\.\d*)?|\.\d+)([eE][+-]?\d+)?\s*$", value)
         if found is None:
             raise _Unfit
     try:
