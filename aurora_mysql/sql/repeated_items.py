@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import re
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import partial
@@ -51,7 +51,10 @@ class RepeatedItems:
 
     def spread(self, result: ResultSet) -> ResultSet:
         """What the whole statement answers, given the answer of the narrow one. It takes microseconds for each item."""
-        rows = self._rows(result)
+        # Behind a narrow row's own values stand the items that are literals.
+        given, width = [_value(item) for item in self.items], len(result.columns)
+        taken = itemgetter(*[place if given[at] is None else width + at for at, place in enumerate(self.places)])
+        rows = _widened(result.rows, given, taken)
         return ResultSet(self._columns(result.columns), HeldStream(rows, partial(close, result.rows)), result.warnings)
 
     def _columns(self, narrow: Sequence[ResultColumn]) -> list[ResultColumn]:
@@ -60,15 +63,15 @@ class RepeatedItems:
             for item, place in zip(self.items, self.places, strict=True)
         ]
 
-    async def _rows(self, result: ResultSet) -> AsyncIterator[_Rows]:
-        # Behind a narrow row's own values stand the items that are literals.
-        given = [_value(item) for item in self.items]
-        width, step = len(result.columns), max(1, _SLICE // len(given))
-        taken = itemgetter(*[place if given[at] is None else width + at for at, place in enumerate(self.places)])
-        async for batch in _batches(result.rows):
-            for at in range(0, len(batch), step):
-                yield [taken([*row, *given]) for row in batch[at : at + step]]
-                await asyncio.sleep(0)
+
+async def _widened(
+    rows: _Rows | AsyncIterator[_Rows], given: list[Value], taken: Callable[[list[Value]], Sequence[Value]]
+) -> AsyncIterator[_Rows]:
+    step = max(1, _SLICE // len(given))
+    async for batch in _batches(rows):
+        for at in range(0, len(batch), step):
+            yield [taken([*row, *given]) for row in batch[at : at + step]]
+            await asyncio.sleep(0)
 
 
 def _is_name(item: str) -> bool:
