@@ -119,6 +119,20 @@ def named_part(item: exp.Expression) -> exp.Expression:
     return inner if isinstance(inner, _NAMED) and not is_call else item
 
 
+def bare_heading(name: str) -> str | None:
+    """The heading of the column or literal whose text, in parentheses, is `name`; None if it is no such. Stored views
+    name a derived table's columns so."""
+    if not (name.startswith("(") and name.endswith(")")):
+        return None
+    try:
+        tokens = [token for token in tokenize(name) if token.text not in ("(", ")")]
+    except MySQLError:
+        return None  # any text may be a name
+    if len(tokens) % 2 == 0 or any(token.text != "." for token in tokens[1::2]):
+        return None
+    return tokens[-1].text if tokens[-1].kind == "number" else str(tokens[-1].value)
+
+
 def _selects(node: exp.Expression) -> list[exp.Expression]:
     """SELECT nodes in the order of their SELECT keywords in the text."""
     found: list[exp.Expression] = []

@@ -32,7 +32,7 @@ from aurora_mysql.sql.query.expression import Ex, boolean, text_literal, unsigne
 from aurora_mysql.sql.query.extent import Extents
 from aurora_mysql.sql.query.function_table import FUNCTIONS, NODE_FUNCTIONS, RAW_FUNCTIONS, call
 from aurora_mysql.sql.query.grouping import as_column, first_of_group
-from aurora_mysql.sql.query.headings import named_part
+from aurora_mysql.sql.query.headings import bare_heading, named_part
 from aurora_mysql.sql.query.long_text import UNASKED_LEVELS, with_room_for_more
 from aurora_mysql.sql.query.parentheses import unwrap
 from aurora_mysql.sql.query.scope import RelationColumn, Scope, display_name, note_read
@@ -182,6 +182,10 @@ class Translator:
             clause, current.clause = current.clause, scope.clause
             try:
                 column = current.find(node.name, node.table, node.db)
+                if column is None and (bare := bare_heading(node.name)) is not None:
+                    column = current.find(bare, node.table, node.db)
+                    # Only of what is derived: nothing changes for the names of tables and views.
+                    column = None if column and column.relation and column.relation.database else column
             finally:
                 current.clause = clause
             if column is not None:
