@@ -18,16 +18,6 @@ HERE = Path(__file__).parent
 BLOCKED_S = 0.4
 WOKEN_S = 0.3
 
-#: MySQL 8.0's words that MariaDB spells otherwise.
-_WORDS = (
-    (r"\bFOR SHARE OF \w+", "LOCK IN SHARE MODE"),
-    (r"\bFOR UPDATE OF \w+", "FOR UPDATE"),
-    (r"\bFOR SHARE\b", "LOCK IN SHARE MODE"),
-    (r"\btransaction_isolation\b", "tx_isolation"),
-    (r"\btransaction_read_only\b", "tx_read_only"),
-    (r"\butf8mb4_0900_(\w+)", r"utf8mb4_uca1400_nopad_\1"),
-)
-
 
 class Connection:
     def __init__(self, options: dict[str, Any]) -> None:
@@ -40,12 +30,9 @@ class Connection:
         self.thread.start()
 
     def _run(self, sql: str) -> None:
-        spelled = sql
-        for pattern, other in _WORDS:
-            spelled = re.sub(pattern, other, spelled, flags=re.IGNORECASE)
         try:
             with self.connection.cursor() as cursor:
-                affected = cursor.execute(spelled)
+                affected = cursor.execute(sql)
                 rows = cursor.description is not None
                 self.outcome = render_rows(cursor.fetchall(), sql) if rows else render_ok(affected)
         except pymysql.MySQLError as error:
@@ -60,7 +47,7 @@ class Connection:
 def record(case: Case, options: dict[str, Any]) -> None:
     """Run `case` and put what came into its steps."""
     root = Connection(options)
-    for sql in ("DROP DATABASE IF EXISTS txn_case", "CREATE DATABASE txn_case COLLATE utf8mb4_general_ci"):
+    for sql in ("DROP DATABASE IF EXISTS txn_case", "CREATE DATABASE txn_case"):
         root.start(sql)
         root.finished(30)
     connections: dict[str, Connection] = {}
