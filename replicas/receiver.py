@@ -78,6 +78,8 @@ class Receiver:
         #: The LSN that each reader has, as the writer of several machines last told.
         self.progress: Mapping[str, int] = {}
         self.connected = False
+        #: The VDL in the first greeting of a writer; None until one has answered.
+        self.first_writer_vdl: int | None = None
 
     @property
     def target(self) -> tuple[int, int]:
@@ -214,6 +216,8 @@ class Receiver:
             vdl, writer_epoch = body
             if writer_epoch < epoch:
                 raise StorageError(f"the writer at port {port} is of epoch {writer_epoch}, not {epoch}")
+            if self.first_writer_vdl is None:
+                self.first_writer_vdl = vdl
             if kind == GONE:
                 if vdl < engine.visible_lsn:
                     raise UnreachableError(f"LSN {engine.visible_lsn} is beyond the writer's VDL {vdl}")

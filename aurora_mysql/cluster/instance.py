@@ -59,6 +59,7 @@ from aurora_mysql.storage.reader import VolumeReader
 from aurora_mysql.storage.retention import Retention, floor_of_log
 from aurora_mysql.storage.volume import Volume
 from aurora_mysql.threads import ThreadPool
+from replicas.catch_up import wait_until_caught_up
 from replicas.checkpointer import Checkpointer
 from replicas.lag import LagMeter
 from replicas.receiver import Receiver
@@ -116,6 +117,9 @@ class Instance:
         self._read_server: ReadServer | None = None
         self.backtracking = Backtracking(self)
         self._status = "starting"
+        #: False until it has every commit that an earlier process may have served.
+        self.accepts_clients = False
+        self._assigned_endpoints = {"cluster": False, "reader": False}
         self._follows_upgrade = False
         self._engine: Engine | None = None
         self._server: SqlServer | None = None
@@ -128,7 +132,7 @@ class Instance:
         self._control = ControlServer(self._handle, token)
         #: What holds up the event loop.
         self.loop_watch = LoopWatch(confidential=root is not None)
-        self._heartbeat = HeartbeatSender(instance_id, token, self.report, self.loop_watch)
+        self._heartbeat = HeartbeatSender(instance_id, token, self._report_to_supervisor, self.loop_watch)
         self._metrics = InstanceMetrics(self)
 
     @property
@@ -151,7 +155,7 @@ class Instance:
     @property
     def status(self) -> str:
         """starting, available, promoting or stopping."""
-        return self._status
+        return "starting" if self._status == "available" and not self.accepts_clients else self._status
 
     @property
     def supervised(self) -> bool:
@@ -195,7 +199,7 @@ class Instance:
         try:
             await self._start()
             watches.append(asyncio.create_task(native_memory.follow_the_work()))
-            await self._stopping.wait()
+            await self._serve_until_stopped()
             await self._stop()
         finally:
             for watch in watches:
@@ -210,6 +214,34 @@ class Instance:
             for number in (signal.SIGTERM, signal.SIGINT):
                 loop.remove_signal_handler(number)
             await asyncio.wait(self._server.relays)
+
+    async def _serve_until_stopped(self) -> None:
+        """Accept clients as soon as this instance has caught up, and return when it is told to stop."""
+        stopped = asyncio.create_task(self._stopping.wait())
+        caught_up = asyncio.create_task(self._wait_until_caught_up())
+        try:
+            await asyncio.wait((stopped, caught_up), return_when=asyncio.FIRST_COMPLETED)
+            if not stopped.done():
+                await caught_up
+                async with self._role_lock:
+                    await self._accept_clients()
+                await stopped
+        finally:
+            stopped.cancel()
+            caught_up.cancel()
+
+    async def _wait_until_caught_up(self) -> None:
+        assert self.receiver is not None
+        await wait_until_caught_up(self.engine, self.receiver, self._reader.settled_vdl)
+
+    async def _accept_clients(self) -> None:
+        """Listen on this instance's address and on the endpoints assigned so far. The caller holds the role lock."""
+        if self.accepts_clients:
+            return
+        await self.server.add_listener(self.spec.host, self.spec.port)
+        self.accepts_clients = True
+        await self._endpoints.listen(self.server, **self._assigned_endpoints)
+        log.info("available at LSN %d on %s:%d", self.engine.visible_lsn, self.spec.host, self.spec.port)
 
     async def _turn(self) -> None:
         while True:
@@ -285,10 +317,8 @@ class Instance:
         self._server.on_waking = self._stay_awake
         self._server.follows_upgrade = lambda: self._follows_upgrade
         self.garbage.begin()  # takes a tenth of a second: before anybody waits
-        await self._server.add_listener(self.spec.host, self.spec.port)
         self._status = "available"
         self.loop_watch.serving = True
-        log.info("available at LSN %d on %s:%d", engine.visible_lsn, self.spec.host, self.spec.port)
 
     def _read_ports(self) -> dict[str, int]:
         """Where the readers that follow this writer answer reads, by their ids."""
@@ -378,7 +408,7 @@ class Instance:
         volume = self.volume
         return {
             "pid": os.getpid(),
-            "state": self._status,
+            "state": self.status,
             "role": "writer" if self.is_writer else "reader",
             "visible_lsn": engine.visible_lsn if engine is not None else 0,
             "applied_lsn": engine.applied_lsn if engine is not None else 0,
@@ -388,9 +418,19 @@ class Instance:
             "metrics_port": self._metrics.port,
             "checkpoint_wanted": volume is not None and volume.wants_checkpoint,
             "hydrating": engine is not None and not engine.duck.is_whole,
-            **self.neighbourhood.report(),
+            # The gateway passes clients on as soon as it learns this port.
+            **(self.neighbourhood.report() if self.accepts_clients else {}),
             **({} if (term := self.term) is None else term.report()),
         }
+
+    def _report_to_supervisor(self) -> dict[str, Any]:
+        """Return :meth:`report` for the supervisor.
+
+        Supervisors of every release promote only "available" instances, and name the writer only to those. An instance
+        that is catching up needs one or the other, so a separate key says that it accepts no clients yet.
+        """
+        state = self._status
+        return {**self.report(), "state": state, "catching_up": state == "available" and not self.accepts_clients}
 
     def _lag_ms(self) -> float | None:
         lag_ms = 0.0 if self.is_writer else self.lag.lag_ms(time.time_ns() // 1000)
@@ -402,7 +442,7 @@ class Instance:
             if args.get("follows_upgrade"):
                 self._follows_upgrade = True
                 self._processes.count_from(random.randrange(1 << 25, 1 << 31))
-            return self.report()
+            return self._report_to_supervisor()
         if op == "carry_sessions":
             self.server.relays = []
             return True
@@ -462,11 +502,16 @@ class Instance:
                 log.error("the volume is open, but this instance can't serve as its writer: %s", error)
                 self._leave(_EXIT_FAILED)
             self._stay_awake()
+            try:
+                await self._accept_clients()
+            except (OSError, ControlError) as error:
+                log.error("the volume is open, but this instance can't listen for clients: %s", error)
+                self._leave(_EXIT_FAILED)
             self._status = "available"
             if self._scheduler is not None:
                 self._scheduler.start()
             log.info("writer of epoch %d from LSN %d", self.term.volume.epoch, engine.visible_lsn)
-        return self.report()
+        return self._report_to_supervisor()
 
     async def _demote(self) -> dict[str, Any]:
         """An ordered step down: open transactions may end, then every socket closes and the process leaves, to come
@@ -492,7 +537,9 @@ class Instance:
         self.members = instances
         if regions is not None:
             await self.neighbourhood.assign(regions, "" if writer is None else writer.get("machine", ""))
-        await self._endpoints.listen(self.server, cluster=cluster_endpoint, reader=reader_endpoint)
+        self._assigned_endpoints = {"cluster": cluster_endpoint, "reader": reader_endpoint}
+        if self.accepts_clients:
+            await self._endpoints.listen(self.server, **self._assigned_endpoints)
         if self.receiver is not None and not self.is_writer:
             port = 0 if writer is None else int(writer["stream_port"])
             self.receiver.follow(port, 0 if writer is None else int(writer["epoch"]))
@@ -513,6 +560,7 @@ class Instance:
 
 
 def _extent(reader: VolumeReader) -> tuple[int, int]:
+    """Return the log's first LSN and a durable LSN; without a read quorum, the values that require nothing."""
     try:
         return reader.first_lsn(), reader.last_known_vdl()
     except StorageError as error:

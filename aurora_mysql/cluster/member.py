@@ -62,9 +62,14 @@ class Member:
 
     @property
     def available(self) -> bool:
-        """It runs, is connected, and serves reads. A heartbeat may be older than the request to end."""
+        """Whether it is connected and can follow a writer or become one. A heartbeat may predate the request to end."""
         is_ending = self.stopping or self.steps_down
         return self.control is not None and not is_ending and self.beat.get("state") == "available"
+
+    @property
+    def serves(self) -> bool:
+        """Whether it accepts clients: a reader does so only after it has caught up (see replicas/catch_up.py)."""
+        return self.is_writer or (self.available and not self.beat.get("catching_up"))
 
     @property
     def is_unknown(self) -> bool:
@@ -160,6 +165,8 @@ class Member:
     def status(self) -> dict[str, Any]:
         """One entry of `instances` in `aurora-mysql status`."""
         state = self.beat.get("state", "starting") if self.process is not None else "stopped"
+        if self.beat.get("catching_up") and not self.is_writer:
+            state = "starting"
         return {
             "id": self.id,
             "role": "writer" if self.is_writer else "reader",

@@ -20,7 +20,7 @@ from aurora_mysql.cluster.checkpoint_schedule import CheckpointSchedule
 from aurora_mysql.cluster.config import ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.control import ControlError, ControlServer, UnansweredError
 from aurora_mysql.cluster.data_dir import ClusterState, DataDir, write_private
-from aurora_mysql.cluster.failover import HangDetector, Verdict, assign_endpoints, choose_writer
+from aurora_mysql.cluster.failover import Assignment, HangDetector, Verdict, assign_endpoints, choose_writer
 from aurora_mysql.cluster.fork_server import ForkServer
 from aurora_mysql.cluster.heartbeat import HeartbeatReceiver
 from aurora_mysql.cluster.instance_process import TELL_FRAMES, InstanceProcess
@@ -229,9 +229,9 @@ class Supervisor:
     def _heard(self, beat: dict[str, Any]) -> None:
         member = self.members.get(str(beat.get("id")))
         if member is not None:
-            before = member.beat.get("state")
+            before = member.beat.get("state"), member.serves
             member.heard(beat)
-            if member.beat.get("state") != before:
+            if (member.beat.get("state"), member.serves) != before:
                 self._changed.set()
 
     def writer(self) -> Member | None:
@@ -251,9 +251,10 @@ class Supervisor:
             await self.fleet.duties.look(self._requests.fail_over)
         if self.writer() is None and now_s >= self._retry_election_s:
             await self._elect(now_s)
+        all_serve = all(m.available and m.serves for m in self.members.values())
         is_assigned = await self.assign()
         has_writer = self.writer() is not None or (self.fleet is not None and self.fleet.writer is not None)
-        if is_assigned and has_writer and all(m.available for m in self.members.values()):
+        if is_assigned and has_writer and all_serve:
             self.ready.set()
         self._checkpoints.look(now_s)
 
@@ -353,7 +354,8 @@ class Supervisor:
                 "stream_port": writer.beat.get("stream_port", 0),
                 "epoch": writer.epoch,
             }
-        endpoints = assign_endpoints([*(m.id for m in live), *elsewhere], writer.id if writer else None)
+        endpoints = {m.id: Assignment(cluster_endpoint=False, reader_endpoint=False) for m in live}
+        endpoints |= assign_endpoints([*(m.id for m in live if m.serves), *elsewhere], writer.id if writer else None)
         # Who gives an endpoint up goes first, so that the address is free for who takes it.
         for member in sorted(live, key=lambda m: endpoints[m.id].cluster_endpoint):
             if member.steps_down:

@@ -69,6 +69,8 @@ class Drill:
             "supervisor and instance killed": lambda host: self._kill_supervisor(host, *_instances(host)),
             "helper killed": lambda host: self._signal(host, signal.SIGKILL, self._helper()),
             "helper paused": lambda host: self._pause(host, self._helper()),
+            "instance killed while cut off": self._restart_cut_off,
+            "machine restarted while cut off": lambda host: self._restart_cut_off(host, whole_machine=True),
             "slow disk": self._slow_disk,
             "clock jumps": self._clock_jumps,
         }
@@ -139,6 +141,24 @@ class Drill:
         heal, start = self._cut([host.number], [*self._others(host), CLIENT]), self._kill(host)
         return lambda: (heal(), start())[1]
 
+    def _restart_cut_off(self, host: Host, *, whole_machine: bool = False) -> Undo:
+        """The new instance finds neither a writer nor a read quorum, while clients can still reach it."""
+        heal, before = self._cut([host.number], self._others(host)), _instance_pids(host)
+        if whole_machine:
+            host.kill()
+            host.begin()
+        else:
+            host.signal(signal.SIGKILL, *_instances(host))
+
+        def undo() -> None:
+            try:
+                wait_for(lambda: _instance_pids(host) - before, 60, f"a new instance on {host.name}")
+                time.sleep(_LASTS_S)  # part of the fault: the probes must get the chance to read from it
+            finally:
+                heal()
+
+        return undo
+
     def _slow_disk(self, host: Host) -> Undo:
         congestion = f"100 PERCENT DISK CONGESTION BETWEEN 100 AND 400 MILLISECONDS IN NODE {host.number - 1}"
         self._fleet.query(host.number, f"ALTER SYSTEM SIMULATE {congestion} FOR INTERVAL 3 SECOND")
@@ -147,6 +167,11 @@ class Drill:
     def _clock_jumps(self, host: Host) -> Undo:
         set_clock(host, self._dice.choice((-7200, -30, 30, 7200)))
         return lambda: set_clock(host, 0)
+
+
+def _instance_pids(host: Host) -> set[int]:
+    names = _instances(host)
+    return {pid for name, pid in host.pids().items() if name in names}
 
 
 def _instances(host: Host) -> list[str]:

@@ -13,6 +13,7 @@ import pymysql
 
 from tests.support.machines.checker import Operation, faults_of_lists, faults_of_registers
 from tests.support.machines.fleet import Fleet
+from tests.support.machines.monotonic_reads import Probes, find_regressions
 
 ACCOUNTS, BALANCE = 20, 100
 #: Lists and registers that are in use at a time, and how many values are written before the next ones are.
@@ -35,6 +36,7 @@ class Load:
         self.ledger: list[Operation] = []
         self._replaced: dict[int, int] = {}
         self.faults: list[str] = []
+        self.probes = Probes(fleet, machines, "drill.ledger")
         self.failures = 0
         #: When each acknowledged write began and ended.
         self.writes: list[tuple[float, float]] = []
@@ -59,9 +61,11 @@ class Load:
         for number, (work, endpoint) in enumerate(jobs):
             self._threads.append(threading.Thread(target=self._run, args=(number, work, endpoint), daemon=True))
             self._threads[-1].start()
+        self.probes.start()
 
     def stop(self) -> None:
         self._stop.set()
+        self.probes.stop()
         for thread in self._threads:
             thread.join(30)
 
@@ -153,6 +157,8 @@ class Load:
             balances[taker] += 1
         return [
             *self.faults,
+            *self.probes.errors,
+            *find_regressions(self.probes.reads),
             *(() if dict(rows("accounts")) == balances else ("the accounts are not what the ledger says",)),
             *faults_of_lists(self.ledger, {entry: (entry,) for entry, _, _ in entries}),
             *faults_of_lists(self.lists, {key: tuple(map(int, values.split())) for key, values in rows("lists")}),

@@ -1,0 +1,62 @@
+"""When a new instance may accept clients: once it has every commit that an earlier process may have served.
+
+Its own file is no proof, because it lags behind what was served from memory. The VDL that the copies name is none
+either, because it is one batch behind. Only durable commits are ever served, so either of these bounds is enough:
+
+- the VDL that a writer reports after this process has started;
+- without a writer, the VDL that a recovery would find on a read quorum of the copies.
+
+With neither a writer nor a read quorum the instance waits, however long that takes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.errors import StorageError
+from replicas.receiver import Receiver
+
+log = logging.getLogger(__name__)
+
+_POLL_S = 0.01
+#: A writer normally answers sooner, and scanning the copies would only compete with its recovery.
+_SCAN_INTERVAL_S = 4.0
+
+
+async def wait_until_caught_up(engine: Engine, receiver: Receiver, settled_vdl: Callable[[], int]) -> None:
+    """Return when `engine` is the writer or has reached one of the module's bounds.
+
+    Args:
+        settled_vdl: returns the VDL that a recovery would find; it blocks, and raises StorageError without a quorum.
+    """
+    scan = asyncio.create_task(_scan_copies(engine, receiver, settled_vdl), name="scan-copies")
+    try:
+        while not engine.is_writer:
+            bounds = receiver.first_writer_vdl, scan.result() if scan.done() else None
+            if any(lsn is not None and engine.visible_lsn >= lsn for lsn in bounds):
+                return
+            await asyncio.sleep(_POLL_S)
+    finally:
+        scan.cancel()
+
+
+async def _scan_copies(engine: Engine, receiver: Receiver, settled_vdl: Callable[[], int]) -> int:
+    """Return the bound that the copies give, or the writer's if one answers first."""
+    has_warned = False
+    while True:
+        await asyncio.sleep(_SCAN_INTERVAL_S)
+        if receiver.first_writer_vdl is not None:
+            return receiver.first_writer_vdl
+        try:
+            vdl = await asyncio.to_thread(settled_vdl)
+        except StorageError as error:
+            if not has_warned:
+                log.warning("not accepting clients until a writer or a read quorum is reachable: %s", error)
+            has_warned = True
+            continue
+        if vdl > engine.visible_lsn:
+            log.warning("not accepting clients until a writer has recovered the log up to LSN %d", vdl)
+        return vdl
