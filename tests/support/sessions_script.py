@@ -13,8 +13,8 @@
 
 An outcome is ``ok`` (with the affected rows, if any), rows (sorted unless the statement orders them), ``error N`` or
 ``blocks``; lines ``session: outcome`` below a statement tell whose wait ended with it. ``wait`` waits for a session
-that blocks. Outcomes come from a reference server (see record.py beside the scripts); those with a ``!`` are
-MySQL 8.0's where that server is another one, and ``~`` marks where we differ on purpose (the note says why).
+that blocks. Outcomes are recorded on MySQL 8.0 by tests/golden/transactions/record.py; ``~`` marks those where we
+differ on purpose (a comment says why).
 """
 
 from __future__ import annotations

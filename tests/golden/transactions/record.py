@@ -1,28 +1,46 @@
-"""Fill the outcomes of scripts in from a reference server: ``python -m tests.golden.transactions.record HOST PORT USER
-PASSWORD [FILE ...]``. Outcomes marked ``!`` or ``~`` stay as they are."""
+"""Record the outcomes of session scripts on MySQL 8.0.
+
+    python -m tests.golden.transactions.record [--port PORT] [FILE ...]
+
+Without files, all scripts of this directory are recorded. Without a port, a private server is started. Outcomes marked
+``~`` are kept.
+"""
 
 from __future__ import annotations
 
+import argparse
 import re
-import sys
+import tempfile
 import threading
-import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 import pymysql
 
+from tests.support.mysql_server import MySqlServer
 from tests.support.sessions_script import Case, Step, load, render_ok, render_rows
 
 HERE = Path(__file__).parent
-BLOCKED_S = 0.4
-WOKEN_S = 0.3
+_POLL_S = 0.02
+#: A wait counts once it was seen this many times in a row, because InnoDB finds deadlocks in a background thread.
+_STABLE_POLLS = 5
+_MAX_POLLS = 3000
+_WAITING = """
+    SELECT t.PROCESSLIST_ID FROM performance_schema.data_lock_waits w
+    JOIN performance_schema.threads t ON t.THREAD_ID = w.REQUESTING_THREAD_ID
+    UNION SELECT ID FROM performance_schema.processlist
+    WHERE STATE LIKE 'Waiting for % lock' OR STATE IN ('User lock', 'Waiting for table flush')
+"""
 
 
 class Connection:
-    def __init__(self, options: dict[str, Any]) -> None:
-        self.connection = pymysql.connect(**options, autocommit=None)
-        self.thread: threading.Thread | None = None
+    """Run the statements of one session, each in a thread of its own."""
+
+    def __init__(self, port: int, database: str | None = None) -> None:
+        self.connection = pymysql.connect(host="127.0.0.1", port=port, user="root", database=database, autocommit=None)
+        self.id = self.connection.thread_id()
+        self.thread = threading.Thread()
         self.outcome = ""
 
     def start(self, sql: str) -> None:
@@ -38,57 +56,77 @@ class Connection:
         except pymysql.MySQLError as error:
             self.outcome = f"error {error.args[0]}"
 
-    def finished(self, timeout_s: float) -> bool:
-        assert self.thread is not None
-        self.thread.join(timeout_s)
-        return not self.thread.is_alive()
+    def ids(self, sql: str) -> set[int]:
+        """Run `sql` in the calling thread and return its first column."""
+        with self.connection.cursor() as cursor:
+            cursor.execute(sql)
+            return {row[0] for row in cursor.fetchall()}
 
 
-def record(case: Case, options: dict[str, Any]) -> None:
-    """Run `case` and put what came into its steps."""
-    root = Connection(options)
-    for sql in ("DROP DATABASE IF EXISTS txn_case", "CREATE DATABASE txn_case"):
-        root.start(sql)
-        root.finished(30)
-    connections: dict[str, Connection] = {}
-    blocked: list[str] = []
-    try:
-        for step in case.steps:
-            found = _step(step, connections, blocked, {**options, "database": "txn_case"})
-            if not step.mark:
-                step.expected = found
-    finally:
-        for connection in connections.values():
-            connection.connection.close()
+class Recorder:
+    """Run one case on the server at `port`."""
 
+    def __init__(self, port: int) -> None:
+        self._port = port
+        self._monitor = Connection(port)
+        self._sessions: dict[str, Connection] = {}
+        self._running: set[str] = set()
 
-def _step(step: Step, connections: dict[str, Connection], blocked: list[str], options: dict[str, Any]) -> list[str]:
-    name = step.session
-    if name not in connections:
-        connections[name] = Connection(options)
-    connection = connections[name]
-    if step.sql == "wait":
-        blocked.remove(name)
-        assert connection.finished(60), f"{name} never ends"
-        outcome = connection.outcome
-    else:
-        connection.start(step.sql)
-        outcome = connection.outcome if connection.finished(BLOCKED_S) else "blocks"
-        if outcome == "blocks":
-            blocked.append(name)
+    def record(self, case: Case) -> None:
+        """Put the server's outcomes into the steps of `case`."""
+        for sql in ("DROP DATABASE IF EXISTS txn_case", "CREATE DATABASE txn_case"):
+            self._monitor.ids(sql)
+        try:
+            for step in case.steps:
+                found = self._step(step)
+                assert step.session != "setup" or found[0].startswith("ok"), f"{case.name}: {step.sql}: {found}"
+                if step.mark != "~":
+                    step.expected, step.mark = found, ""
+        finally:
+            self._close()
+
+    def _step(self, step: Step) -> list[str]:
+        name = step.session
+        if name not in self._sessions:
+            self._sessions[name] = Connection(self._port, "txn_case")
+        session = self._sessions[name]
+        if step.sql == "wait":
+            session.thread.join(60)
+            assert not session.thread.is_alive(), f"{name} never ends"
         else:
-            outcome = connection.outcome
-    woken = []
-    deadline_s = time.monotonic() + WOKEN_S
-    for other in sorted(blocked):
-        if other != name and connections[other].finished(max(0.01, deadline_s - time.monotonic())):
-            woken.append(f"{other}: {connections[other].outcome}")
-            blocked.remove(other)
-    return [outcome, *woken]
+            assert name not in self._running, f"{name} is blocked and can't run {step.sql}"
+            session.start(step.sql)
+            self._running.add(name)
+        self._settle()
+        done = sorted(other for other in self._running if not self._sessions[other].thread.is_alive())
+        self._running.difference_update(done)
+        woken = [f"{other}: {self._sessions[other].outcome}" for other in done if other != name]
+        return [session.outcome if name in done else "blocks", *woken]
+
+    def _settle(self) -> None:
+        """Wait until every statement has ended or waits for a lock."""
+        stable = 0
+        for _ in range(_MAX_POLLS):
+            active = [self._sessions[name] for name in self._running if self._sessions[name].thread.is_alive()]
+            if not active:
+                return
+            stable = stable + 1 if {session.id for session in active} <= self._monitor.ids(_WAITING) else 0
+            if stable == _STABLE_POLLS:
+                return
+            active[0].thread.join(_POLL_S)
+        raise TimeoutError("a statement neither ends nor waits for a lock")
+
+    def _close(self) -> None:
+        for session in self._sessions.values():
+            if session.thread.is_alive():
+                self._monitor.ids(f"KILL QUERY {session.id}")
+                session.thread.join()
+        for session in (*self._sessions.values(), self._monitor):
+            session.connection.close()
 
 
 def write(path: Path, cases: list[Case]) -> None:
-    """The file again, with its comments."""
+    """Rewrite the file with the outcomes of `cases`, keeping its comments."""
     steps = iter([s for c in cases for s in c.steps])
     out: list[str] = []
     for line in path.read_text().splitlines():
@@ -103,15 +141,34 @@ def write(path: Path, cases: list[Case]) -> None:
     path.write_text("\n".join(out) + "\n")
 
 
+@contextmanager
+def _server(port: int | None) -> Iterator[int]:
+    """Yield `port`, or the port of a private server."""
+    if port is not None:
+        yield port
+        return
+    with tempfile.TemporaryDirectory() as directory:
+        server = MySqlServer(Path(directory) / "mysql")
+        try:
+            server.start()
+            yield server.port
+        finally:
+            server.close()
+
+
 def main() -> None:
-    host, port, user, password, *names = sys.argv[1:]
-    options = {"host": host, "port": int(port), "user": user, "password": password}
-    for path in [HERE / n for n in names] or sorted(HERE.glob("*.txt")):
-        cases = list(load(path))
-        for case in cases:
-            record(case, options)
-        write(path, cases)
-        print(path.name, len(cases), "cases")
+    parser = argparse.ArgumentParser(description="Record the outcomes of session scripts on MySQL 8.0.")
+    parser.add_argument("--port", type=int, help="of a MySQL on 127.0.0.1 whose root has no password")
+    parser.add_argument("files", nargs="*", type=Path, help="paths, or names of files in this directory")
+    arguments = parser.parse_args()
+    paths = [path if path.exists() else HERE / path for path in arguments.files] or sorted(HERE.glob("*.txt"))
+    with _server(arguments.port) as port:
+        for path in paths:
+            cases = list(load(path))
+            for case in cases:
+                Recorder(port).record(case)
+            write(path, cases)
+            print(path.name, len(cases), "cases")
 
 
 if __name__ == "__main__":
