@@ -5,13 +5,13 @@ from __future__ import annotations
 import dataclasses
 import difflib
 import ipaddress
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from aurora_mysql.cluster.config_text import amount, expanded, read_document
+from aurora_mysql.cluster.etcd_urls import parse_etcd_urls
 from aurora_mysql.cluster.machine import memory_bytes, row_store_share_bytes
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.roster import PORTS
@@ -98,7 +98,9 @@ class ClusterConfig:
     metrics_host: str = "127.0.0.1"
     metrics_port: int = 0
     machine_port: int = 3310
-    etcd: str = ""
+    etcd: str = field(default="", repr=False)
+    etcd_user: str = ""
+    etcd_password: str = field(default="", repr=False)
     etcd_ca: str = ""
     etcd_cert: str = ""
     etcd_key: str = ""
@@ -115,10 +117,12 @@ class ClusterConfig:
         )
 
     def to_json(self) -> dict[str, Any]:
-        """Everything an instance needs; the administrator's password stays out."""
+        """Everything an instance needs; the passwords of the administrator and of etcd stay out."""
         values = dataclasses.asdict(self)
         values["data_dir"] = str(self.data_dir)
         values.pop("admin_password")
+        values.pop("etcd_password")
+        values["etcd"] = ",".join(map(str, parse_etcd_urls(self.etcd)))
         values["said"] = sorted(self.said)
         return values
 
@@ -207,6 +211,8 @@ SECTIONS: dict[str, dict[str, str]] = {
     "machines": {
         "port": "machine_port",
         "etcd": "etcd",
+        "etcd_user": "etcd_user",
+        "etcd_password": "etcd_password",
         "etcd_ca": "etcd_ca",
         "etcd_cert": "etcd_cert",
         "etcd_key": "etcd_key",
@@ -379,8 +385,9 @@ def check(config: ClusterConfig) -> None:
     for name in ("tls_cert", "tls_key", "tls_ca", "etcd_ca", "etcd_cert", "etcd_key"):
         if getattr(config, name) and not Path(getattr(config, name)).is_file():
             raise ConfigError(f"{name}: {getattr(config, name)}: no such file")
-    if config.etcd and not all(re.fullmatch(r"\s*https?://[^/\s]+/?\s*", url) for url in config.etcd.split(",")):
-        raise ConfigError(f"[machines] etcd is {config.etcd!r}; it must be URLs with commas between them")
+    parse_etcd_urls(config.etcd)
+    if config.etcd_password and not config.etcd_user:
+        raise ConfigError("[machines] etcd_password needs etcd_user")
     if config.require_secure_transport and not config.tls:
         raise ConfigError("require_secure_transport needs tls enabled")
     if config.port and (config.host, config.port) == (config.reader_host, config.reader_port):

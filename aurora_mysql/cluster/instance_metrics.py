@@ -11,6 +11,7 @@ import aurora_mysql
 from aurora_mysql.backup.source import Past
 from aurora_mysql.control import measurements
 from aurora_mysql.control.families import Family
+from aurora_mysql.control.machine_measurements import of_machines
 from aurora_mysql.control.measurements import Kept
 from aurora_mysql.control.metrics_server import MetricsServer
 from aurora_mysql.errors import StorageError
@@ -84,6 +85,13 @@ class InstanceMetrics:
             if not engine.is_writer:
                 lag_ms = instance.lag.lag_ms(time.time_ns() // 1000)
                 found += measurements.of_reader(lag_ms, instance.lag.lag_lsn(engine.visible_lsn))
+        # Without a supervisor the states would be stale.
+        if instance.supervised and (health := instance.neighbourhood.health) is not None:
+            found += of_machines(
+                machines=health["machines"],
+                etcd_available=health["etcd_available"],
+                etcd_members=health["etcd_members"],
+            )
         return [*found, *self._of_writer()]
 
     def _of_writer(self) -> Sequence[Family]:

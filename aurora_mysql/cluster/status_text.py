@@ -28,6 +28,7 @@ def machine_lines(document: Mapping[str, Any]) -> list[str]:
     for row in document["list"]:
         facts = [row["state"], *(["leaving"] if row["leaving"] else [])]
         facts += [f"keeps {' '.join(row['keeps'])}"] if row["keeps"] else []
+        facts += [f"etcd {row['etcd']}"] if row.get("etcd") else []
         facts += [f"clock {row['clock_offset_ms']:+.0f} ms"] if abs(row["clock_offset_ms"] or 0) >= _NOTABLE_MS else []
         facts += ["(this one)"] if row["name"] == document["own"] else []
         address = f"{row['address']}:{row['port']}"

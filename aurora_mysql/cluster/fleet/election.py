@@ -40,6 +40,12 @@ class View:
         """Nothing of it answers."""
         return machine != self.own and machine not in self.reports and machine not in self.unheard_s
 
+    def state_of(self, machine: str) -> str:
+        """Return the machine's state as `aurora-mysql machine list` shows it."""
+        if machine not in self.reports:
+            return "lost" if self.is_lost(machine) else "no supervisor"
+        return "ok" if machine in self.unheard_s else "no storage"
+
 
 def is_vacant(view: View) -> bool:
     """Whether there is no writer, and a new one could be had from here.

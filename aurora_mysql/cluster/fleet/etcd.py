@@ -1,14 +1,17 @@
 """Where the cluster's etcd is: the one that the configuration names, or one that its own machines run.
 
-Their own holds nothing that the machines don't know, too. So when zones change hands it is made anew, not changed.
+Their own holds nothing that the machines don't know, too. So it is replaced by a new one, not reconfigured, when
+zones change hands or a member is broken (etcd_health.py).
 """
 
 from __future__ import annotations
 
 import shutil
 import ssl
+from dataclasses import replace
 
 from aurora_mysql.cluster.config import ClusterConfig
+from aurora_mysql.cluster.etcd_urls import EtcdEndpoint, parse_etcd_urls
 from aurora_mysql.cluster.fleet.agreement import Agreement
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.roster import ZONES, Machine, Roster
@@ -30,14 +33,35 @@ def voters(roster: Roster) -> list[Machine]:
     return keepers if len(keepers) == len(ZONES) else [one for one in keepers if roster.is_majority([one.name])]
 
 
+def etcd_name(roster: Roster) -> str:
+    """Return the name of the current etcd and of its data directory. All releases must derive the same one."""
+    return f"etcd-{roster.version[0]}-{roster.moves}"
+
+
+def with_new_etcd(roster: Roster) -> Roster:
+    """Return a roster under which the voters start a new etcd. It counts a move, although no zone changes hands, so
+    that supervisors of earlier releases follow it too."""
+    return replace(roster, moves=roster.moves + 1)
+
+
+def client_endpoint(machine: Machine) -> EtcdEndpoint:
+    return EtcdEndpoint("https", machine.address, machine.etcd_ports[0])
+
+
 def agreement_of(config: ClusterConfig, site: Site, cluster_id: str) -> Agreement:
     if not config.etcd:
         nearest = sorted(voters(site.roster), key=lambda machine: machine.name != site.name)
-        return Agreement(cluster_id, [_url(machine, machine.etcd_ports[0]) for machine in nearest], site.as_client)
+        return Agreement(cluster_id, [client_endpoint(machine) for machine in nearest], site.as_client)
     tls = ssl.create_default_context(cafile=config.etcd_ca or None)
+    # The defaults depend on the Python version: from 3.13 they refuse an authority without a key usage extension.
+    tls.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
     if config.etcd_cert:
         tls.load_cert_chain(config.etcd_cert, config.etcd_key or None)
-    return Agreement(cluster_id, [url.strip() for url in config.etcd.split(",")], tls)
+    endpoints = [
+        endpoint if endpoint.user else replace(endpoint, user=config.etcd_user, password=config.etcd_password)
+        for endpoint in parse_etcd_urls(config.etcd)
+    ]
+    return Agreement(cluster_id, endpoints, tls)
 
 
 def member_command(site: Site, cluster_id: str) -> list[str] | None:
@@ -46,7 +70,7 @@ def member_command(site: Site, cluster_id: str) -> list[str] | None:
     members = voters(roster)
     if own.name not in [machine.name for machine in members]:
         return None
-    name = f"etcd-{roster.version[0]}-{roster.moves}"
+    name = etcd_name(roster)
     for_clients, for_peers = (_url(own, port) for port in own.etcd_ports)
     settings = {
         "name": own.name,
@@ -63,7 +87,7 @@ def member_command(site: Site, cluster_id: str) -> list[str] | None:
         "auto-compaction-retention": 1,
         "enable-grpc-gateway": "true",
         "logger": "zap",
-        "log-level": "error",
+        "log-level": "warn",
     }
     for side in ("", "peer-"):
         settings[f"{side}client-cert-auth"] = "true"
@@ -74,9 +98,8 @@ def member_command(site: Site, cluster_id: str) -> list[str] | None:
 
 def remove_earlier(site: Site) -> None:
     """The files of the etcds before the present one."""
-    roster = site.roster
     for path in site.directory.glob("etcd-*"):
-        if path.name != f"etcd-{roster.version[0]}-{roster.moves}":
+        if path.name != etcd_name(site.roster):
             shutil.rmtree(path)
 
 

@@ -19,8 +19,10 @@ from aurora_mysql.cluster.fleet import election, etcd
 from aurora_mysql.cluster.fleet.agreement import Agreement, NoAgreementError
 from aurora_mysql.cluster.fleet.duties import Duties
 from aurora_mysql.cluster.fleet.election import View, Writer
+from aurora_mysql.cluster.fleet.etcd_health import OK
+from aurora_mysql.cluster.fleet.etcd_monitor import EtcdMonitor
 from aurora_mysql.cluster.fleet.gateway import GATEWAY_CONTROL, Routes
-from aurora_mysql.cluster.fleet.helpers import ETCD, GATEWAY, HELPERS, STORAGE, Helper
+from aurora_mysql.cluster.fleet.helpers import ETCD, GATEWAY, STORAGE, Helper
 from aurora_mysql.cluster.fleet.peers import Peer
 from aurora_mysql.cluster.fleet.reports import Claim, Report
 from aurora_mysql.cluster.fleet.requests import FleetRequests
@@ -69,7 +71,8 @@ class Fleet:
         if self._claim_path.exists():
             self.claim = Claim(*json.loads(self._claim_path.read_text()))
         self._claimed_s, self._vacant_since_s = time.monotonic(), math.inf
-        self._helpers = {name: Helper(name, self._directory) for name in HELPERS}
+        self.etcd = EtcdMonitor(supervisor.config, self._directory, self.site, supervisor.state.cluster_id, self.view)
+        self._helpers = {name: Helper(name, self._directory) for name in (STORAGE, GATEWAY)} | {ETCD: self.etcd.helper}
         self._peer_of: dict[str, str] = {}
         self._agreement: tuple[tuple[int, int], Agreement] | None = None
         self._gateway: ControlClient | None = None
@@ -81,7 +84,11 @@ class Fleet:
         self._looked_s = self._awake_since_s = time.monotonic()
         self.steward, self.duties = Steward(supervisor, self), Duties(supervisor, self)
         self.requests = FleetRequests(supervisor, self)
-        self._tasks = asyncio.create_task(self._run(), name="fleet"), asyncio.create_task(self._watch_room())
+        self._tasks = (
+            asyncio.create_task(self._run(), name="fleet"),
+            asyncio.create_task(self._watch_room()),
+            asyncio.create_task(self.etcd.run(), name="etcd-monitor"),
+        )
 
     async def close(self, *, with_helpers: bool) -> None:
         for task in self._tasks:
@@ -102,7 +109,9 @@ class Fleet:
                 await self._keep_helpers()
                 self._keep_peers()
                 self._watch_clocks()
-                self.knows_enough()
+                # Not in the supervisor's turn, which may be waiting for a claim at the broken etcd.
+                if self.knows_enough() and self.succeeding is None:
+                    self.steward.repair_etcd()
             except (OSError, StorageError) as error:
                 self._complain("machine", logging.ERROR, "this machine can't be looked after: %s", error)
             except Exception:
@@ -123,10 +132,7 @@ class Fleet:
             await self._helpers[name].keep(
                 own_process.command(_HELPER_MODULE, name, f"--data-dir={self._directory.root}")
             )
-        supervisor = self._supervisor
-        command = None if supervisor.config.etcd else etcd.member_command(self.site, supervisor.state.cluster_id)
-        if await self._helpers[ETCD].keep(command):
-            await asyncio.to_thread(etcd.remove_earlier, self.site)
+        await self.etcd.keep_member()
 
     def _keep_peers(self) -> None:
         others = {machine.name: machine for machine in self.site.roster.machines if machine.name != self.site.name}
@@ -182,6 +188,7 @@ class Fleet:
             aurora_mysql.__version__,
             "" if writer is None else writer.beat.get("held_up", ""),
             self._has_room,
+            self.etcd.own_fault,
         )
 
     def view(self) -> View:
@@ -319,7 +326,16 @@ class Fleet:
         writer, regions = None, self.regions()
         if routes.writer is not None:
             writer = dict(zip(("machine", "id", "epoch"), routes.writer, strict=True), stream_port=self.redo_port)
-        return {"writer": writer, "instances": list(regions), "regions": regions}
+        return {"writer": writer, "instances": list(regions), "regions": regions, "health": self._health()}
+
+    def _health(self) -> dict[str, Any]:
+        """Return the states that the instances export as metrics."""
+        view, health = self.view(), self.etcd.health
+        return {
+            "machines": {machine.name: view.state_of(machine.name) == "ok" for machine in view.roster.machines},
+            "etcd_available": None if health is None else not health.error,
+            "etcd_members": {} if health is None else {name: state == OK for name, state in health.members.items()},
+        }
 
     def other_readers(self) -> dict[str, str]:
         """The machines of the readers elsewhere that could take over."""

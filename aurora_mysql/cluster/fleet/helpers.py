@@ -25,7 +25,11 @@ _END_S = 2.0
 
 
 class Helper:
-    """One of them, on the supervisor's loop; :meth:`keep` is called ten times a second."""
+    """One of them, on the supervisor's loop; :meth:`keep` is called ten times a second.
+
+    Attributes:
+        exits: how often the current command has ended by itself. The owner resets it once the process works.
+    """
 
     def __init__(self, name: str, directory: DataDir) -> None:
         self._name, self._directory = name, directory
@@ -34,6 +38,11 @@ class Helper:
         self._command: list[str] = [] if found is None else found["command"]
         self._child: subprocess.Popen[bytes] | None = None
         self._backoff, self._not_before_s, self._stopped_looks = RestartBackoff(most_s=2.0), 0.0, 0
+        self.exits = 0
+
+    @property
+    def is_running(self) -> bool:
+        return self._process is not None
 
     async def keep(self, command: Sequence[str] | None) -> bool:
         """Have `command` running, or nothing; True when it was started just now."""
@@ -42,6 +51,7 @@ class Helper:
             self._stopped_looks = self._stopped_looks + 1 if process.activity().stopped else 0
             if process.exited.is_set() or self._stopped_looks > _STOPPED_LOOKS:
                 log.warning("%s (pid %d) has ended or stands still", self._name, process.pid)
+                self.exits += 1
                 self._not_before_s = time.monotonic() + self._backoff.after(time.monotonic() - process.started_s)
             elif self._command == command:
                 return False
@@ -60,6 +70,8 @@ class Helper:
             self._child = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log_file, stderr=log_file, start_new_session=True
             )
+        if command != self._command:
+            self.exits = 0
         self._command, self._process = command, InstanceProcess.adopt(self._child.pid)
         self._directory.announce(self._name, 0, self._child.pid, command=command)
 

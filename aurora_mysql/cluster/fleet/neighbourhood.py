@@ -21,6 +21,7 @@ class Neighbourhood:
     """
     Attributes:
         regions: of all instances, by their ids.
+        health: the states of the machines and of etcd, as the supervisor last sent them; None on a single machine.
         read_port: where it answers reads that a writer on this machine hands over.
     """
 
@@ -30,6 +31,7 @@ class Neighbourhood:
         self._passed_port = 0
         self._to_writer: SocketLink | None = None
         self.regions: dict[str, str] = {}
+        self.health: dict[str, Any] | None = None
         self.read_port = 0
 
     async def assign(self, regions: dict[str, str], writers_machine: str) -> None:

@@ -28,6 +28,7 @@ class Report:
         instances: all of them, as `aurora-mysql status` shows them.
         places: where its writer has the copies. placed, held_up: see :class:`~.placement.Placement`.
         has_room: its disk has enough for a writer.
+        etcd_fault: why its etcd member does not run (see etcd_health.py); empty if it runs, or there is none.
     """
 
     version: tuple[int, int, int]
@@ -42,6 +43,7 @@ class Report:
     release: str = ""
     held_up: str = ""
     has_room: bool = True
+    etcd_fault: str = ""
 
     @property
     def readers(self) -> list[str]:

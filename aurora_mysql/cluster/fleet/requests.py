@@ -30,6 +30,7 @@ _OF_WRITER = (
     *("invite", "join", "machine_remove", "region_switch"),
 )
 _PASSED_ON_S, _LONG_S = 90.0, 3600.0
+_ETCD_WAIT_S, _ETCD_RETRY_S = 2.0, 0.2
 
 
 class FleetRequests:
@@ -101,21 +102,17 @@ class FleetRequests:
 
     async def machines(self) -> dict[str, Any]:
         """The `machines` object of `aurora-mysql status`."""
-        fleet, trouble = self._fleet, ""
-        try:
-            await asyncio.to_thread(fleet.agreement().look)
-        except NoAgreementError as error:
-            trouble = str(error)
+        fleet = self._fleet
+        health = await fleet.etcd.fresh_health()
         view, rows = fleet.view(), []
         roster = view.roster
         for machine in roster.machines:
             report, link = view.reports.get(machine.name), fleet.reach.socket_link(machine.name)
-            state = "lost" if view.is_lost(machine.name) else "no supervisor" if report is None else "ok"
-            state = "no storage" if state == "ok" and not link.answers else state
             rows.append(
                 {
                     **{key: getattr(machine, key) for key in ("name", "address", "port", "zone", "region", "leaving")},
-                    "state": state,
+                    "state": view.state_of(machine.name),
+                    "etcd": health.members.get(machine.name),
                     "keeps": [zone for zone in ZONES if roster.keeper(zone) == machine],
                     "clock_offset_ms": round(link.clock_offset_s * 1000, 1) if link.answers else None,
                     "release": "" if report is None else report.release,
@@ -129,8 +126,9 @@ class FleetRequests:
             "own": view.own,
             "region": roster.region,
             "settled": is_settled,
-            "held_up": "" if is_settled else obstacle(roster, states, holder, trouble),
-            "etcd": trouble or "ok",
+            "held_up": "" if is_settled else obstacle(roster, states, holder, health.error),
+            "etcd": health.summary,
+            "etcd_available": not health.error,
             "list": rows,
         }
 
@@ -139,10 +137,7 @@ class FleetRequests:
     async def hand_over(self, machine: str, instance: str, step_down: Callable[[], Awaitable[None]]) -> None:
         """Of the writer here, to `instance` there."""
         fleet = self._fleet
-        try:
-            await asyncio.to_thread(fleet.agreement().look)
-        except NoAgreementError as error:
-            raise ControlError(f"the writer can't move to another machine now: {error}") from None
+        await self._require_etcd()
         peer, fleet.holding = fleet.peers[machine], True
         try:
             await step_down()
@@ -151,6 +146,17 @@ class FleetRequests:
             )
         finally:
             fleet.holding = False
+
+    async def _require_etcd(self) -> None:
+        """Raise ControlError unless etcd accepts writes. Retry briefly: it may be slow, or electing a leader."""
+        deadline_s = time.monotonic() + _ETCD_WAIT_S
+        while True:
+            try:
+                return await asyncio.to_thread(self._fleet.agreement().look)
+            except NoAgreementError as error:
+                if time.monotonic() >= deadline_s:
+                    raise ControlError(f"the writer can't move to another machine now: {error}") from None
+            await asyncio.sleep(_ETCD_RETRY_S)
 
     async def _take_over(self, instance: str, after: list[Any]) -> Any:
         supervisor, fleet = self._supervisor, self._fleet

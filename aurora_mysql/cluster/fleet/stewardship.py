@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.cluster.config import MAX_READERS
 from aurora_mysql.cluster.control import ControlError
-from aurora_mysql.cluster.fleet import joining
+from aurora_mysql.cluster.fleet import election, etcd, joining
 from aurora_mysql.cluster.fleet.election import View
+from aurora_mysql.cluster.fleet.etcd_health import RebuildSchedule, rebuilds_without_writer
 from aurora_mysql.cluster.fleet.reports import Report
 from aurora_mysql.network.roster import ZONES, Roster
 
@@ -56,6 +57,7 @@ class Steward:
 
     def __init__(self, supervisor: Supervisor, fleet: Fleet) -> None:
         self._supervisor, self._fleet, self._site = supervisor, fleet, fleet.site
+        self._rebuilds = RebuildSchedule()
 
     def is_placed(self) -> bool:
         writer = self._supervisor.writer()
@@ -68,6 +70,32 @@ class Steward:
             following = next_roster(view, is_placed=self.is_placed(), writer=view.own)
             if following is not None:
                 self._make(following)
+
+    def repair_etcd(self) -> None:
+        """Order a new etcd if the current one is broken. This is called all the time, on every machine.
+
+        The writer's machine decides. If there is no writer, and electing one needs the repair, the first running voter
+        decides in the name of the next term, so that its roster overrides any that the lost writer did not spread.
+        """
+        health, now_s = self._fleet.etcd.health, time.monotonic()
+        if health is None:
+            return
+        view = self._fleet.view()
+        fault = self._rebuilds.due_fault(view, health, now_s)
+        if not fault or not self._is_known(view):
+            return
+        if self._supervisor.writer() is not None:
+            term = view.claim.term
+        elif election.is_vacant(view) and rebuilds_without_writer(view, health):
+            term = view.claim.term + 1
+        else:
+            return
+        log.warning("rebuilding etcd: %s", fault)
+        self._rebuilds.note_rebuild(now_s)
+        try:
+            self._site.save(self._site.name, etcd.with_new_etcd(view.roster).following(term))
+        except OSError as error:
+            log.error("etcd can't be rebuilt: %s", error)
 
     def _make(self, roster: Roster) -> None:
         self._site.save(self._site.name, roster.following(self._fleet.claim.term))
