@@ -73,6 +73,7 @@ class ClusterConfig:
     backup_retention_s: float = 86_400.0
     backtrack_window_s: float = 86_400.0
     redo_limit_bytes: int = 4 << 30
+    shorten_windows_when_full: bool = True
     chunk_store_url: str = ""
     chunk_store_endpoint: str = ""
     chunk_store_region: str = ""
@@ -177,6 +178,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "backup_retention_s": "backup_retention_s",
         "backtrack_window_s": "backtrack_window_s",
         "redo_limit_bytes": "redo_limit_bytes",
+        "shorten_windows_when_full": "shorten_windows_when_full",
     },
     "chunk_store": {
         "url": "chunk_store_url",

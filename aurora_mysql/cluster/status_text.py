@@ -66,6 +66,11 @@ def status_text(document: Mapping[str, Any]) -> str:
         usage = volume["usage"]
         left = f"{size_text(usage['left_bytes'])} left of {size_text(usage['max_bytes'])}"
         say(f"  size            {size_text(usage['used_bytes'])} in {_count(usage['groups'], 'group')}, {left}")
+        disk = volume.get("disk", {})  # a writer of an earlier release reports none
+        if disk.get("is_full"):
+            say("  disk            full: new rows are refused (1114)")
+        if disk.get("windows_shortened_at"):
+            say(f"  disk            was full at {disk['windows_shortened_at']}: the restore window was shortened")
         for copy in volume["copies"]:
             filled = "" if copy["filled_percent"] == 100 else f" ({copy['filled_percent']:g}% filled)"
             took = "" if copy["latency_ms"] is None else f"  {copy['latency_ms']:.1f} ms"
