@@ -557,8 +557,13 @@ ERRORS: dict[int, tuple[str, str]] = {
         "HY000",
         "Cannot create a functional index on an expression that returns a BLOB or TEXT. Please consider using CAST.",
     ),
-    3758: ("HY000", "Functional index on a column is not supported. Consider using a regular index instead."),
+    3758: ("HY000", "Expression of functional index '%s' contains a disallowed function."),
+    3762: ("HY000", "Functional index on a column is not supported. Consider using a regular index instead."),
     3763: ("HY000", "Expression of generated column '%s' contains a disallowed function: %s."),
+    3766: (
+        "HY000",
+        "Column '%s' of table '%s' has a default value expression dependency and cannot be dropped or renamed.",
+    ),
     3767: (
         "HY000",
         "Default value expression of column '%s' cannot refer to a column defined after it if that column is a "
