@@ -121,7 +121,7 @@ def item_of(name: str, e: Ex, *, merged: bool = False) -> tuple[str, OutputColum
     out = OutputColumn(name, e.t, collated=e.collated, one_case=e.one_case)
     origin = e.origin
     if origin is not None and origin.relation is not None and origin.shown is not None:
-        out.shown, out.nullable = origin.shown, origin.relation.nullable
+        out.shown, out.nullable = origin.shown, origin.relation.nullable or not origin.shown.flags & NOT_NULL
     if origin is not None and origin.relation is not None and origin.column is not None:
         out.column, out.table, out.alias = origin.column, origin.relation.table, origin.relation.alias
         out.nullable = origin.relation.nullable or origin.column.nullable
