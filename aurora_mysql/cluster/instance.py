@@ -531,10 +531,12 @@ class Instance:
         reader_endpoint: bool,
         instances: list[str],
         regions: dict[str, str] | None = None,
+        health: dict[str, Any] | None = None,
         **of_later_releases: Any,
     ) -> bool:
-        """Where to listen and whom to follow. `regions`: of the instances of all machines, if there are several."""
-        self.members = instances
+        """Where to listen and whom to follow. `regions`: of the instances of all machines, if there are several.
+        `health`: the states of those machines and of etcd, for the metrics."""
+        self.members, self.neighbourhood.health = instances, health
         if regions is not None:
             await self.neighbourhood.assign(regions, "" if writer is None else writer.get("machine", ""))
         self._assigned_endpoints = {"cluster": cluster_endpoint, "reader": reader_endpoint}

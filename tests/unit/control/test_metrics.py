@@ -16,6 +16,7 @@ from prometheus_client.parser import text_string_to_metric_families as parse_tex
 from aurora_mysql.control import measurements
 from aurora_mysql.control.exposition import exposition
 from aurora_mysql.control.families import Family, counter, gauge
+from aurora_mysql.control.machine_measurements import of_machines
 from aurora_mysql.control.measurements import Kept
 from aurora_mysql.control.metrics_server import MetricsServer
 from aurora_mysql.sql.instance_services import StatusCounters
@@ -64,6 +65,7 @@ async def everything(path: Path) -> list[Family]:
             *measurements.of_reader(2.5, 3),
             *measurements.of_followers([1, 2]),
             *of_volume(),
+            *of_machines(machines={"a": True}, etcd_available=True, etcd_members={"a": False}),
             *measurements.of_past(Kept(100.0, 10, 2, 80, 190.0), vdl=90, window_s=3600, now_s=200.0),
         ]
     finally:
