@@ -69,8 +69,8 @@ class Opening:
         self._root, self._initial, self._cluster_id = root, initial, cluster_id
         self._disk, self._runtime, self._reach = disk, runtime, reach
         self._refused: dict[CopyLayout, VolumeFormatError] = {}
-        #: Where the volume was made, and no copy is expected any more.
-        self._replaced: set[CopyLayout] = set()
+        #: Why copies could not be opened. Only the membership tells which of them still count.
+        self._failures: dict[CopyLayout, Exception] = {}
 
     def run(self, hints: Iterable[CopyLayout], min_epoch: int) -> Recovered:
         """Fence earlier writers and recover, with an epoch of at least `min_epoch`.
@@ -80,7 +80,6 @@ class Opening:
             FencedError: another writer opened at the same time and won.
         """
         hinted = [place.under(self._root) for place in hints]
-        self._replaced = set(self._initial.places(self._root)) - set(hinted) if hinted else set()
         start = list(dict.fromkeys([*self._initial.places(self._root), *hinted]))
         found = self._everywhere(start, _look)
         places = self._named_by(found.values())
@@ -115,6 +114,8 @@ class Opening:
         of a copy that counts, another cluster's or a newer format is an error."""
         places = list(self._newest(answers).places(self._root))
         for place in places:
+            if (failure := self._failures.pop(place, None)) is not None:
+                log.warning("copy %d can't be opened: %s", place.id, failure)
             if place in self._refused:
                 raise self._refused[place]
         return places
@@ -146,8 +147,7 @@ class Opening:
         except FencedError:
             raise
         except (StorageError, OSError) as error:
-            level = logging.DEBUG if copy.layout in self._replaced else logging.WARNING
-            log.log(level, "copy %d can't be opened: %s", copy.id, error)
+            self._failures[copy.layout] = error
         return None
 
     def _ask(self, work: Callable[[Copy], T | None], asked: Sequence[Copy], enough: int) -> list[T]:
