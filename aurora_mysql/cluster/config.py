@@ -18,6 +18,9 @@ from aurora_mysql.network.roster import PORTS
 from aurora_mysql.storage.medium import ChunkMedium
 
 MAX_READERS = 15
+_MIN_MACHINE_TIMEOUT_S, _MAX_MACHINE_TIMEOUT_S = 1.0, 60.0
+#: A writer's lease is this share of the machine timeout, so that it has ended when another machine takes over.
+_LEASE_SHARE = 0.6
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +98,7 @@ class ClusterConfig:
     stall_timeout_s: float = 10.0
     busy_timeout_s: float = 120.0
     drain_timeout_s: float = 5.0
+    machine_timeout_s: float = 0.0
     metrics: bool = True
     metrics_host: str = "127.0.0.1"
     metrics_port: int = 0
@@ -116,6 +120,17 @@ class ClusterConfig:
         return ChunkMedium(
             self.chunk_store_url, self.chunk_store_endpoint, self.chunk_store_region, self.chunk_store_allow_http
         )
+
+    @property
+    def machine_silence_s(self) -> float:
+        """How long another machine, or its writer, may be silent before it counts as failed."""
+        derived_s = min(max(2 * self.hang_timeout_s, _MIN_MACHINE_TIMEOUT_S), _MAX_MACHINE_TIMEOUT_S)
+        return self.machine_timeout_s or derived_s
+
+    @property
+    def lease_s(self) -> float:
+        """How long a writer among several machines may answer clients after the copies last confirmed it."""
+        return _LEASE_SHARE * self.machine_silence_s
 
     def to_json(self) -> dict[str, Any]:
         """Everything an instance needs; the passwords of the administrator and of etcd stay out."""
@@ -208,6 +223,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "stall_timeout_s": "stall_timeout_s",
         "busy_timeout_s": "busy_timeout_s",
         "drain_timeout_s": "drain_timeout_s",
+        "machine_timeout_s": "machine_timeout_s",
     },
     "metrics": {"enabled": "metrics", "host": "metrics_host", "port": "metrics_port"},
     "machines": {
@@ -376,6 +392,11 @@ def check(config: ClusterConfig) -> None:
         value = getattr(config, name)
         if not low <= value <= high:
             raise ConfigError(f"{name} is {value}; it must be between {low:g} and {high:g}")
+    if config.machine_timeout_s and not _MIN_MACHINE_TIMEOUT_S <= config.machine_timeout_s <= _MAX_MACHINE_TIMEOUT_S:
+        raise ConfigError(
+            f"machine_timeout_s is {config.machine_timeout_s}; it must be 0, or between {_MIN_MACHINE_TIMEOUT_S:g} and"
+            f" {_MAX_MACHINE_TIMEOUT_S:g}"
+        )
     for name in ("host", "reader_host", "instance_host", "metrics_host"):
         _check_address(name, getattr(config, name))
     if config.log_level not in ("DEBUG", "INFO", "WARNING", "ERROR"):

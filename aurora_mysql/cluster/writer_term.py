@@ -42,8 +42,8 @@ log = logging.getLogger(__name__)
 _LOOK_S = 0.25
 #: Between two steps that bring copies to their machines, and after one that failed.
 _PLACE_S, _HELD_UP_S = 0.1, 1.0
-#: For the machines to attest a new writer.
-_TENURE_S = 3.0
+#: The machines have this many machine timeouts to attest a new writer.
+_ATTEST_TIMEOUTS, _MAX_ATTEST_S = 3, 15.0
 
 
 class WriterTerm:
@@ -86,8 +86,9 @@ class WriterTerm:
 
         async def outlast_earlier(volume: Volume) -> None:
             nonlocal tenure
-            tenure = Tenure(volume, instance.reach, THREADS)
-            if not await asyncio.to_thread(tenure.outlast_earlier, _TENURE_S):
+            timeout_s = min(_ATTEST_TIMEOUTS * instance.config.machine_silence_s, _MAX_ATTEST_S)
+            tenure = Tenure(volume, instance.reach, THREADS, instance.config.lease_s)
+            if not await asyncio.to_thread(tenure.outlast_earlier, timeout_s):
                 raise QuorumLostError("the storage services of too few machines answer")
 
         try:
@@ -133,7 +134,8 @@ class WriterTerm:
         """The cluster has several machines, or may get them from now on."""
         if self._placing is None:
             self.stream.tells_progress = True
-            self._begun_tenure = self._begun_tenure or Tenure(self.volume, self._instance.reach, THREADS)
+            reach, lease_s = self._instance.reach, self._instance.config.lease_s
+            self._begun_tenure = self._begun_tenure or Tenure(self.volume, reach, THREADS, lease_s)
             self._placing = asyncio.create_task(self._place(self._begun_tenure), name="placement")
 
     async def _place(self, tenure: Tenure) -> None:

@@ -17,7 +17,7 @@ from aurora_mysql.storage.remote.copy import RemoteCopy
 from aurora_mysql.storage.remote.custody import SharedCustody
 from aurora_mysql.storage.remote.keyrings import SharedKeyrings
 from aurora_mysql.storage.remote.place import RemotePlace
-from aurora_mysql.storage.remote.sockets import SocketLink
+from aurora_mysql.storage.remote.sockets import SILENCE_S, SocketLink
 from aurora_mysql.storage.remote.wire import Link
 
 Copy = LocalCopy | RemoteCopy
@@ -30,8 +30,16 @@ class Reach:
     def __init__(self, root: Path) -> None:
         self._root = root
         self.site = Site(root)
+        self._silence_s = SILENCE_S
         self._lock = threading.Lock()
         self._links: dict[str, SocketLink] = {}
+
+    def set_silence(self, silence_s: float) -> None:
+        """Set how long another machine may take to answer before it counts as failed."""
+        with self._lock:
+            self._silence_s = silence_s
+            for link in self._links.values():
+                link.silence_s = silence_s
 
     def copy(self, place: CopyLayout, cluster_id: str | None, disk: Disk) -> Copy:
         if self.is_here(place):
@@ -59,7 +67,7 @@ class Reach:
     def socket_link(self, machine: str) -> SocketLink:
         with self._lock:
             if machine not in self._links:
-                self._links[machine] = SocketLink(self.site, machine)
+                self._links[machine] = SocketLink(self.site, machine, self._silence_s)
             return self._links[machine]
 
     def place(self, volume_dir: Path, zone: str) -> Place:

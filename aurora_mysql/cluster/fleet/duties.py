@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import time
 from collections.abc import Awaitable, Callable
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 _RETRY_S = 1.0
+_HAND_OVER_S = 10.0
 
 
 class Duties:
@@ -49,6 +51,23 @@ class Duties:
                 except ControlError as error:
                     log.info("the writer is to leave this machine, and stays for now: %s", error)
                     self._retry_s = time.monotonic() + _RETRY_S
+
+    async def hand_over_before_stop(self, fail_over: Callable[[str | None], Awaitable[Any]]) -> None:
+        """Move the writer to another machine, so that the others need not wait for a timeout to notice the stop."""
+        writer, target = self._supervisor.writer(), election.successor_for_stop(self._fleet.view())
+        if writer is None or writer.process is None or target is None:
+            return
+        process, config = writer.process, self._supervisor.config
+        try:
+            # The target's machine may be stopping too, and then never answers.
+            async with asyncio.timeout(config.drain_timeout_s + config.machine_silence_s + _HAND_OVER_S):
+                await fail_over(target)
+            log.info("the writer has moved to %s before the stop", target)
+        except (ControlError, TimeoutError) as error:
+            log.warning("stopping without a handover to %s: %s", target, str(error) or "no answer in time")
+        if writer.steps_down:
+            with contextlib.suppress(TimeoutError):  # the stop that follows ends it
+                await asyncio.wait_for(process.exited.wait(), _HAND_OVER_S)
 
     async def go_on_with(self, roster: Roster, source: str = "", lsn: int = 0) -> None:
         """Begin anew under a roster of another volume; this machine has it, if it is made of the instance `source`."""

@@ -7,13 +7,14 @@ that answer reads. A wrong one costs a failover.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from aurora_mysql.cluster.failover import choose_writer
 from aurora_mysql.cluster.fleet.reports import Claim, Report
 from aurora_mysql.network.roster import Roster
 
-#: A supervisor that has told nothing for so long is silent, and so is a writer that the copies haven't heard.
+#: A supervisor that has told nothing for so long is silent, and so is a writer that the copies haven't heard. This is
+#: the default of `View.silence_s`.
 SILENCE_S = 1.0
 #: How long the others leave it to the machine with the best candidate.
 DEFERENCE_S = 1.0
@@ -27,6 +28,7 @@ class View:
         reports: of the supervisors that are not silent, its own among them.
         unheard_s: for each machine whose storage service answers, how long it has heard no writer.
         claim: the newest, known for `claim_age_s`.
+        silence_s: this machine's `[failover] machine_timeout_s`.
     """
 
     own: str
@@ -35,6 +37,7 @@ class View:
     unheard_s: Mapping[str, float]
     claim: Claim
     claim_age_s: float
+    silence_s: float = SILENCE_S
 
     def is_lost(self, machine: str) -> bool:
         """Nothing of it answers."""
@@ -56,8 +59,8 @@ def is_vacant(view: View) -> bool:
     holder = view.reports.get(view.claim.machine)
     if holder is not None and holder.claim >= view.claim:
         return not holder.holds and view.roster.is_majority(view.unheard_s)
-    quiet = [machine for machine, unheard_s in view.unheard_s.items() if unheard_s >= SILENCE_S]
-    return view.claim_age_s >= SILENCE_S and view.roster.is_majority(quiet)
+    quiet = [machine for machine, unheard_s in view.unheard_s.items() if unheard_s >= view.silence_s]
+    return view.claim_age_s >= view.silence_s and view.roster.is_majority(quiet)
 
 
 def best_candidate(view: View) -> tuple[str, str] | None:
@@ -67,6 +70,15 @@ def best_candidate(view: View) -> tuple[str, str] | None:
     machines = {one: name for name in home for one in view.reports[name].candidates}
     best = choose_writer(list(machines))
     return next(((name, best) for one, name in machines.items() if one.id == best), None)
+
+
+def successor_for_stop(view: View) -> str | None:
+    """Return the instance on another machine that takes the writer's role when this machine stops. None if there is
+    none, or if the other machines have no write quorum without this one."""
+    if not view.roster.is_majority(view.unheard_s.keys() - {view.own}):
+        return None
+    best = best_candidate(replace(view, reports={name: one for name, one in view.reports.items() if name != view.own}))
+    return None if best is None else best[1]
 
 
 def has_room_elsewhere(view: View) -> bool:

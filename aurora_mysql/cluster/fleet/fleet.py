@@ -61,6 +61,8 @@ class Fleet:
         self._supervisor, self._directory = supervisor, supervisor.directory
         self.reach = reach_of(self._directory.root)
         self.site = self.reach.site
+        self._silence_s = supervisor.config.machine_silence_s
+        self.reach.set_silence(self._silence_s)
         self.peers: dict[str, Peer] = {}
         self.writer: Writer | None = None
         self.holding = False
@@ -140,7 +142,7 @@ class Fleet:
             if name not in others or others[name].certificate != self._peer_of[name]:
                 self.peers.pop(name).close()
         for name in others.keys() - self.peers.keys():
-            self.peers[name] = Peer(self.site, others[name], self._directory.token(), self._heard)
+            self.peers[name] = Peer(self.site, others[name], self._directory.token(), self._heard, self._silence_s)
             self._peer_of[name] = others[name].certificate
 
     def _watch_clocks(self) -> None:
@@ -163,12 +165,12 @@ class Fleet:
     def knows_enough(self) -> bool:
         """Whether silence means something. After its start, or a pause, this process has heard of nobody yet."""
         now_s = time.monotonic()
-        if now_s - self._looked_s > election.SILENCE_S:
+        if now_s - self._looked_s > self._silence_s:
             self._awake_since_s = now_s
         self._looked_s = now_s
         others = len(self.site.roster.machines) - 1
         heard = sum(peer.report is not None for peer in self.peers.values())
-        return heard == others or now_s - self._awake_since_s > election.SILENCE_S
+        return heard == others or now_s - self._awake_since_s > self._silence_s
 
     def report(self) -> Report:
         supervisor = self._supervisor
@@ -199,7 +201,8 @@ class Fleet:
         links = {machine.name: self.reach.socket_link(machine.name) for machine in roster.machines}
         unheard_s = {name: link.unheard_s for name, link in links.items() if link.answers}
         reports[self.site.name] = self.report()
-        return View(self.site.name, roster, reports, unheard_s, self.claim, time.monotonic() - self._claimed_s)
+        claim_age_s = time.monotonic() - self._claimed_s
+        return View(self.site.name, roster, reports, unheard_s, self.claim, claim_age_s, self._silence_s)
 
     def _heard(self, roster: Roster | None) -> None:
         own = self.site.roster

@@ -6,6 +6,7 @@ import argparse
 import json
 import logging
 import sys
+from functools import partial
 from pathlib import Path
 
 import uvloop
@@ -22,6 +23,7 @@ from aurora_mysql.network.site import Site
 from aurora_mysql.private_files import keep_files_private
 from aurora_mysql.storage.disk import LOCAL_DISK
 from aurora_mysql.storage.remote.copy_service import CopyService
+from aurora_mysql.storage.remote.lease_record import LeaseRecord
 from aurora_mysql.storage.remote.service import StorageConversation
 from aurora_mysql.storage.remote.sockets import LineServer
 from aurora_mysql.storage.runtime import THREADS
@@ -48,8 +50,9 @@ def main() -> int:
             uvloop.run(Gateway(directory, config, site).run())
         else:
             sys.setswitchinterval(_SWITCH_INTERVAL_S)
-            copies = CopyService(directory.root, LOCAL_DISK, THREADS)
-            LineServer(site, lambda: StorageConversation(directory.root, copies), copies.unheard_s).serve()
+            copies = CopyService(directory.root, LOCAL_DISK, THREADS, LeaseRecord(site.directory / "lease"))
+            converse = partial(StorageConversation, directory.root, copies)
+            LineServer(site, converse, copies.unheard_s, config.machine_silence_s).serve()
     except (AuroraError, OSError) as error:
         log.error("%s", error)
         return 1

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from typing import Any
 
 from aurora_mysql.cluster.control import ControlClient, ControlError
-from aurora_mysql.cluster.fleet.election import SILENCE_S
 from aurora_mysql.cluster.fleet.reports import Report
 from aurora_mysql.cluster.fleet.tunnels import RefusedError, open_tunnel
 from aurora_mysql.network.roster import Machine, Roster
@@ -26,12 +25,16 @@ class Peer:
 
     Args:
         on_news: called after each report, and with every roster that it sends.
+        silence_s: how long it may take to answer.
 
     Attributes:
         last: the newest report, however old. trouble: why it doesn't answer.
     """
 
-    def __init__(self, site: Site, machine: Machine, token: str, on_news: Callable[[Roster | None], None]) -> None:
+    def __init__(
+        self, site: Site, machine: Machine, token: str, on_news: Callable[[Roster | None], None], silence_s: float
+    ) -> None:
+        self._silence_s = silence_s
         self._site, self._machine, self._token, self._on_news = site, machine, token, on_news
         self._control: ControlClient | None = None
         self._heard_s = -math.inf
@@ -42,7 +45,7 @@ class Peer:
     @property
     def report(self) -> Report | None:
         """None while it is silent."""
-        return self.last if time.monotonic() - self._heard_s < SILENCE_S else None
+        return self.last if time.monotonic() - self._heard_s < self._silence_s else None
 
     async def call(self, op: str, timeout_s: float = 10.0, **args: Any) -> Any:
         """Raises ControlError; also, at once, when it falls silent."""
@@ -74,7 +77,7 @@ class Peer:
         try:
             while True:
                 asked_s = time.monotonic()
-                answer = await control.call("report", timeout_s=SILENCE_S, version=self._site.roster.version)
+                answer = await control.call("report", timeout_s=self._silence_s, version=self._site.roster.version)
                 if self.trouble:
                     log.info("%s answers", self._machine.name)
                 self.last, self._heard_s, self.trouble = Report.from_json(answer), asked_s, ""

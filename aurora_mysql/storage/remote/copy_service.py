@@ -18,10 +18,9 @@ from aurora_mysql.storage.disk import Disk
 from aurora_mysql.storage.history import EpochHistory
 from aurora_mysql.storage.layout import CopyLayout, file_in
 from aurora_mysql.storage.remote.copy_end import CopyEnd
+from aurora_mysql.storage.remote.lease_record import LEASE_S, MAX_LEASE_S, LeaseRecord
 from aurora_mysql.storage.runtime import Runtime
 
-#: For so long after a writer was told that a copy obeys it, no later one answers a client (see tenure.py).
-LEASE_S = 0.6
 #: Of one answer to `read`, and steps of one to `scrub`.
 _PAGE_BYTES, _SCRUB_STEPS = 4 << 20, 64
 #: Clients of a copy whose generation is remembered: those that have lately been in doubt.
@@ -75,15 +74,15 @@ class _Served:
 
 
 class CopyService:
-    """For any thread. Methods raise what copies raise."""
+    """For any thread. Methods raise what copies raise. Without a `record` every lease lasts LEASE_S."""
 
-    def __init__(self, root: Path, disk: Disk, runtime: Runtime) -> None:
-        self._root, self._disk, self._runtime = root, disk, runtime
+    def __init__(self, root: Path, disk: Disk, runtime: Runtime, record: LeaseRecord | None = None) -> None:
+        self._root, self._disk, self._runtime, self._record = root, disk, runtime, record
         self._lock = runtime.lock()
         self._served: dict[str, _Served] = {}
         self._leasing = runtime.lock()
         #: When each writer's lease ends. What was given before this process began is not known.
-        self._leases: dict[Fence | None, float] = {None: runtime.now_s() + LEASE_S}
+        self._leases: dict[Fence | None, float] = {None: runtime.now_s() + (record.length_s if record else LEASE_S)}
         self._heard_s = runtime.now_s()
 
     def serve(
@@ -122,8 +121,14 @@ class CopyService:
 
     def attest(self, fence: Fence, copies: Sequence[tuple[int, str]]) -> tuple[list[int], float, int]:
         """Which of `copies` (id, path) obey `fence`, for how many seconds an earlier writer may still rely on this
-        machine, and the highest epoch that one of them is promised to."""
-        obeying, highest = [], 0
+        machine, and the highest epoch that one of them is promised to. The lease lasts LEASE_S."""
+        return self.lease(fence, copies, LEASE_S)[:3]
+
+    def lease(
+        self, fence: Fence, copies: Sequence[tuple[int, str]], wanted_s: float
+    ) -> tuple[list[int], float, int, float]:
+        """Do what :meth:`attest` does for a lease of `wanted_s`, and also return the length that is granted."""
+        obeying, highest, granted_s = [], 0, 0.0
         with self._leasing:  # a later writer that finds its own fence finds every lease that was given before
             for number, where in copies:
                 try:
@@ -136,9 +141,20 @@ class CopyService:
             now_s = self._runtime.now_s()
             self._leases = {holder: end_s for holder, end_s in self._leases.items() if end_s > now_s}
             if obeying:
-                self._leases[fence], self._heard_s = now_s + LEASE_S, now_s
+                granted_s = self._grant(min(max(wanted_s, LEASE_S), MAX_LEASE_S), now_s)
+                self._leases[fence], self._heard_s = max(self._leases.get(fence, now_s), now_s + granted_s), now_s
             others_s = max((end_s for holder, end_s in self._leases.items() if holder != fence), default=-math.inf)
-        return obeying, max(0.0, others_s - now_s), highest
+        return obeying, max(0.0, others_s - now_s), highest, granted_s
+
+    def _grant(self, wanted_s: float, now_s: float) -> float:
+        """Return how much of `wanted_s` a restarted service would honour. The record shrinks only once it still covers
+        every running lease."""
+        record = self._record
+        if record is None:
+            return LEASE_S
+        if wanted_s != record.length_s and all(end_s <= now_s + wanted_s for end_s in self._leases.values()):
+            record.store(wanted_s)
+        return min(wanted_s, record.length_s)
 
     def resign(self, fence: Fence) -> None:
         """That writer answers nobody any more."""

@@ -55,6 +55,7 @@ class StorageConversation:
         custody = self._custody
         verbs: dict[str, Callable[..., Any]] = {
             "attest": self._copies.attest,
+            "lease": self._copies.lease,
             "resign": self._copies.resign,
             "place": self._place,
             "lock": self._lock,

@@ -25,7 +25,7 @@ from aurora_mysql.threads import NoThreadError, start_thread
 
 log = logging.getLogger(__name__)
 
-#: A machine that takes longer to tell its news is taken for silent.
+#: A machine that takes longer to tell its news is taken for silent, unless the configuration allows more.
 SILENCE_S = 1.0
 #: For a disk to answer. A machine that is gone is noticed sooner, by its silence.
 PATIENCE_S = 60.0
@@ -139,10 +139,11 @@ class SocketLink:
 
     Attributes:
         clock_offset_s: how far its clock is ahead of ours, give or take `clock_doubt_s`.
+        silence_s: how long it may take to answer.
     """
 
-    def __init__(self, site: Site, name: str) -> None:
-        self._site, self._name = site, name
+    def __init__(self, site: Site, name: str, silence_s: float = SILENCE_S) -> None:
+        self._site, self._name, self.silence_s = site, name, silence_s
         self._lock = threading.Lock()
         self._open: set[SocketLine] = set()
         self._idle: list[SocketLine] = []
@@ -153,7 +154,7 @@ class SocketLink:
 
     @property
     def answers(self) -> bool:
-        return not self._silence and time.monotonic() - self._answered_s < SILENCE_S
+        return not self._silence and time.monotonic() - self._answered_s < self.silence_s
 
     @property
     def unheard_s(self) -> float:
@@ -185,7 +186,7 @@ class SocketLink:
         if machine is None:
             raise UnreachableError(f"{self._name} is no machine of the cluster any more")
         try:
-            with socket.create_connection((machine.address, machine.storage_port), SILENCE_S) as plain:
+            with socket.create_connection((machine.address, machine.storage_port), self.silence_s) as plain:
                 tune(plain)
                 connection = self._site.as_client.wrap_socket(plain)
         except OSError as error:
@@ -194,7 +195,7 @@ class SocketLink:
         if fingerprint(connection.getpeercert(True)) != machine.certificate:
             line.close()
             raise UnreachableError(f"who answers at {machine.address} is not {self._name}")
-        if not set(line.exchange(bytes(PROTOCOL_VERSIONS), SILENCE_S)) & set(PROTOCOL_VERSIONS):
+        if not set(line.exchange(bytes(PROTOCOL_VERSIONS), self.silence_s)) & set(PROTOCOL_VERSIONS):
             line.close()
             raise UnreachableError(f"{self._name} runs a release that is too far from this one")
         with self._lock:
@@ -218,7 +219,7 @@ class SocketLink:
 
     def _hear_news(self, line: SocketLine) -> None:
         began_s = time.monotonic()
-        clock_s, unheard_s = _NEWS.unpack(line.exchange(b"", SILENCE_S))
+        clock_s, unheard_s = _NEWS.unpack(line.exchange(b"", self.silence_s))
         now_s = time.monotonic()
         doubt_s = (now_s - began_s) / 2
         offset_s = clock_s + doubt_s - time.time()
@@ -253,8 +254,14 @@ class LineServer:
         OSError: the machine's address can't be had.
     """
 
-    def __init__(self, site: Site, converse: Callable[[], Conversation], unheard_s: Callable[[], float]) -> None:
-        self._site, self._converse, self._unheard_s = site, converse, unheard_s
+    def __init__(
+        self,
+        site: Site,
+        converse: Callable[[], Conversation],
+        unheard_s: Callable[[], float],
+        silence_s: float = SILENCE_S,
+    ) -> None:
+        self._site, self._converse, self._unheard_s, self._silence_s = site, converse, unheard_s, silence_s
         own = site.own
         family = socket.AF_INET6 if ":" in own.address else socket.AF_INET
         self._listener = socket.create_server((own.address, own.storage_port), family=family)
@@ -295,7 +302,7 @@ class LineServer:
     def _run(self, connection: ssl.SSLSocket) -> None:
         line, conversation = SocketLine(connection, "", None), self._converse()
         try:
-            connection.settimeout(5 * SILENCE_S)
+            connection.settimeout(5 * self._silence_s)
             connection.do_handshake()
             certificate = fingerprint(connection.getpeercert(True))
             if self._site.roster.knows(certificate) is None:

@@ -4,6 +4,9 @@ The writer asks the machines of its copies all the time whether these obey it. E
 the question. It answers clients only while it has leases of a write quorum. A later writer needs such a quorum, too,
 which meets ours on some machine; it is told there how long our lease lasts, and waits that long before it begins.
 Clocks need not agree, only run at about the same pace.
+
+The writer chooses the length of its leases, but relies only on the length that each machine grants, and that machine
+tells a later writer what is left of it. So machines may differ in their settings and releases.
 """
 
 from __future__ import annotations
@@ -15,9 +18,10 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from aurora_mysql.errors import StorageError
+from aurora_mysql.storage.binary import Fence
 from aurora_mysql.storage.membership import Membership
-from aurora_mysql.storage.remote.copy_service import LEASE_S
-from aurora_mysql.storage.remote.wire import ask, request, result_of
+from aurora_mysql.storage.remote.lease_record import LEASE_S
+from aurora_mysql.storage.remote.wire import Link, ask, request, result_of
 from aurora_mysql.storage.runtime import Runtime
 
 if TYPE_CHECKING:
@@ -29,8 +33,23 @@ log = logging.getLogger(__name__)
 _ASK_EVERY_S = 0.1
 #: The share of a lease that is relied on: another machine's clock may run faster.
 _RELIED_ON = 0.9
-#: An answer that comes later is worth nothing.
-_PATIENCE_S = 2 * LEASE_S
+
+
+def request_lease(
+    link: Link, fence: Fence, copies: list[tuple[int, str]], wanted_s: float
+) -> tuple[tuple[int, ...], float, int, float]:
+    """Return the answer of `CopyService.lease` on one machine. Raises OSError or StorageError."""
+    timeout_s = 2 * wanted_s  # a later answer is worth nothing
+    if wanted_s != LEASE_S:
+        try:
+            obeying, earlier_s, epoch, granted_s = result_of(
+                link.exchange(request("lease", fence, copies, wanted_s), timeout_s)
+            )
+            return obeying, earlier_s, epoch, granted_s
+        except StorageError as error:
+            log.debug("asking for the default lease, which an earlier release grants too: %s", error)
+    obeying, earlier_s, epoch = result_of(link.exchange(request("attest", fence, copies), timeout_s))
+    return obeying, earlier_s, epoch, LEASE_S
 
 
 def quorum_until_s(membership: Membership, leases: Mapping[int, float]) -> float:
@@ -48,8 +67,8 @@ class Tenure:
         until_s: no later writer answers anybody before.
     """
 
-    def __init__(self, volume: Volume, reach: Reach, runtime: Runtime) -> None:
-        self._volume, self._reach, self._runtime = volume, reach, runtime
+    def __init__(self, volume: Volume, reach: Reach, runtime: Runtime, lease_s: float = LEASE_S) -> None:
+        self._volume, self._reach, self._runtime, self._lease_s = volume, reach, runtime, lease_s
         self._lock, self._renewed = runtime.lock(), runtime.bell()
         self._leases: dict[int, float] = {}
         self._asking: set[str] = set()
@@ -101,7 +120,7 @@ class Tenure:
         while not self._ended and (copies := self._copies().get(machine)):
             asked_s = self._runtime.now_s()
             try:
-                self._told(machine, asked_s, *result_of(link.exchange(request("attest", fence, copies), _PATIENCE_S)))
+                self._told(machine, asked_s, *request_lease(link, fence, copies, self._lease_s))
             except (OSError, StorageError) as error:
                 log.debug("%s gives no lease: %s", machine, error)
             self._ending.wait(_ASK_EVERY_S)
@@ -116,7 +135,13 @@ class Tenure:
                 log.debug("the lease at %s ends by itself: %s", machine, error)
 
     def _told(
-        self, machine: str, asked_s: float, obeying: tuple[int, ...], earlier_s: float, highest_epoch: int
+        self,
+        machine: str,
+        asked_s: float,
+        obeying: tuple[int, ...],
+        earlier_s: float,
+        highest_epoch: int,
+        granted_s: float,
     ) -> None:
         if highest_epoch > self._volume.epoch:
             self.end()
@@ -125,7 +150,7 @@ class Tenure:
             if self._ended:
                 return
             self._earlier_until_s = {**self._earlier_until_s, machine: self._runtime.now_s() + earlier_s / _RELIED_ON}
-            self._leases.update(dict.fromkeys(obeying, asked_s + LEASE_S * _RELIED_ON))
+            self._leases.update(dict.fromkeys(obeying, asked_s + granted_s * _RELIED_ON))
             self.until_s = max(self.until_s, quorum_until_s(self._volume.membership, self._leases))
         if self._is_waited_for:
             self._renewed.ring()
