@@ -1,20 +1,46 @@
-# Alert rules for Prometheus, over the metrics that every instance serves (docs/reference.md).
+# Alert rules for Prometheus, over the metrics that every instance serves (docs/metrics.md).
+# Clusters are told apart by their `[cluster] name` and their scrape job: give each its own name, or its own job.
 groups:
   - name: aurora-mysql
     rules:
-      - alert: NoWriter
-        expr: absent(aurora_mysql_writer == 1) or max(aurora_mysql_volume_writable) == 0
+      - alert: NoWriter # also for a day after a cluster's last instance has vanished
+        expr: |
+          max by (job, cluster) (max_over_time(aurora_mysql_instance_info[1d]))
+          unless on (job, cluster)
+          (aurora_mysql_instance_info and on (job, instance) aurora_mysql_volume_writable == 1)
+          or absent(aurora_mysql_instance_info)
         for: 30s
-      - alert: NobodyFailsOver # start the supervisor again: it takes over the instances
-        expr: max(aurora_mysql_supervised) == 0
+      - alert: NobodyFailsOver # start the supervisor on this instance's machine again: it takes over the instances
+        expr: aurora_mysql_instance_info and on (job, instance) aurora_mysql_supervised == 0
         for: 1m
+      - alert: MachineDown # its supervisor or its storage service does not answer
+        expr: |
+          min by (job, cluster, machine) (
+            aurora_mysql_machine_up * on (job, instance) group_left (cluster) aurora_mysql_instance_info
+          ) == 0
+        for: 2m
+      - alert: EtcdUnavailable # the writer can't move to another machine; `aurora-mysql machine list` says why
+        expr: |
+          min by (job, cluster) (
+            aurora_mysql_etcd_available * on (job, instance) group_left (cluster) aurora_mysql_instance_info
+          ) == 0
+        for: 1m
+      - alert: EtcdMemberDown # the automatic rebuild has not helped; if another machine fails, there is no failover
+        expr: |
+          min by (job, cluster, machine) (
+            aurora_mysql_etcd_member_up * on (job, instance) group_left (cluster) aurora_mysql_instance_info
+          ) == 0
+        for: 5m
       - alert: CopiesMissing # two more, and commits wait
-        expr: count(aurora_mysql_copy_state{state="ok"} == 1) < 6
+        expr: |
+          sum by (job, cluster) (
+            aurora_mysql_copy_state{state="ok"} * on (job, instance) group_left (cluster) aurora_mysql_instance_info
+          ) < 6
         for: 15m
       - alert: DiskOfACopyNearlyFull
         expr: aurora_mysql_copy_free_bytes < 10e9
       - alert: TableCrashed # error 1194: see docs/troubleshooting.md
-        expr: max(aurora_mysql_crashed_tables) > 0
+        expr: max by (job, cluster) (aurora_mysql_instance_info and on (job, instance) aurora_mysql_crashed_tables > 0)
       - alert: ReplicaLag
         expr: aurora_mysql_replica_lag_seconds > 1
         for: 1m
