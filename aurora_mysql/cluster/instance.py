@@ -71,8 +71,6 @@ log = logging.getLogger(__name__)
 _DISKS_PATIENCE_S = 0.2
 #: Nobody is taken for hung, and replaced, in so short a time.
 _AWAKE_S = 0.2
-#: How long a writer whose proof has ended waits for a new one.
-_TENURE_PATIENCE_S = 1.0
 _EXIT_FENCED = 3
 _EXIT_FAILED = 4
 
@@ -95,6 +93,7 @@ class Instance:
         self.spec = found
         self.members: list[str] = [spec.id for spec in self.state.members]
         self.reach = reach_of(directory.root)
+        self.reach.set_silence(config.machine_silence_s)
         self.neighbourhood = Neighbourhood(self)
         self.cpu = CpuMeter()
         self.lag = LagMeter()
@@ -257,7 +256,7 @@ class Instance:
         now_s, tenure = time.monotonic(), None if self.term is None else self.term.tenure
         if tenure is not None:
             # The loop stands still meanwhile, so that nobody is answered.
-            if not tenure.holds(_TENURE_PATIENCE_S):
+            if not tenure.holds(self.config.machine_silence_s):
                 log.warning("too few machines say that this is still the writer: it ends")
                 self._leave(_EXIT_FENCED)
             self.server.awake_until_s = tenure.until_s

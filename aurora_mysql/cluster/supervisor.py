@@ -442,6 +442,8 @@ class Supervisor:
     async def _shut_down(self) -> None:
         """Readers first, then the writer: it is needed until the last."""
         self._stopping = True
+        if self.fleet is not None:
+            await self.fleet.duties.hand_over_before_stop(self._requests.fail_over)
         await self.stop_instances()
         log.info("every instance has stopped")
 

@@ -71,7 +71,7 @@ class Peer:
             await asyncio.sleep(_EVERY_S)
 
     async def _listen(self) -> None:
-        reader, writer = await open_tunnel(self._site, self._machine, "supervisor")
+        reader, writer = await open_tunnel(self._site, self._machine, "supervisor", timeout_s=self._silence_s)
         writer.write(self._token.encode() + b"\n")
         control = self._control = ControlClient(reader, writer)
         try:

@@ -41,11 +41,11 @@ def certificate_of(writer: asyncio.StreamWriter) -> str:
     return fingerprint(writer.get_extra_info("ssl_object").getpeercert(True))
 
 
-async def open_tunnel(site: Site, machine: Machine, to: str, **more: Any) -> Ends:
+async def open_tunnel(site: Site, machine: Machine, to: str, *, timeout_s: float = _OPEN_S, **more: Any) -> Ends:
     """Raises OSError: it can't be had."""
     writer = None
     try:
-        async with asyncio.timeout(_OPEN_S):
+        async with asyncio.timeout(timeout_s):
             reader, writer = await asyncio.open_connection(
                 machine.address, machine.port, ssl=site.as_client, limit=LINE_BYTES
             )
