@@ -31,6 +31,8 @@ SILENCE_S = 1.0
 PATIENCE_S = 60.0
 _NEWS_EVERY_S = 0.1
 _HEAD = struct.Struct("<I")
+#: `tcpi_bytes_acked` in Linux's `struct tcp_info`.
+_TCP_BYTES_ACKED = struct.Struct("=120xQ")
 #: The machine's clock in Unix seconds, and how many seconds ago it last heard a writer.
 _NEWS = struct.Struct("<dd")
 _MOST_BYTES = 256 << 20
@@ -127,6 +129,13 @@ class SocketPipe:
 
     def nudge(self) -> None:
         os.eventfd_write(self._nudges, 1)
+
+    def delivered_bytes(self) -> int:
+        try:
+            info = self._line.socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_BYTES_ACKED.size)
+        except OSError:
+            return 0  # the connection is closed
+        return int(_TCP_BYTES_ACKED.unpack(info.ljust(_TCP_BYTES_ACKED.size, b"\0"))[0])
 
     def close(self) -> None:
         self._line.close()
