@@ -26,9 +26,8 @@ log = logging.getLogger(__name__)
 ENCODE_ASIDE_ROWS = 10_000
 #: Commits that share a batch's cost well enough: no more are waited for.
 ENOUGH_FOR_A_BATCH = 16
-
-#: What the slowest copies that are not lost take: a commit of gigabytes may wait longer than one of a row.
-SLOWEST_BYTES_PER_S = 10 << 20
+#: How often per commit timeout the quorum's progress is checked while commits wait.
+_CHECKS_PER_TIMEOUT = 10
 
 
 class WritableVolume(Protocol):
@@ -45,6 +44,8 @@ class WritableVolume(Protocol):
 
     def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[int]: ...
 
+    def has_quorum_advanced(self) -> bool: ...
+
 
 #: Tells a commit's client how it went: None, or why it has failed or can't be waited for any more.
 Done = Callable[[Exception | None], None]
@@ -52,15 +53,13 @@ Done = Callable[[Exception | None], None]
 
 @dataclass(slots=True)
 class InFlight:
-    """A commit on its way: `parts` are its encoded records, the last of which has `commit.lsn`. At `expires_s` (the
-    loop's time) its client is told that the outcome is open. `done` is None once the client was told. `begun_s` is when
-    it was asked for, by the clock of :func:`time.perf_counter`."""
+    """A commit on its way: `parts` are its encoded records, the last of which has `commit.lsn`. `done` is None once
+    the client was told. `begun_s` is when it was asked for, by the clock of :func:`time.perf_counter`."""
 
     commit: Commit
     parts: list[bytes]
     finish: Callable[[], None] | None = None
     done: Done | None = field(default=None, repr=False)
-    expires_s: float = 0.0
     begun_s: float = field(default_factory=time.perf_counter)
 
     def tell(self, error: Exception | None) -> None:
@@ -79,6 +78,9 @@ class CommitLog:
     What sessions commit in successive turns of the loop goes to the volume together, once a turn brings no further
     commit: a batch costs six copies a sync each, however many commits it holds. A lone session waits for nobody: its
     commits go on at once, as long as each finds the one before durable.
+
+    A commit times out when the write quorum has made no progress for `timeout_s` while it waited, however long it has
+    waited in all. Commits for which the volume's queue has no room wait here in order, at most one per session.
     """
 
     def __init__(
@@ -99,6 +101,9 @@ class CommitLog:
         #: The last batch held one commit.
         self._alone = False
         self._in_flight: deque[InFlight] = deque()
+        self._blocked: deque[InFlight] = deque()
+        #: When the quorum was last seen to advance, by the clock of `InFlight.begun_s`.
+        self._progress_s = 0.0
         self._timer: asyncio.TimerHandle | None = None
         self._writable = asyncio.Event()
         self._writable.set()
@@ -135,8 +140,9 @@ class CommitLog:
     def fenced(self) -> None:
         """A newer epoch exists: everything in flight is in doubt and belongs to the next writer (on the loop)."""
         self._fenced = FencedError("a newer writer has taken over")
-        items = [*self._in_flight, *self._gathered]
+        items = [*self._in_flight, *self._blocked, *self._gathered]
         self._in_flight.clear()
+        self._blocked.clear()
         self._gathered.clear()
         _fail(items, lambda: mysql_error(1836))
 
@@ -146,9 +152,9 @@ class CommitLog:
 
         Raises:
             MySQLError: 1836 when fenced (not written), 1114 when disks are full, or rows are written to a volume that
-                is as large as it may be (not written), 1180 when the write quorum stayed away for the commit timeout.
-                In the last case nothing was written if the quorum was already gone at the call; otherwise the outcome
-                is decided when the copies return, and the message says so.
+                is as large as it may be (not written), 1180 when the write quorum stood still for the commit timeout.
+                In the last case either nothing was written or the outcome is decided when the copies return; the
+                message says which.
         """
         try:
             if not self._volume.may_grow:
@@ -213,41 +219,59 @@ class CommitLog:
         """Hand what was gathered to the volume."""
         items, self._gathered = self._gathered, []
         self._alone = len(items) == 1
-        earliest_s = self._loop.time() + self._timeout_s
+        self._blocked.extend(items if self._blocked else self._append(items))
+        if self._timer is None:
+            self._schedule_check()
+
+    def _append_blocked(self) -> None:
+        self._blocked = deque(self._append(list(self._blocked)))
+
+    def _append(self, items: list[InFlight]) -> list[InFlight]:
+        """Append `items` to the volume in order, and return those for which its queue has no room."""
         while items:
             try:
                 lsns = self._volume.append_group([item.parts for item in items])
+            except QuorumLostError:
+                break
             except Exception as error:
                 self._loop.call_soon(_fail, items, _refusal(error))  # later: see submit
-                return
+                return []
             for item, lsn in zip(items, lsns, strict=False):
                 item.commit.lsn, item.commit.epoch = lsn, self._volume.epoch
-                before_s = self._in_flight[-1].expires_s if self._in_flight else 0.0
-                item.expires_s = max(earliest_s, before_s) + sum(map(len, item.parts)) / SLOWEST_BYTES_PER_S
                 self._in_flight.append(item)
             self.commits += len(lsns)
             items = items[len(lsns) :]
-            if self._timer is None:
-                self._timer = self._loop.call_later(self._timeout_s, self._expire)
+        return items
 
-    def _expire(self) -> None:
-        """Tell clients whose commit takes too long that its outcome is open; the commit itself stays in flight."""
+    def _schedule_check(self) -> None:
+        self._timer = self._loop.call_later(self._timeout_s / _CHECKS_PER_TIMEOUT, self._check_progress)
+
+    def _check_progress(self) -> None:
+        """Time out the commits that have seen no progress for too long. Those in the volume stay in flight."""
         self._timer = None
-        now_s = self._loop.time()
+        self._append_blocked()
+        if not self._blocked and all(item.done is None for item in self._in_flight):
+            return
+        self._schedule_check()
+        now_s = time.perf_counter()
+        if self._volume.has_quorum_advanced():
+            self._progress_s = now_s
+        expired_s = now_s - self._timeout_s
+        if self._progress_s > expired_s:
+            return
         for item in self._in_flight:
-            if item.done is None:
-                continue
-            if item.expires_s > now_s:
-                self._timer = self._loop.call_at(item.expires_s, self._expire)
-                return
-            item.tell(
-                mysql_error(1180, 5, "the volume has lost its write quorum; the transaction commits when copies return")
-            )
+            if item.done is not None and item.begun_s <= expired_s:
+                reason = "the volume has lost its write quorum; the transaction commits when copies return"
+                item.tell(mysql_error(1180, 5, reason))
+        unwritten = []
+        while self._blocked and self._blocked[0].begun_s <= expired_s:
+            unwritten.append(self._blocked.popleft())
+        _fail(unwritten, lambda: mysql_error(1180, 5, "the volume has lost its write quorum; nothing was committed"))
 
     async def settled(self) -> None:
         """Wait until what is in flight now is decided."""
         waiting: list[asyncio.Future[None]] = []
-        for item in (*self._in_flight, *self._gathered):
+        for item in (*self._in_flight, *self._blocked, *self._gathered):
             if item.done is not None:
                 waiting.append(self._loop.create_future())
                 item.done = _also(item.done, waiting[-1])
@@ -273,6 +297,8 @@ class CommitLog:
             done.append(self._in_flight.popleft())
         if not done:
             return
+        if self._blocked:
+            self._loop.call_soon(self._append_blocked)
         # Clients first: while the answers are on their way, what they mean comes true. It is all one turn of the loop.
         for item in done:
             item.tell(None)
@@ -308,8 +334,6 @@ def _refusal(error: Exception) -> Callable[[], Exception]:
     """What clients are told when the volume took nothing because of `error`."""
     if isinstance(error, FencedError):
         return lambda: mysql_error(1836)
-    if isinstance(error, QuorumLostError):
-        return lambda: mysql_error(1180, 5, f"{error}; nothing was committed")
     if isinstance(error, StorageError):
         log.error("the volume refused a commit: %s", error)
         return lambda: mysql_error(1114, "redo log")

@@ -120,6 +120,10 @@ class CopyWriter(ABC, Generic[C]):
         lacked = max(1, self._owner.target_lsn - self._fill_from)
         return round(min(100.0, 100 * max(0, self.scl - self._fill_from) / lacked), 1)
 
+    def delivered_bytes(self) -> int:
+        """Return how many bytes the copy's machine has received on the current connection; 0 for a local copy."""
+        return 0
+
     @property
     def unused_bytes(self) -> int:
         """What is left of the segment that is written."""

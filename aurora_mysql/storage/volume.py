@@ -35,6 +35,7 @@ from aurora_mysql.storage.next_segment import Cuts
 from aurora_mysql.storage.opening import Opening, Recovered
 from aurora_mysql.storage.peers import Peers
 from aurora_mysql.storage.quorum import READ_QUORUM, QuorumTracker
+from aurora_mysql.storage.quorum_progress import CopyPosition, QuorumProgress
 from aurora_mysql.storage.reach import Copy, Reach, reach_of
 from aurora_mysql.storage.remote.copy_writer import RemoteCopyWriter
 from aurora_mysql.storage.runtime import THREADS, Runtime
@@ -83,6 +84,7 @@ class Volume:
         self._change = MembershipChange(recovered.membership)
         self._tracker = QuorumTracker(self._change.write_sets, 0)
         self._tracker.expect(decision.vdl)
+        self._progress = QuorumProgress()
         self._recovered_lsn = decision.vdl
         self._next_lsn = decision.vdl + 1
         self._waiting: deque[tuple[bytes, bool]] = deque()
@@ -246,6 +248,12 @@ class Volume:
             if not self._retained:
                 self._pack()
         return lsns
+
+    def has_quorum_advanced(self) -> bool:
+        """Return whether a write quorum has made progress since this method last returned True. Never waits for I/O."""
+        with self._lock:
+            live = {w.id: CopyPosition(w.scl, w.delivered_bytes()) for w in self._writers.values() if w.live}
+            return self._progress.has_advanced(live, complete_lsn=self._tracker.complete_lsn, can_write=self._can_write)
 
     def _pack(self) -> None:
         """Hand what waits to the live copies as one batch. Under the lock."""

@@ -64,6 +64,8 @@ class MemoryVolume:
         self.refuse: Exception | None = None
         #: How many commits it takes at once.
         self.room: int | None = None
+        #: Whether the copies are receiving what it holds.
+        self.is_advancing = False
         self.log: Any = None
 
     def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[int]:
@@ -76,6 +78,9 @@ class MemoryVolume:
         if not self.holding:
             asyncio.get_running_loop().call_soon(self.let_go, self.next)
         return lsns
+
+    def has_quorum_advanced(self) -> bool:
+        return self.is_advancing
 
     def let_go(self, lsn: int | None = None) -> None:
         """Everything (or everything up to `lsn`) is durable."""

@@ -23,6 +23,9 @@ class RemoteCopyWriter(CopyWriter[RemoteCopy]):
     def _is_full(self, batch: Batch) -> bool:
         return self.queued_bytes + batch.body_bytes > self._options.copy_queue_bytes
 
+    def delivered_bytes(self) -> int:
+        return 0 if (pipe := self._pipe) is None else pipe.delivered_bytes()
+
     def begin(self) -> None:
         if self._thread_writes and self._pipe is not None:
             self._pipe.nudge()

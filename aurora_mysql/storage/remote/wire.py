@@ -56,6 +56,10 @@ class Pipe(Protocol):
         """For any thread, until it is closed."""
         ...
 
+    def delivered_bytes(self) -> int:
+        """Return how many bytes the other machine has received. Any thread may call it, and it never blocks."""
+        ...
+
     def close(self) -> None: ...
 
 

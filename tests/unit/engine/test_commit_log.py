@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.engine import commit_log
 from aurora_mysql.engine.commit_log import ENOUGH_FOR_A_BATCH, CommitLog, InFlight
 from aurora_mysql.errors import FencedError, MySQLError, QuorumLostError, StorageError
 from aurora_mysql.redo.record import Commit, TableChange
@@ -58,25 +57,6 @@ def test_visible_when_durable_and_in_order() -> None:
         assert p.visible == [1, 2] and p.finished == ["0", "1"] and not tasks[2].done()
         p.volume.let_go()
         assert await tasks[2] == 3
-
-    run(work)
-
-
-def test_a_large_commit_may_take_longer_and_so_may_those_behind_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(commit_log, "SLOWEST_BYTES_PER_S", 0.1)
-
-    async def work(p: Pipeline) -> None:
-        p.volume.holding = True
-        tasks = [p.commit("one")]
-        await until(lambda: p.volume.next == 1)
-        tasks.append(p.commit("behind"))
-        await until(lambda: p.volume.next == 2)
-        first, second = p.log._in_flight
-        written_s = 10.0 * sum(map(len, first.parts))
-        assert written_s > 100 and second.expires_s > first.expires_s + 100
-        assert written_s < first.expires_s - asyncio.get_running_loop().time() <= 5.0 + written_s
-        p.volume.let_go()
-        assert [await task for task in tasks] == [1, 2]
 
     run(work)
 
@@ -137,7 +117,7 @@ def test_a_refused_commit_is_over(refusal: Exception, number: int) -> None:
         assert await errno(p.commit("gone")) == number
         assert p.finished == ["gone"] and p.visible == []
 
-    run(work)
+    run(work, timeout_s=0.05)
 
 
 def test_the_fence_ends_what_is_in_flight() -> None:
@@ -195,25 +175,6 @@ def test_commits_of_one_turn_go_to_the_volume_together() -> None:
         p.volume.append_group = lambda commits: groups.append(len(commits)) or append_group(commits)  # type: ignore
         assert await asyncio.gather(*(p.commit() for _ in range(5))) == [1, 2, 3, 4, 5]
         assert groups == [5]
-
-    run(work)
-
-
-def test_what_a_full_volume_has_no_room_for_is_refused_and_the_rest_is_committed() -> None:
-    async def work(p: Pipeline) -> None:
-        p.volume.holding, p.volume.room = True, 2
-        append_group = p.volume.append_group
-
-        def full_at_the_second_call(commits: Any) -> list[int]:
-            p.volume.refuse = QuorumLostError("full") if p.volume.next else None
-            return append_group(commits)
-
-        p.volume.append_group = full_at_the_second_call  # type: ignore[method-assign]
-        tasks = [p.commit(str(n)) for n in range(3)]
-        assert await errno(tasks[2]) == 1180
-        assert p.finished == ["2"]
-        p.volume.let_go()
-        assert [await tasks[0], await tasks[1]] == [1, 2]
 
     run(work)
 

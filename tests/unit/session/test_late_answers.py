@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from aurora_mysql.catalog.model import User
-from aurora_mysql.errors import QuorumLostError
+from aurora_mysql.errors import StorageError
 from aurora_mysql.session import constants as c
 from aurora_mysql.session.commands import CommandHandler
 from aurora_mysql.session.connection import Connection, Phase
@@ -172,11 +172,11 @@ def test_commits_of_transactions_are_answered_late_as_well(tmp_path: Path) -> No
 
 def test_a_failed_commit_is_an_error_and_the_session_goes_on(tmp_path: Path) -> None:
     async def work(server: SqlServer, session: SchemaSession, client: Client) -> None:
-        session.volume.refuse = QuorumLostError("no quorum")
+        session.volume.refuse = StorageError("the volume is full")
         client.send(UPDATE, "SELECT n FROM t WHERE id = 1")
         await until(lambda: len(client.socket.data) > 0 and client.at_rest)
         error, *rows = client.answers()
-        assert error[:2] == b"\1\xff" and int.from_bytes(error[2:4], "little") == 1180
+        assert error[:2] == b"\1\xff" and int.from_bytes(error[2:4], "little") == 1114
         assert any(b"\x013" in row for row in rows), "nothing was written"
         session.volume.refuse = None
         assert (await client.ask(UPDATE))[0][:3] == b"\1\0\1"

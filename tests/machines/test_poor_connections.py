@@ -1,9 +1,13 @@
-"""An instance that starts without a writer and without a read quorum never serves an older state than before."""
+"""Three machines with a slow or no connection: no false commit timeout, and no state older than one served before."""
 
 from __future__ import annotations
 
+import os
 import signal
+import subprocess
+import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any
 
@@ -21,7 +25,7 @@ DECISIONS = ("available at LSN", "not accepting clients until")
 
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
-    with closing(Fleet(tmp_path_factory.mktemp("fleet"))) as fleet:
+    with closing(Fleet(tmp_path_factory.mktemp("fleet"), "[volume]\ncommit_timeout_s = 2.0")) as fleet:
         fleet.start()
         fleet.query(1, "CREATE DATABASE d")
         fleet.query(1, "CREATE TABLE d.t (id INT AUTO_INCREMENT PRIMARY KEY)")
@@ -53,7 +57,7 @@ def count_decisions(host: Host) -> int:
 
 
 @pytest.mark.parametrize("fault", ["writer cut off", "reader killed while cut off", "one machine restarted alone"])
-def test_it_accepts_no_clients_until_it_has_caught_up(fleet: Fleet, fault: str) -> None:
+def test_a_new_instance_accepts_no_clients_until_it_has_caught_up(fleet: Fleet, fault: str) -> None:
     writer, _ = fleet.writer()
     host = writer if fault == "writer cut off" else fleet[writer.number % 3 + 1]
     others = [number for number in (1, 2, 3) if number != host.number]
@@ -86,3 +90,21 @@ def test_it_accepts_no_clients_until_it_has_caught_up(fleet: Fleet, fault: str) 
 def own_instances(host: Host) -> list[dict[str, Any]]:
     status = wait_for(host.status, 20, "the supervisor's status")
     return [one for one in status["instances"] if one["machine"] == host.name]
+
+
+def test_a_slow_link_delays_commits_but_does_not_fail_them(fleet: Fleet) -> None:
+    writer, _ = fleet.writer()
+    fleet.query(writer.number, "CREATE TABLE d.blobs (v LONGBLOB)")
+    limit = ("tc", "qdisc", "add", "dev", "wire", "root", "tbf", "rate", "10mbit", "burst", "32kb", "latency", "50ms")
+    subprocess.run(fleet.network.command(writer.number, *limit), check=True)
+    try:
+        with ThreadPoolExecutor(1) as pool, fleet.connect(writer.number, read_timeout=90) as small_client:
+            began_s, insert = time.monotonic(), f"INSERT INTO d.blobs VALUES (x'{os.urandom(1_500_000).hex()}')"
+            large = pool.submit(fleet.query, writer.number, insert, read_timeout=90)
+            while not large.done():
+                small_client.query("INSERT INTO d.t () VALUES ()")
+            large.result()
+        assert time.monotonic() - began_s > 3, "the link was too fast to reach the commit timeout"
+    finally:
+        subprocess.run(fleet.network.command(writer.number, "tc", "qdisc", "del", "dev", "wire", "root"), check=True)
+    assert fleet.query(writer.number, "SELECT LENGTH(v) FROM d.blobs") == [(1_500_000,)]
