@@ -25,6 +25,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any
 
+from aurora_mysql import path_checks
 from aurora_mysql.cluster.config import ClusterConfig, InstanceSpec
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.encryption.sealed_bytes import seal, unseal
@@ -85,9 +86,12 @@ class DataDir:
         return self.logs / f"{name}.log"
 
     def exists(self) -> bool:
-        """There is a cluster. Raises ConfigError when the directory is another account's."""
+        """Return whether there is a cluster. Raises ConfigError if the directory is another account's or unreadable."""
         check_owner(self.root)
-        return self.state_path.exists()
+        try:
+            return path_checks.exists(self.state_path)
+        except OSError as error:
+            raise ConfigError(f"{self.state_path} can't be read: {error.strerror}") from None
 
     def initialise(self, config: ClusterConfig) -> ClusterState:
         """Make a new, empty cluster's directory, without volume and password.
@@ -143,7 +147,7 @@ class DataDir:
         self.run.mkdir(parents=True, exist_ok=True)
         self.logs.mkdir(exist_ok=True)
         make_private(self.root)
-        if not self.token_path.exists():
+        if not path_checks.exists(self.token_path):
             write_private(self.token_path, secrets.token_hex(24))
 
     def close_elsewhere(self, state: ClusterState) -> None:
@@ -156,7 +160,7 @@ class DataDir:
         parts += [self.root / copy.path for copy in (*layout, *WhereaboutsFile(layout).known())]
         inside = self.root.resolve()
         for part in parts:
-            if part.exists() and not part.resolve().is_relative_to(inside):
+            if path_checks.exists(part) and not part.resolve().is_relative_to(inside):
                 close_ours(part)
 
     @property

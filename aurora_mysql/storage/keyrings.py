@@ -10,6 +10,7 @@ import logging
 from collections.abc import Sequence
 from pathlib import Path
 
+from aurora_mysql import path_checks
 from aurora_mysql.durable_files import write_durably
 from aurora_mysql.encryption.keyring import Keyring
 from aurora_mysql.errors import CorruptRecordError, StorageError
@@ -59,7 +60,7 @@ class Keyrings:
         for directory in self._directories:
             path = directory / f"{keyring.root_id}.json"
             try:
-                if not path.exists() or path.read_bytes() != data:
+                if not path_checks.exists(path) or path.read_bytes() != data:
                     write_durably(path, data)
                 stored += 1
             except OSError as error:

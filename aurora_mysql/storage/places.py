@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Protocol
 
+from aurora_mysql import path_checks
 from aurora_mysql.durable_files import sync_directory, write_durably
 
 #: A link can't be made here (another file system, a file system without links, too many): copy instead.
@@ -77,7 +78,7 @@ class LocalPlace:
             return None
 
     def has(self, name: str) -> bool:
-        return (self._root / name).exists()
+        return path_checks.exists(self._root / name)
 
     def write(self, name: str, data: bytes) -> None:
         write_durably(self._root / name, data)

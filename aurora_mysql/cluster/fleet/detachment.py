@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import itertools
 import shutil
 from pathlib import Path
 
+from aurora_mysql import path_checks
 from aurora_mysql.cluster.data_dir import DataDir
 from aurora_mysql.durable_files import sync_directory
 from aurora_mysql.network.roster import ZONES
@@ -19,12 +21,12 @@ def staging(directory: DataDir) -> Path:
 
 def begin(directory: DataDir) -> None:
     """An empty volume in :func:`staging`, with this machine's keyrings."""
-    if staging(directory).exists():
+    if path_checks.exists(staging(directory)):
         shutil.rmtree(staging(directory))
     for zone in ZONES:
         old, new = (root / "volume" / zone / "keyrings" for root in (directory.root, staging(directory)))
         new.parent.mkdir(parents=True)
-        if old.exists():
+        if path_checks.exists(old):
             shutil.copytree(old, new)
 
 
@@ -34,10 +36,14 @@ def add_copies(directory: DataDir, cluster_id: str, lsn: int) -> None:
 
 
 def finish(directory: DataDir) -> None:
-    """It takes the place of this machine's part of the old volume, which is put aside: that may have later commits."""
-    root = directory.root
-    aside = next(path for number in range(1, 1 << 30) if not (path := root / f"volume-before-{number}").exists())
-    (root / "volume").rename(aside)
-    (staging(directory) / "volume").rename(root / "volume")
-    staging(directory).rmdir()
+    """It takes the place of this machine's part of the old volume, which is put aside: that may have later commits.
+    After a crash, a second call does the remaining steps."""
+    root, staged = directory.root, staging(directory) / "volume"
+    if path_checks.exists(staged):
+        if path_checks.exists(root / "volume"):
+            names = (root / f"volume-before-{number}" for number in itertools.count(1))
+            (root / "volume").rename(next(path for path in names if not path_checks.exists(path)))
+        staged.rename(root / "volume")
+    if path_checks.exists(staging(directory)):
+        staging(directory).rmdir()
     sync_directory(root)
