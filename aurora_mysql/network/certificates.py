@@ -13,6 +13,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from aurora_mysql.network.addresses import is_host_name
+
 #: A roster ends a certificate, not a clock: a machine whose clock jumps must stay in its cluster.
 _FROM = datetime.datetime(1970, 1, 2, tzinfo=datetime.UTC)
 _UNTIL = datetime.datetime(9999, 12, 31, tzinfo=datetime.UTC)
@@ -42,7 +44,7 @@ def issued(authority: str, authority_key: str, public_key: str, name: str, addre
         raise ValueError("a machine's key is of an elliptic curve")
     builder = _begun(_name(name), x509.load_pem_x509_certificate(authority.encode()).subject, key)
     for extension in (
-        x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address(address))]),
+        x509.SubjectAlternativeName([_alternative_name(address)]),
         x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]),
         x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()),
     ):
@@ -62,6 +64,10 @@ def _private(key: str) -> ec.EllipticCurvePrivateKey:
     private = serialization.load_pem_private_key(key.encode(), None)
     assert isinstance(private, ec.EllipticCurvePrivateKey)
     return private
+
+
+def _alternative_name(address: str) -> x509.GeneralName:
+    return x509.DNSName(address) if is_host_name(address) else x509.IPAddress(ipaddress.ip_address(address))
 
 
 def _name(text: str) -> x509.Name:

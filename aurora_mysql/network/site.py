@@ -3,6 +3,7 @@
 roster.json                    its own name, and the roster
 authority.pem, authority.key   the cluster's authority
 own.pem, own.key               this machine's certificate
+peers/, trusted-*.pem          the other machines' certificates (pinned_certificates.py)
 removed                        the others go on without this machine
 
 A cluster on one machine has no such folder.
@@ -20,8 +21,10 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql import path_checks
 from aurora_mysql.durable_files import write_durably
 from aurora_mysql.errors import ConfigError, VolumeFormatError
+from aurora_mysql.network.pinned_certificates import PinnedCertificates
 from aurora_mysql.network.roster import Machine, Roster
 
 FORMAT_VERSION = 1
@@ -35,13 +38,14 @@ class Site:
     def __init__(self, root: Path) -> None:
         self.directory = root / "machine"
         self._path = self.directory / "roster.json"
+        self.pinned = PinnedCertificates(self.directory)
         self._lock = threading.Lock()
         self._read: tuple[tuple[int, int], str, Roster] | None = None
 
     @property
     def exists(self) -> bool:
         """Whether the cluster has been made one of several machines."""
-        return self._read is not None or self._path.exists()
+        return self._read is not None or path_checks.exists(self._path)
 
     @property
     def name(self) -> str:
@@ -66,7 +70,7 @@ class Site:
 
     def check_member(self) -> None:
         """Raises ConfigError when this machine was removed."""
-        if (self.directory / "removed").exists():
+        if path_checks.exists(self.directory / "removed"):
             raise ConfigError(
                 f"the cluster goes on without {self.name}: to come back, join with an empty data directory"
             )

@@ -12,6 +12,7 @@ from typing import Any
 import zstandard
 
 from aurora_mysql.control.connections import LINE_BYTES
+from aurora_mysql.network.addresses import resolve_async
 from aurora_mysql.network.certificates import fingerprint
 from aurora_mysql.network.roster import Machine
 from aurora_mysql.network.site import PROTOCOL_VERSIONS, Site, tune
@@ -47,11 +48,12 @@ async def open_tunnel(site: Site, machine: Machine, to: str, *, timeout_s: float
     try:
         async with asyncio.timeout(timeout_s):
             reader, writer = await asyncio.open_connection(
-                machine.address, machine.port, ssl=site.as_client, limit=LINE_BYTES
+                await resolve_async(machine.address), machine.port, ssl=site.as_client, limit=LINE_BYTES
             )
             tune(writer.get_extra_info("socket"))
             if certificate_of(writer) != machine.certificate:
                 raise ConnectionError(f"who answers at {machine.address} is not {machine.name}")
+            site.pinned.remember(writer.get_extra_info("ssl_object").getpeercert(True))
             writer.write(line_of({"versions": PROTOCOL_VERSIONS, "to": to, **more}))
             line = await reader.readline()
         if not line.endswith(b"\n"):

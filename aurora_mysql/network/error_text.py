@@ -1,0 +1,31 @@
+"""Descriptions of connection errors for operators."""
+
+from __future__ import annotations
+
+import socket
+import ssl
+
+
+def describe_error(error: BaseException) -> str:
+    """Return the cause of a failed connection without error numbers or the source positions that `ssl` includes."""
+    if isinstance(error, TimeoutError):
+        return "the TLS handshake timed out" if "handshake" in str(error) else "no answer in time"
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return f"its certificate is not trusted ({error.verify_message})"
+    if isinstance(error, (ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError)):
+        return "it closed the TLS connection"
+    if isinstance(error, ssl.SSLError):
+        return _describe_tls_failure(getattr(error, "reason", None) or "UNKNOWN_ERROR")
+    if isinstance(error, socket.gaierror):
+        return f"its host name can't be resolved ({error.strerror})"
+    if isinstance(error, OSError) and error.strerror:
+        return error.strerror
+    return str(error) or type(error).__name__
+
+
+def _describe_tls_failure(reason: str) -> str:
+    if "ALERT" in reason and ("CERTIFICATE" in reason or "UNKNOWN_CA" in reason):
+        return "it does not accept this machine's certificate"
+    if reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
+        return "it does not answer with TLS"
+    return f"TLS failed ({reason.lower().replace('_', ' ')})"
