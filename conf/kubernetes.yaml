@@ -1,5 +1,5 @@
 # For applications in Kubernetes, beside a cluster on machines with fixed addresses: they connect to aurora-mysql:3306
-# (the writer) and aurora-mysql:3307 (a reader). With the machines' addresses in haproxy.cfg:
+# (the writer) and aurora-mysql:3307 (a reader). With the machines' addresses and the cluster id in haproxy.cfg:
 #
 #   kubectl create configmap aurora-mysql --from-file=haproxy.cfg
 #   kubectl apply -f kubernetes.yaml

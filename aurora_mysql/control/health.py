@@ -1,24 +1,63 @@
-"""What load balancers ask: ``/writer``, ``/reader?max_lag_ms=`` and ``/health``. Without I/O."""
+"""The health checks for load balancers: ``/writer``, ``/reader`` and ``/health``."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import asyncio
+from collections.abc import Callable, Coroutine, Iterable, Mapping
+from dataclasses import dataclass
 from typing import Any
 from urllib.parse import parse_qs
 
 PATHS = ("/writer", "/reader", "/health")
 
+InstanceReport = Mapping[str, Any]
+#: Fetches the report of one instance; None if the instance does not answer.
+Probe = Coroutine[Any, Any, InstanceReport | None]
 
-def fitting(path: str, query: str, instances: Iterable[Mapping[str, Any]]) -> bool:
-    """Whether one of `instances`, as they report themselves, is what is asked for. A lag that was not measured yet is
-    too much for any limit.
 
-    Raises:
-        ValueError: `query` has something else than a number of milliseconds.
-    """
-    asked = parse_qs(query, keep_blank_values=True)
-    most_ms = float(asked.pop("max_lag_ms")[0]) if "max_lag_ms" in asked and path == "/reader" else None
-    if asked or not (most_ms is None or most_ms >= 0):
-        raise ValueError("only /reader takes something: max_lag_ms, a number")
-    serving = [one for one in instances if one["state"] == "available" and path in ("/health", f"/{one['role']}")]
-    return any(most_ms is None or (one["lag_ms"] is not None and one["lag_ms"] <= most_ms) for one in serving)
+@dataclass(frozen=True, slots=True)
+class HealthQuery:
+    """The conditions of one request. None means that the request does not set the condition."""
+
+    path: str
+    max_lag_ms: float | None = None
+    cluster_id: str | None = None
+
+    @classmethod
+    def parse(cls, path: str, query: str) -> HealthQuery:
+        """Raises ValueError for an unknown parameter or an invalid lag."""
+        asked = parse_qs(query, keep_blank_values=True)
+        max_lag_ms = float(asked.pop("max_lag_ms")[0]) if "max_lag_ms" in asked and path == "/reader" else None
+        cluster_id = asked.pop("cluster_id")[0] if "cluster_id" in asked else None
+        if asked or not (max_lag_ms is None or max_lag_ms >= 0):
+            raise ValueError("the parameters are cluster_id and, for /reader, max_lag_ms, a number")
+        return cls(path, max_lag_ms, cluster_id)
+
+    def matches(self, report: InstanceReport) -> bool:
+        """Return whether this instance is what is asked for. A lag that was not measured yet exceeds any limit."""
+        if report["state"] != "available" or self.path not in ("/health", f"/{report['role']}"):
+            return False
+        return self.max_lag_ms is None or (report["lag_ms"] is not None and report["lag_ms"] <= self.max_lag_ms)
+
+
+@dataclass(frozen=True, slots=True)
+class HealthCheck:
+    """Answers for the instances of one cluster. `probes` returns a new probe for each instance."""
+
+    cluster_id: str
+    probes: Callable[[], Iterable[Probe]]
+
+    async def passes(self, query: HealthQuery) -> bool:
+        """Return True as soon as one instance matches, so that a stalled instance can't delay the answer."""
+        if query.cluster_id not in (None, self.cluster_id):
+            return False
+        tasks = [asyncio.create_task(probe) for probe in self.probes()]
+        try:
+            for finished in asyncio.as_completed(tasks):
+                report = await finished
+                if report is not None and query.matches(report):
+                    return True
+            return False
+        finally:
+            for task in tasks:
+                task.cancel()

@@ -7,9 +7,9 @@ import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
-from aurora_mysql.control import health
 from aurora_mysql.control.connections import ConnectionServer
 from aurora_mysql.control.families import Family
+from aurora_mysql.control.health import PATHS, HealthCheck, HealthQuery
 from aurora_mysql.threads import ThreadPool
 
 log = logging.getLogger(__name__)
@@ -23,14 +23,22 @@ _TEXT = "text/plain; charset=utf-8"
 class MetricsServer:
     """Answers with what `measure` returns, which is called on the event loop and must not wait. It is written out on a
     thread, which takes some milliseconds; on one of its own, since disks may hold up all that others share.
-    `instances` gives the reports of those that it speaks for."""
+    With `health` it also answers load balancers."""
 
     def __init__(
         self,
         measure: Callable[[], Sequence[Family]] | None,
         instances: Callable[[], Awaitable[Sequence[Mapping[str, Any]]]] | None = None,
+        *,
+        health: HealthCheck | None = None,
     ) -> None:
-        self._measure, self._instances = measure, instances
+        if instances is not None:
+
+            async def probe() -> Mapping[str, Any]:
+                return (await instances())[0]
+
+            health = HealthCheck("", lambda: [probe()])
+        self._measure, self._health = measure, health
         self._server = ConnectionServer("metrics", self._serve, most=_MOST)
         self._writing = ThreadPool(1, "metrics")
 
@@ -57,16 +65,17 @@ class MetricsServer:
 
     async def _answer(self, method: str, path: str, query: str, accept: str) -> tuple[str, str, bytes]:
         """Status, type and body."""
-        paths = (*(("/metrics",) if self._measure else ()), *(health.PATHS if self._instances else ()))
+        paths = (*(("/metrics",) if self._measure else ()), *(PATHS if self._health else ()))
         if path not in paths:
             return "404 Not Found", _TEXT, f"there are {', '.join(paths)}\n".encode()
         if method not in ("GET", "HEAD"):
             return "405 Method Not Allowed\r\nAllow: GET, HEAD", _TEXT, b""
-        if path != "/metrics" and self._instances is not None:
+        if path != "/metrics" and self._health is not None:
             try:
-                fits = health.fitting(path, query, await self._instances())
+                asked = HealthQuery.parse(path, query)
             except ValueError as error:
                 return "400 Bad Request", _TEXT, f"{error}\n".encode()
+            fits = await self._health.passes(asked)
             return ("200 OK", _TEXT, b"yes\n") if fits else ("503 Service Unavailable", _TEXT, b"no\n")
         assert self._measure is not None
         try:

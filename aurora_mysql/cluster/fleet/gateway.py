@@ -23,7 +23,9 @@ from aurora_mysql.cluster.fleet.helpers import GATEWAY
 from aurora_mysql.cluster.fleet.tunnels import Ends, line_of
 from aurora_mysql.cluster.status_document import ask_instance
 from aurora_mysql.control.connections import ConnectionServer
+from aurora_mysql.control.health import HealthCheck, InstanceReport, Probe
 from aurora_mysql.control.metrics_server import MetricsServer
+from aurora_mysql.network.addresses import listen_address
 from aurora_mysql.network.site import PROTOCOL_VERSIONS, Site, is_from_here, tune
 
 log = logging.getLogger(__name__)
@@ -77,9 +79,10 @@ class Gateway:
         most_files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
         door = ConnectionServer("machine", self._from_machine, most=_MOST_CONNECTIONS)
-        redo, health = ConnectionServer("redo", self._to_redo), MetricsServer(None, self._instances)
+        redo = ConnectionServer("redo", self._to_redo)
+        health = MetricsServer(None, health=HealthCheck(self._state.cluster_id, self._probes))
         control = ControlServer(self._handle, self._token)
-        await door.start(own.address, own.port, ssl=self._site.as_server, ssl_handshake_timeout=_HEAD_S)
+        await door.start(listen_address(own.address), own.port, ssl=self._site.as_server, ssl_handshake_timeout=_HEAD_S)
         self._redo_port = await redo.start()
         await health.start(self._config.host, own.health_port)
         self._directory.announce(GATEWAY_CONTROL, await control.start())
@@ -95,10 +98,16 @@ class Gateway:
         while self._passing:
             await asyncio.wait(list(self._passing))
 
-    async def _instances(self) -> list[dict[str, Any]]:
-        """They are asked each time: a load balancer must not go by what a supervisor said before it died."""
-        asked = (ask_instance(self._directory, name, "status", _HEALTH_S) for name in self._routes.ports)
-        return [report for report in await asyncio.gather(*asked) if report is not None]
+    def _probes(self) -> list[Probe]:
+        """Ask the instances each time: a load balancer must not go by what a supervisor said before it died."""
+        return [self._probe(name) for name in self._routes.ports]
+
+    async def _probe(self, name: str) -> InstanceReport | None:
+        try:
+            # The timeout includes connecting, which blocks once a stalled instance's backlog is full.
+            return await asyncio.wait_for(ask_instance(self._directory, name, "status"), _HEALTH_S)
+        except TimeoutError:
+            return None
 
     async def _handle(self, op: str, args: dict[str, Any]) -> Any:
         if op == "retire":
