@@ -13,28 +13,33 @@ import ipaddress
 import json
 import socket
 import ssl
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
 
 from aurora_mysql.cluster.config import ClusterConfig
 from aurora_mysql.cluster.data_dir import ClusterState, DataDir
+from aurora_mysql.cluster.fleet.admission import find_predecessor
 from aurora_mysql.cluster.fleet.etcd import check_etcd
 from aurora_mysql.cluster.fleet.tunnels import line_of
 from aurora_mysql.cluster.membership import check_free
 from aurora_mysql.durable_files import write_durably
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network import certificates
+from aurora_mysql.network.addresses import host_and_port, is_host_name, is_ip_address, listen_address, resolve
+from aurora_mysql.network.error_text import describe_error
 from aurora_mysql.network.roster import PORTS, ZONES, Machine, Roster, check_names
 from aurora_mysql.network.site import PROTOCOL_VERSIONS, Site
 from aurora_mysql.storage.medium import ChunkMedium
 
 DEFAULT_REGION = "main"
-_PREFIX = "amj1-"
+#: A token carries its gateway's IP address or, with the second prefix, its host name.
+_PREFIX, _NAMED_PREFIX = "amj1-", "amj2-"
 _PATIENCE_S = 30.0
 #: What every machine has the same of, in its data directory: clients must not notice which one answers.
 _SHARED = (
     *("admin-password", "server.pem", "login-key.pem", "run/token", "machine/authority.*"),
-    *("volume/az-*/keyrings/*.json", "volume/az-*/copies.json"),
+    *("machine/peers/*.pem", "volume/az-*/keyrings/*.json", "volume/az-*/copies.json"),
 )
 
 
@@ -57,19 +62,30 @@ class Token:
 
     def __str__(self) -> str:
         raw = bytes.fromhex(self.certificate + self.secret) + self.port.to_bytes(2)
-        return _PREFIX + base64.b32encode(raw + ipaddress.ip_address(self.address).packed).decode().rstrip("=").lower()
+        if is_ip_address(self.address):
+            prefix, raw = _PREFIX, raw + ipaddress.ip_address(self.address).packed
+        else:  # the length shows when a token was cut short
+            prefix, raw = _NAMED_PREFIX, raw + bytes([len(self.address)]) + self.address.encode()
+        return prefix + base64.b32encode(raw).decode().rstrip("=").lower()
 
     @classmethod
     def parse(cls, text: str) -> Token:
         """Raises ConfigError when it is none."""
-        digits = text.strip().removeprefix(_PREFIX).upper()
+        is_named = text.strip().startswith(_NAMED_PREFIX)
+        digits = text.strip().removeprefix(_NAMED_PREFIX if is_named else _PREFIX).upper()
         try:
             raw = base64.b32decode(digits + "=" * (-len(digits) % 8))
-            return cls(
-                str(ipaddress.ip_address(raw[50:])), int.from_bytes(raw[48:50]), raw[:32].hex(), raw[32:48].hex()
-            )
+            address = _unpack_name(raw[50:]) if is_named else str(ipaddress.ip_address(raw[50:]))
+            return cls(address, int.from_bytes(raw[48:50]), raw[:32].hex(), raw[32:48].hex())
         except ValueError:
             raise ConfigError("this is no whole join token: `aurora-mysql machine add` prints one") from None
+
+
+def _unpack_name(raw: bytes) -> str:
+    name = raw[1:].decode()
+    if not is_host_name(name) or raw[0] != len(name):
+        raise ValueError("not a complete host name")
+    return name
 
 
 def digest_of(secret: str) -> str:
@@ -93,15 +109,13 @@ def found(config: ClusterConfig, directory: DataDir, state: ClusterState, own: N
 
 def check_address(config: ClusterConfig, address: str) -> None:
     """Raises ConfigError unless this machine can serve the others there."""
-    try:
-        is_one = not ipaddress.ip_address(address).is_unspecified
-    except ValueError:
-        is_one = False
-    if not is_one:
-        raise ConfigError(f"--address {address}: give the IP address at which the other machines reach this one")
+    if not (is_host_name(address) or (is_ip_address(address) and not ipaddress.ip_address(address).is_unspecified)):
+        raise ConfigError(
+            f"--address {address}: give the IP address or host name at which the other machines reach this one"
+        )
     check_etcd(config)
     for port in range(config.machine_port, config.machine_port + PORTS):
-        check_free(address, port, "[machines] port, and the four after it")
+        check_free(listen_address(address), port, "[machines] port, and the four after it")
 
 
 def join(config: ClusterConfig, directory: DataDir, token: Token, own: Newcomer) -> ClusterState:
@@ -113,7 +127,8 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: Newcomer)
     key, context = certificates.new_key(), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the token says which certificate it must be
     try:
-        with context.wrap_socket(socket.create_connection((token.address, token.port), _PATIENCE_S)) as connection:
+        gateway = resolve(token.address, _PATIENCE_S), token.port
+        with context.wrap_socket(socket.create_connection(gateway, _PATIENCE_S)) as connection:
             if certificates.fingerprint(connection.getpeercert(True)) != token.certificate:
                 raise ConfigError(f"who answers at {token.address} is not the machine that gave this token")
             own = dataclasses.replace(own, address=own.address or connection.getsockname()[0])
@@ -124,7 +139,8 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: Newcomer)
             with connection.makefile("rb") as lines:
                 answer = json.loads(lines.readline())
     except (OSError, ValueError) as error:
-        raise ConfigError(f"no answer from the cluster at {token.address}:{token.port}: {error}") from None
+        where = host_and_port(token.address, token.port)
+        raise ConfigError(f"no answer from the cluster at {where}: {describe_error(error)}") from None
     if "refused" in answer:
         raise ConfigError(f"the cluster refuses: {answer['refused']}")
     for zone in ZONES:
@@ -141,8 +157,13 @@ def join(config: ClusterConfig, directory: DataDir, token: Token, own: Newcomer)
     return state
 
 
-def admitted(site: Site, state: ClusterState, request: dict[str, Any]) -> tuple[Machine, str]:
-    """The machine that `request`, whose secret is good, asks to be, and its certificate. Raises ConfigError."""
+def admitted(
+    site: Site, state: ClusterState, request: dict[str, Any], lost: Collection[str] = ()
+) -> tuple[Machine, str]:
+    """Return the machine that `request`, whose secret is valid, asks to be, and its certificate.
+
+    At the address of a machine in `lost`, name, zone and region default to that machine's. Raises ConfigError.
+    """
     roster = site.roster
     if request["cluster"] != state.name:
         raise ConfigError(f"it is called {state.name!r}, the configuration is for {request['cluster']!r}")
@@ -150,11 +171,11 @@ def admitted(site: Site, state: ClusterState, request: dict[str, Any]) -> tuple[
         raise ConfigError("it runs a release that is too far from yours")
     taken = {roster.founder, *(machine.name for machine in roster.machines)}
     numbered = (f"machine-{number}" for number in range(2, len(taken) + 3))
-    name, region = (
-        request["name"] or next(one for one in numbered if one not in taken),
-        request["region"] or roster.region,
-    )
-    zone, address = request["zone"] or roster.emptiest_zone(region), request["address"]
+    name, zone, region, address = (request[key] for key in ("name", "zone", "region", "address"))
+    if (old := find_predecessor(roster, address, int(request["port"]), lost)) is not None:
+        name, zone, region = name or ("" if old.leaving else old.name), zone or old.zone, region or old.region
+    name, region = name or next(one for one in numbered if one not in taken), region or roster.region
+    zone = zone or roster.emptiest_zone(region)
     check_names(name, region, zone)
     certificate = certificates.issued(
         site.text("authority.pem"), site.text("authority.key"), request["key"], name, address

@@ -1,0 +1,50 @@
+"""How a command on one machine reaches a writer that runs on another: through this machine's cluster endpoint."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from dataclasses import dataclass
+from typing import Any
+
+from aurora_mysql.cluster.config import reachable
+from aurora_mysql.cluster.control import ControlError
+from aurora_mysql.cluster.data_dir import DataDir
+from aurora_mysql.cluster.status_document import ask_instance
+
+_STATUS_TIMEOUT_S = 30.0
+_NO_WRITER = "there is no writer now; try again"
+
+
+@dataclass(frozen=True, slots=True)
+class RemoteWriter:
+    """The writer's instance id, and the local address that leads to it."""
+
+    id: str
+    host: str
+    port: int
+
+
+def find_remote_writer(directory: DataDir) -> RemoteWriter:
+    """Ask the supervisor for the writer. Raises ControlError if there is none, or no supervisor to ask."""
+    state = directory.load()
+    if not state.machine:
+        raise ControlError(_NO_WRITER)
+    status: dict[str, Any] | None = asyncio.run(ask_instance(directory, "supervisor", "status", _STATUS_TIMEOUT_S))
+    if status is None:
+        raise ControlError(
+            "the writer is not on this machine, and no supervisor answers here: run `aurora-mysql start`"
+        )
+    for instance in status["instances"]:
+        if instance["role"] == "writer":
+            host = json.loads((directory.run / "config.json").read_text())["host"]
+            return RemoteWriter(instance["id"], reachable(host), state.port)
+    raise ControlError(_NO_WRITER)
+
+
+def fetch_durable_lsn(directory: DataDir) -> int:
+    """Return the writer's VDL, which covers every acknowledged commit. Raises ControlError if there is no writer."""
+    volume = asyncio.run(ask_instance(directory, "supervisor", "volume", _STATUS_TIMEOUT_S))
+    if volume is None:
+        raise ControlError(_NO_WRITER)
+    return int(volume["vdl"])
