@@ -1,0 +1,138 @@
+"""Reads the newest state that one machine's own copies and checkpoints hold, without a quorum.
+
+Only a forced recovery may use this. Without a quorum the result can lack acknowledged commits, and can include commits
+that were never acknowledged. It is always a state that the database had: a checkpoint and whole commits after it.
+"""
+
+from __future__ import annotations
+
+import itertools
+import logging
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from functools import cache
+
+from aurora_mysql.encryption.redo_cipher import redo_cipher
+from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.errors import CorruptRecordError, StorageError, VolumeFormatError
+from aurora_mysql.redo.archive import archive, unarchive
+from aurora_mysql.redo.codec import commit_time_of
+from aurora_mysql.storage.checkpoint import Checkpoint
+from aurora_mysql.storage.chunk_codec import chunks_with
+from aurora_mysql.storage.chunks import CHUNK_BYTES, ChunkStore
+from aurora_mysql.storage.copy import LocalCopy
+from aurora_mysql.storage.history import EpochHistory
+from aurora_mysql.storage.layout import CopyLayout, Record
+from aurora_mysql.storage.manifests import CHECKPOINTS, SNAPSHOTS, Manifests
+from aurora_mysql.storage.places import Place
+
+log = logging.getLogger(__name__)
+
+_MAX_LSN = (1 << 63) - 1
+
+
+@dataclass(frozen=True, slots=True)
+class SalvagedState:
+    """A checkpoint, and the last commit that the copies have after it."""
+
+    base: Checkpoint
+    lsn: int
+    time_us: int
+
+
+class Salvage:
+    """The readable ones of the local `copies`, and the checkpoints in `places`.
+
+    Raises:
+        VolumeFormatError: a copy belongs to another cluster or to a newer release.
+    """
+
+    def __init__(
+        self, copies: Sequence[CopyLayout], places: Sequence[Place], cluster_id: str, root: RootKey | None
+    ) -> None:
+        self.chunks = ChunkStore(places, chunks_with(root))
+        self._manifests, self._cluster_id = Manifests(places), cluster_id
+        self._cipher = redo_cipher(root, cluster_id)
+        self._is_chunk_intact = cache(self._check_chunk)
+        self.copies: list[LocalCopy] = []
+        histories = [EpochHistory()]
+        for layout in copies:
+            copy = LocalCopy(layout, cluster_id)
+            try:
+                histories.append(copy.describe()[0])
+            except VolumeFormatError:
+                raise
+            except (StorageError, OSError) as error:
+                log.info("copy %d can't be used: %s", copy.id, error)
+            else:
+                self.copies.append(copy)
+        self._history = max(reversed(histories), key=lambda history: history.version)
+
+    def newest_state(self) -> SalvagedState:
+        """Return the state of the newest intact checkpoint and the log after it.
+
+        Raises:
+            StorageError: there is neither an intact checkpoint nor the beginning of the log.
+        """
+        listed = self._manifests.listed(CHECKPOINTS, self._cluster_id).values()
+        intact = filter(self.is_intact, sorted(listed, key=lambda checkpoint: checkpoint.lsn, reverse=True))
+        base = next(intact, Checkpoint(0, 0, 1, self._cluster_id, ()))
+        state, commit_us = SalvagedState(base, base.lsn, base.time_us), base.time_us
+        for record in self._read(base.lsn + 1, _MAX_LSN):
+            began_us = commit_time_of(record)
+            if record.lsn == base.lsn + 1 and (began_us is None or began_us < base.time_us):
+                break  # these copies missed a failover: their tail is void, and the checkpoint is a later writer's
+            commit_us = began_us or commit_us
+            if record.cpl:
+                state = SalvagedState(base, record.lsn, commit_us)
+        if not state.lsn:
+            raise StorageError("this machine has neither an intact checkpoint nor the beginning of the log")
+        return state
+
+    def archived_redo(self, state: SalvagedState) -> Iterator[bytes]:
+        """Yield the redo from the file of the state's checkpoint to its last commit, as an archive.
+
+        Raises:
+            StorageError: a record can no longer be read.
+        """
+        base = state.base
+        if state.lsn > base.base_lsn:
+            archived = unarchive(self.chunks.get_all(base.redo)) if base.redo else ()
+            yield from archive(itertools.chain(archived, self._read_all(state)), base.base_lsn + 1, CHUNK_BYTES)
+
+    def snapshots(self) -> list[Checkpoint]:
+        return sorted(self._manifests.listed(SNAPSHOTS, None).values(), key=lambda snapshot: snapshot.name)
+
+    def is_intact(self, state: Checkpoint) -> bool:
+        """Return whether all chunks are here. A checkpoint needs only two zones, so this one may have missed some."""
+        return all(map(self._is_chunk_intact, state.all_chunks))
+
+    def _check_chunk(self, name: str) -> bool:
+        try:
+            self.chunks.get_packed(name, repair=False)
+        except StorageError as error:
+            log.info("%s", error)
+            return False
+        return True
+
+    def _read_all(self, state: SalvagedState) -> Iterator[Record]:
+        last_lsn = state.base.lsn
+        for record in self._read(last_lsn + 1, state.lsn):
+            last_lsn = record.lsn
+            yield record
+        if last_lsn != state.lsn:
+            raise StorageError(f"record {last_lsn + 1} can no longer be read")
+
+    def _read(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+        """Yield records in order until no copy has the next one."""
+        next_lsn, round_began_at = from_lsn, None
+        while next_lsn != round_began_at:
+            round_began_at = next_lsn
+            for copy in self.copies:
+                try:
+                    for record in copy.read(self._history, next_lsn, to_lsn):
+                        payload = self._cipher.open(record.lsn, record.epoch, record.cpl, record.payload)
+                        yield Record(record.lsn, record.epoch, record.cpl, payload)
+                        next_lsn = record.lsn + 1
+                except (CorruptRecordError, OSError) as error:
+                    log.warning("copy %d can't be read at LSN %d: %s", copy.id, next_lsn, error)

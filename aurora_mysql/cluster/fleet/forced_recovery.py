@@ -1,0 +1,206 @@
+"""`aurora-mysql machine recover`: turns the data of one surviving machine into a cluster of that machine alone.
+
+The lost machines have a write quorum among themselves, and nothing done here can fence their copies. Two things keep
+them from becoming a second writer of this cluster:
+
+- The recovered cluster has a new cluster id, so their copies, their claims in etcd and their health checks don't match.
+- Its roster is of a later generation and does not list them, so they stop for good when they reach this machine.
+
+The new volume is built beside the old one. A journal file commits the switch; :func:`finish_recovery` can be repeated.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import json
+import shutil
+from dataclasses import dataclass
+from pathlib import Path
+
+from aurora_mysql import path_checks
+from aurora_mysql.backup.founding import found_cluster
+from aurora_mysql.backup.progress import Progress
+from aurora_mysql.backup.salvage import Salvage, SalvagedState
+from aurora_mysql.backup.times import format_instant
+from aurora_mysql.cluster.data_dir import DataDir
+from aurora_mysql.cluster.fleet import detachment
+from aurora_mysql.cluster.fleet.helpers import HELPERS
+from aurora_mysql.cluster.fleet.tunnels import certificate_of
+from aurora_mysql.durable_files import sync_directory, write_durably
+from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.errors import ConfigError
+from aurora_mysql.network.addresses import resolve_async
+from aurora_mysql.network.roster import ZONES, Machine, Roster
+from aurora_mysql.network.site import Site
+from aurora_mysql.storage.checkpoint import Checkpoint, CheckpointStore
+from aurora_mysql.storage.layout import CopyLayout, default_layout
+from aurora_mysql.storage.medium import ChunkMedium
+from aurora_mysql.storage.places import LocalPlace
+from aurora_mysql.storage.reach import reach_of
+from aurora_mysql.storage.whereabouts import WhereaboutsFile
+
+_JOURNAL = "recovery.json"
+_PROBE_TIMEOUT_S = 3.0
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryPlan:
+    """What a recovery would keep and lose. `dropped` are the names of all other machines."""
+
+    salvage: Salvage
+    state: SalvagedState
+    dropped: list[str]
+    kept_snapshots: list[Checkpoint]
+    lost_snapshots: list[str]
+    object_store: str
+
+    def describe(self) -> list[str]:
+        """Return the lines that the operator reads before confirming."""
+        when = format_instant(self.state.time_us)
+        lines = [
+            f"this machine has the data up to LSN {self.state.lsn}, committed {when}",
+            f"may be lost: every commit after {when}, even if it was acknowledged; only the other machines can tell",
+            "lost: restore and backtrack to times before the recovery",
+        ]
+        if self.lost_snapshots:
+            lines.append(f"lost: snapshots that are incomplete here: {', '.join(self.lost_snapshots)}")
+        if self.kept_snapshots:
+            lines.append(f"kept: snapshots {', '.join(snapshot.name for snapshot in self.kept_snapshots)}")
+        if self.object_store:
+            lines.append(f"checkpoints move from {self.object_store} to this machine: remove [chunk_store] afterwards")
+        lines.append(f"removed from the cluster, which gets a new id: {', '.join(self.dropped)}")
+        return lines
+
+
+def plan_recovery(directory: DataDir, root: RootKey | None) -> RecoveryPlan:
+    """Find out what this machine can recover. Changes nothing.
+
+    Raises:
+        ConfigError: a recovery is not needed, or not possible on this machine.
+        StorageError: the data here is not enough.
+    """
+    site, state = Site(directory.root), directory.load()
+    if not site.exists:
+        raise ConfigError("this cluster has one machine; a forced recovery is for the survivor of several")
+    site.check_member()
+    roster = site.roster
+    others = [machine for machine in roster.machines if machine.name != site.name]
+    alive = [site.name, *asyncio.run(_find_answering(site, others))]
+    if roster.is_majority(alive):
+        raise ConfigError(
+            f"no forced recovery is needed: most zones are on {', '.join(alive)}. Start the cluster there, and replace"
+            " or remove the lost machines"
+        )
+    zones = [zone for zone in ZONES if roster.keeper(zone).name == site.name]
+    if not zones:
+        keepers = ", ".join(machine.name for machine in roster.keepers())
+        raise ConfigError(
+            f"{site.name} keeps no copies: recover on one of {keepers}, or in a second region use `region promote`"
+        )
+    volume = directory.root / "volume"
+    places = state.medium.places(volume) if state.medium.url else [LocalPlace(volume / zone) for zone in zones]
+    salvage = Salvage(_local_copies(directory), places, state.cluster_id, root)
+    snapshots = salvage.snapshots()
+    kept = [snapshot for snapshot in snapshots if salvage.is_intact(snapshot)]
+    lost = [snapshot.name for snapshot in snapshots if snapshot not in kept]
+    return RecoveryPlan(salvage, salvage.newest_state(), [one.name for one in others], kept, lost, state.medium.url)
+
+
+def check_stopped(directory: DataDir) -> None:
+    """Raises ConfigError if a process of the cluster runs on this machine."""
+    names = ["supervisor", *(spec.id for spec in directory.load().members), *HELPERS]
+    if running := [name for name in names if directory.announced(name) is not None]:
+        raise ConfigError(f"stop this machine first with `aurora-mysql stop`; still running: {', '.join(running)}")
+
+
+def recover(directory: DataDir, plan: RecoveryPlan, root: RootKey | None) -> None:
+    """Carry out `plan`. The caller holds the supervisor's lock.
+
+    Raises:
+        StorageError, OSError: the new volume can't be written.
+    """
+    salvage, state, staging = plan.salvage, plan.state, detachment.staging(directory)
+    chunks = {name for kept in (state.base, *plan.kept_snapshots) for name in kept.all_chunks}
+    progress = Progress("recover", len(chunks), unit="chunks")
+    detachment.begin(directory)
+    cluster_id = found_cluster(
+        staging,
+        salvage.chunks,
+        state.base,
+        salvage.archived_redo(state),
+        lambda: (state.lsn, state.time_us),
+        share=False,
+        progress=progress.add,
+        root=root,
+    ).cluster_id
+    store = CheckpointStore(staging / "volume", cluster_id, root=root)
+    for snapshot in plan.kept_snapshots:
+        store.take_in(snapshot, salvage.chunks, snapshot.name, progress.add)
+    progress.finish()
+    site = Site(directory.root)
+    roster = site.roster.detached(site.own).without(plan.dropped)
+    journal = {"cluster_id": cluster_id, "roster": roster.to_json()}
+    write_durably(directory.root / _JOURNAL, json.dumps(journal).encode())
+    finish_recovery(directory)
+
+
+def is_recovery_unfinished(directory: DataDir) -> bool:
+    return path_checks.exists(directory.root / _JOURNAL)
+
+
+def finish_recovery(directory: DataDir) -> None:
+    """Switch to the volume of the committed recovery. The caller holds the supervisor's lock."""
+    path, site = directory.root / _JOURNAL, Site(directory.root)
+    journal, state = json.loads(path.read_bytes()), directory.load()
+    for spec in state.members:
+        _empty(directory.instance(spec.id))  # its database file may be ahead of the recovered log
+    detachment.finish(directory)
+    (site.directory / "claim.json").unlink(missing_ok=True)
+    site.save(site.name, Roster.from_json(journal["roster"]))
+    directory.save(dataclasses.replace(state, cluster_id=journal["cluster_id"], medium=ChunkMedium()))
+    sync_directory(directory.root)
+    path.unlink()
+    sync_directory(directory.root)
+
+
+def _empty(directory: Path) -> None:
+    """Delete the content only: the directory may be a mount point or a link to another disk."""
+    if not path_checks.exists(directory):
+        return
+    for entry in directory.iterdir():
+        if path_checks.is_dir(entry) and not path_checks.is_symlink(entry):
+            shutil.rmtree(entry)
+        else:
+            entry.unlink()
+    sync_directory(directory)
+
+
+def _local_copies(directory: DataDir) -> list[CopyLayout]:
+    """Return the places where this machine may have copies. The hint file may lag, so the zones are listed, too."""
+    root, layout = directory.root, default_layout(directory.root)
+    hinted = [place.under(root) for place in WhereaboutsFile(layout).known()]
+    found = {place.path: place for place in hinted if reach_of(root).is_here(place)}
+    for path in sorted(root.glob("volume/*/copy-*")):
+        if (number := path.name.removeprefix("copy-")).isdigit():
+            found.setdefault(path, CopyLayout(int(number), path.parent.name, path))
+    return list(found.values())
+
+
+async def _find_answering(site: Site, machines: list[Machine]) -> list[str]:
+    answers = await asyncio.gather(*(_answers(site, machine) for machine in machines))
+    return [machine.name for machine, answer in zip(machines, answers, strict=True) if answer]
+
+
+async def _answers(site: Site, machine: Machine) -> bool:
+    """Return whether the machine's storage service completes a handshake with the certificate in the roster."""
+    try:
+        async with asyncio.timeout(_PROBE_TIMEOUT_S):
+            address = await resolve_async(machine.address)
+            _, connection = await asyncio.open_connection(address, machine.storage_port, ssl=site.as_client)
+    except OSError:
+        return False
+    try:
+        return certificate_of(connection) == machine.certificate
+    finally:
+        connection.transport.abort()

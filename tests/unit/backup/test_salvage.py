@@ -1,0 +1,95 @@
+"""The state that a forced recovery reads from the two copies and the checkpoints of one zone."""
+
+from __future__ import annotations
+
+import dataclasses
+import shutil
+from pathlib import Path
+
+import pytest
+
+from aurora_mysql.backup.founding import found_cluster
+from aurora_mysql.backup.salvage import Salvage
+from aurora_mysql.errors import StorageError
+from aurora_mysql.storage.checkpoint import CheckpointStore
+from aurora_mysql.storage.layout import default_layout
+from aurora_mysql.storage.places import LocalPlace
+from tests.support.cluster import wait_for
+from tests.support.redo_cluster import CLUSTER_ID, Node, run
+from tests.unit.backup.test_founding import checkpoint, ids, instant_us, with_writer
+
+ZONE = "volume/az-b"
+
+
+@pytest.fixture(scope="module")
+def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return a volume with rows 0 to 8 and checkpoints after rows 2 and 5. ``early`` is copy 3 as of row 3."""
+    root = tmp_path_factory.mktemp("written")
+
+    async def work(writer: Node) -> None:
+        for number in range(9):
+            await writer.insert(number)
+            if number in (2, 5):
+                await checkpoint(writer)
+            if number == 3:
+                shutil.copytree(root / ZONE / "copy-3", root / "early", ignore=shutil.ignore_patterns("*.tmp"))
+        assert writer.volume is not None
+        lsn = writer.engine.visible_lsn
+        wait_for(lambda: all(copy.scl == lsn for copy in writer.volume.status().copies), 10, "all copies")
+
+    with_writer(root, work)
+    return root
+
+
+@pytest.fixture
+def survivor(written: Path, tmp_path: Path) -> Path:
+    shutil.copytree(written / ZONE, tmp_path / ZONE)
+    return tmp_path
+
+
+def salvage(root: Path) -> Salvage:
+    return Salvage(default_layout(root), [LocalPlace(root / ZONE)], CLUSTER_ID, None)
+
+
+def recovered_ids(root: Path) -> list[int]:
+    source, target, found = salvage(root), root / "new", []
+    state = source.newest_state()
+    end = lambda: (state.lsn, state.time_us)  # noqa: E731
+    redo = source.archived_redo(state)
+    cluster = found_cluster(target, source.chunks, state.base, redo, end, share=False, progress=lambda _: None)
+
+    async def read() -> None:
+        found.extend(await ids(target, cluster))
+
+    run(read)
+    return found
+
+
+@pytest.mark.parametrize(
+    ("gone", "rows"),
+    [((), 9), (("copy-3",), 9), (("chunks",), 9), (("checkpoints", "copy-4"), 9), (("copy-3", "copy-4"), 6)],
+)
+def test_everything_that_is_left_is_used(survivor: Path, gone: tuple[str, ...], rows: int) -> None:
+    for name in gone:
+        shutil.rmtree(survivor / ZONE / name)
+    assert recovered_ids(survivor) == list(range(rows))
+
+
+def test_a_copy_that_lags_hides_nothing(written: Path, survivor: Path) -> None:
+    shutil.rmtree(survivor / ZONE / "copy-3")
+    shutil.copytree(written / "early", survivor / ZONE / "copy-3")
+    assert recovered_ids(survivor) == list(range(9))
+
+
+def test_a_tail_that_is_older_than_the_checkpoint_is_void(survivor: Path) -> None:
+    store = CheckpointStore(survivor / "volume", CLUSTER_ID)
+    later = dataclasses.replace(store.all()[0], time_us=instant_us())
+    store.adopt(later)
+    assert salvage(survivor).newest_state().lsn == later.lsn
+
+
+def test_nothing_left_is_an_error_and_no_empty_database(survivor: Path) -> None:
+    for name in ("copy-3", "copy-4", "chunks"):
+        shutil.rmtree(survivor / ZONE / name)
+    with pytest.raises(StorageError, match="neither an intact checkpoint nor"):
+        salvage(survivor).newest_state()
