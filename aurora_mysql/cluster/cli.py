@@ -13,14 +13,17 @@ from pathlib import Path
 from typing import Any
 
 import aurora_mysql
+from aurora_mysql import path_checks
 from aurora_mysql.cluster.backup_commands import BackupCommands, join_times
 from aurora_mysql.cluster.config import ClusterConfig, load_config
 from aurora_mysql.cluster.control import ControlClient, ControlError
 from aurora_mysql.cluster.copy_commands import CopyCommands
 from aurora_mysql.cluster.data_dir import DataDir
 from aurora_mysql.cluster.fleet.commands import FleetCommands, add_newcomer_options, newcomer_of
+from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE, take_token
 from aurora_mysql.cluster.key_commands import KeyCommands
 from aurora_mysql.cluster.service_commands import ServiceCommands
+from aurora_mysql.cluster.start import initialise, start
 from aurora_mysql.cluster.status_document import ask_instances
 from aurora_mysql.cluster.status_text import status_text
 from aurora_mysql.errors import AuroraError, KeyUnavailableError
@@ -51,6 +54,9 @@ def main(arguments: list[str] | None = None) -> int:
         # Who reads has seen enough (`aurora-mysql status | head`); the interpreter must not try to write the rest.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 1
+    except OSError as error:
+        print(f"aurora-mysql: {error}", file=sys.stderr)
+        return 1
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -70,11 +76,9 @@ def _parser() -> argparse.ArgumentParser:
     start = command("start", _start, "Run the cluster in the foreground; SIGTERM or Ctrl-C stops it in order.")
     start.add_argument("--port", type=int, help="port of the cluster endpoint; 0 picks a free one")
     start.add_argument("--reader-port", type=int, help="port of the reader endpoint; 0 picks a free one")
-    start.add_argument("--readers", type=int, help="number of readers, 0 to 15")
-    start.add_argument("--encrypted", action="store_true", default=None, help="of a new cluster: encrypt it (--key)")
-    start.add_argument("--key", help="its key, which stands for --encrypted: local:/path/to/file.key or kms:KEY[?...]")
-    start.add_argument("--join", default="", metavar="TOKEN", help="become a further machine of a running cluster")
-    add_newcomer_options(start)
+    start.add_argument("--must-exist", action="store_true", help="fail instead of creating a new cluster")
+    _add_creation_options(start)
+    _add_creation_options(command("init", _init, "Create a cluster, or join one, without starting it."))
     status = command("status", _status, "Show endpoints, instances and volume.")
     status.add_argument("--json", action="store_true", help="as one JSON document")
     failover = command("failover", _failover, "Make a reader the writer, in order.")
@@ -82,7 +86,7 @@ def _parser() -> argparse.ArgumentParser:
     reader = command("reader", _reader, "Add or remove a reader.")
     reader.add_argument("action", choices=("add", "remove"))
     reader.add_argument("id", nargs="?", help="the reader to remove (default: the last one)")
-    FleetCommands(_ask).add_to(command)
+    FleetCommands(_config, _ask).add_to(command)
     CopyCommands(_ask).add_to(command)
     BackupCommands(_config, _ask).add_to(command)
     KeyCommands(_config).add_to(command)
@@ -90,19 +94,35 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
+def _add_creation_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--readers", type=int, help="number of readers, 0 to 15")
+    parser.add_argument("--encrypted", action="store_true", default=None, help="of a new cluster: encrypt it (--key)")
+    parser.add_argument("--key", help="its key, which stands for --encrypted: local:/path/to/file.key or kms:KEY[?...]")
+    token = parser.add_mutually_exclusive_group()
+    text = f"become a further machine of a running cluster (default: ${TOKEN_VARIABLE})"
+    token.add_argument("--join", default="", metavar="TOKEN", help=text)
+    token.add_argument("--token-file", type=Path, metavar="FILE", help="the same, with the token read from a file")
+    add_newcomer_options(parser)
+
+
 def _config(options: argparse.Namespace) -> ClusterConfig:
-    path = options.config or (_DEFAULT_CONFIG if _DEFAULT_CONFIG.is_file() else None)
+    path = options.config or (_DEFAULT_CONFIG if path_checks.is_file(_DEFAULT_CONFIG) else None)
     overrides = {"data_dir": options.data_dir, "admin_password": os.environ.get("AURORA_MYSQL_ADMIN_PASSWORD")}
     for name, setting in (("encrypted", "encrypted"), ("key", "encryption_key")):
-        overrides[setting] = getattr(options, name, None) if options.run is _start else None
+        overrides[setting] = getattr(options, name, None) if options.run in (_start, _init) else None
     overrides["port"] = getattr(options, "port", None)
     overrides["reader_port"] = getattr(options, "reader_port", None)
     return load_config(path, overrides)
 
 
-def _start(options: argparse.Namespace) -> int:
-    from aurora_mysql.cluster.start import start
+def _init(options: argparse.Namespace) -> int:
+    token = take_token(options.join, options.token_file)
+    asyncio.run(initialise(_config(options), readers=options.readers, own=newcomer_of(options), token=token))
+    return 0
 
+
+def _start(options: argparse.Namespace) -> int:
+    token = take_token(options.join, options.token_file)
     stop = asyncio.Event()
 
     async def run() -> None:
@@ -111,7 +131,8 @@ def _start(options: argparse.Namespace) -> int:
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, stop.set)
         loop.add_signal_handler(signal.SIGHUP, _outlive_terminal)
-        await start(_config(options), readers=options.readers, stop=stop, own=newcomer_of(options), token=options.join)
+        config, own = _config(options), newcomer_of(options)
+        await start(config, readers=options.readers, stop=stop, own=own, token=token, must_exist=options.must_exist)
 
     asyncio.run(run())
     return 0
@@ -153,9 +174,10 @@ def _status(options: argparse.Namespace) -> int:
     else:
         document = _ask(options, "status")
     if options.json:
-        print(json.dumps(document, indent=2))
+        print(json.dumps({"cluster_id": state.cluster_id, **document}, indent=2))
         return 0
     print(status_text(document))
+    print(f"cluster id        {state.cluster_id}")
     return 0
 
 

@@ -16,8 +16,10 @@ from aurora_mysql.cluster.config import ClusterConfig
 from aurora_mysql.cluster.control import ControlError
 from aurora_mysql.cluster.data_dir import ClusterState, DataDir
 from aurora_mysql.cluster.fleet.etcd import check_etcd
+from aurora_mysql.cluster.fleet.forced_recovery import is_recovery_unfinished
 from aurora_mysql.cluster.fleet.helpers import GATEWAY
 from aurora_mysql.cluster.fleet.joining import Newcomer, Token, check_address, found, join
+from aurora_mysql.cluster.fleet.token_source import TokenSource
 from aurora_mysql.cluster.log_file import LogFile
 from aurora_mysql.cluster.logs import set_up_logging
 from aurora_mysql.cluster.membership import check_free, choose_ports, plan_members
@@ -26,6 +28,7 @@ from aurora_mysql.encryption.keyring import Keyring
 from aurora_mysql.encryption.private_memory import keep_memory_private
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, KeyUnavailableError
+from aurora_mysql.network.addresses import listen_address
 from aurora_mysql.network.site import Site
 
 if TYPE_CHECKING:
@@ -78,12 +81,13 @@ async def start(
     module: str = INSTANCE_MODULE,
     say: Callable[[str], None] = _say,
     own: Newcomer = Newcomer(),
-    token: str = "",
+    token: TokenSource | str = "",
+    must_exist: bool = False,
 ) -> None:
     """Run the cluster until `stop` is set. Prints one line per endpoint, then ``ready``.
 
     With `token` a new data directory becomes a further machine of that cluster; with an address in `own` this machine
-    becomes the first of several.
+    becomes the first of several. With `must_exist` no new cluster is created.
 
     Raises:
         ConfigError, StorageError: the cluster can't be started; nothing was changed.
@@ -93,11 +97,66 @@ async def start(
     site = Site(directory.root)
     if os.environ.pop(_GOING_ON, ""):
         readers = None  # those that there are by now stay
+    source = TokenSource(token) if isinstance(token, str) else token
+    if must_exist and not source and not directory.exists():
+        raise ConfigError(
+            f"there is no cluster in {directory.root}: is its disk mounted? `aurora-mysql init` creates or joins one"
+        )
+    state, root, founds = await _prepare(config, readers, make_volume, say, own, source)
+    supervisor = Supervisor(config, directory, state, root=root, module=module)
+    running = asyncio.create_task(supervisor.run(stop))
+    ready = asyncio.create_task(supervisor.ready.wait())
+    await asyncio.wait((running, ready), return_when=asyncio.FIRST_COMPLETED)
+    if ready.done() and not stop.is_set():
+        say(f"cluster endpoint: {config.host}:{state.port}")
+        say(f"reader endpoint: {config.reader_host}:{state.reader_port}")
+        for spec in state.members:
+            say(f"instance {spec.id}: {spec.host}:{spec.port}")
+        if founds and supervisor.fleet is not None:
+            await _invite(supervisor.fleet, say)
+        say("ready")
+        _tell_service_manager()
+    ready.cancel()
+    await running
+    if supervisor.begins_anew:
+        log.info("beginning anew, with the release that is installed")
+        own_process.begin_anew({_GOING_ON: "1"})
+    site.check_member()
+    if supervisor.suspended and supervisor.key_guard is not None:
+        raise KeyUnavailableError(f"the cluster had stopped before: {supervisor.key_guard.reason}")
+
+
+async def initialise(config: ClusterConfig, *, readers: int | None, own: Newcomer, token: TokenSource) -> None:
+    """Create a cluster, or join one with `token`, and start nothing. Raises the same errors as :func:`start`."""
+    directory = DataDir(config.data_dir)
+    if directory.exists():
+        raise ConfigError(f"{directory.root} holds a cluster already: run it with `aurora-mysql start`")
+    state, _, _ = await _prepare(config, readers, create_volume, _say, own, token)
+    _say(f"cluster id: {state.cluster_id}")
+
+
+async def _prepare(
+    config: ClusterConfig,
+    readers: int | None,
+    make_volume: CreateVolume,
+    say: Callable[[str], None],
+    own: Newcomer,
+    token: TokenSource,
+) -> tuple[ClusterState, RootKey | None, bool]:
+    """Create, join or check the data directory.
+
+    Returns:
+        Its state, its root key, and whether this machine has just become the first of several.
+    """
+    directory = DataDir(config.data_dir)
+    site = Site(directory.root)
     if token and not directory.exists():
-        parsed = Token.parse(token)
+        parsed = Token.parse(token.read())
         directory.initialise(config)
         say(f"joined as {(await asyncio.to_thread(join, config, directory, parsed, own)).machine}")
     fresh = not directory.exists()
+    if not fresh and is_recovery_unfinished(directory):
+        raise ConfigError("a forced recovery was interrupted: repeat `aurora-mysql machine recover --accept-data-loss`")
     founds = bool(own.address) and not site.exists
     if token and not site.exists:
         raise ConfigError(f"{directory.root} has a cluster of its own: join with an empty data directory")
@@ -106,6 +165,7 @@ async def start(
     elif site.exists:
         site.check_member()
         check_etcd(config)
+        listen_address(site.own.address)  # resolved once, before the supervisor's loop needs it
     elif own != Newcomer():
         raise ConfigError("--name, --zone and --region are for a machine among several: add --address or --join")
     state = directory.initialise(config) if fresh else directory.load(config)
@@ -146,27 +206,7 @@ async def start(
     if fresh and not config.admin_password:
         where = "`aurora-mysql key admin-password` shows it again" if root else f"kept in {directory.password_path}"
         say(f"administrator: {config.admin_user}, password: {directory.password(root)} ({where})")
-    supervisor = Supervisor(config, directory, state, root=root, module=module)
-    running = asyncio.create_task(supervisor.run(stop))
-    ready = asyncio.create_task(supervisor.ready.wait())
-    await asyncio.wait((running, ready), return_when=asyncio.FIRST_COMPLETED)
-    if ready.done() and not stop.is_set():
-        say(f"cluster endpoint: {config.host}:{state.port}")
-        say(f"reader endpoint: {config.reader_host}:{state.reader_port}")
-        for spec in state.members:
-            say(f"instance {spec.id}: {spec.host}:{spec.port}")
-        if founds and supervisor.fleet is not None:
-            await _invite(supervisor.fleet, say)
-        say("ready")
-        _tell_service_manager()
-    ready.cancel()
-    await running
-    if supervisor.begins_anew:
-        log.info("beginning anew, with the release that is installed")
-        own_process.begin_anew({_GOING_ON: "1"})
-    site.check_member()
-    if supervisor.suspended and supervisor.key_guard is not None:
-        raise KeyUnavailableError(f"the cluster had stopped before: {supervisor.key_guard.reason}")
+    return state, root, founds
 
 
 async def _invite(fleet: Fleet, say: Callable[[str], None]) -> None:

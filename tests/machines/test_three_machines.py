@@ -163,9 +163,11 @@ def test_faults_of_the_writer_s_machine(fleet: Fleet, load: Load, kind: str, fai
 
 
 def test_the_examples_of_haproxy_and_keepalived_follow_the_writer(fleet: Fleet, tmp_path: Path) -> None:
-    text = (ROOT / "conf" / "keepalived.conf").read_text()
-    (tmp_path / "keepalived.conf").write_text(text.replace("eth0", "wire"))
-    commands = {CLIENT: ["haproxy", "-db", "-f", str(ROOT / "conf" / "haproxy.cfg")]}
+    cluster_id = json.loads(fleet[1].run("status", "--json"))["cluster_id"]
+    for name in ("keepalived.conf", "haproxy.cfg"):
+        text = (ROOT / "conf" / name).read_text()
+        (tmp_path / name).write_text(text.replace("eth0", "wire").replace("CLUSTER_ID", cluster_id))
+    commands = {CLIENT: ["haproxy", "-db", "-f", str(tmp_path / "haproxy.cfg")]}
     for number in (1, 2, 3):
         files = [
             f"--use-file={tmp_path}/keepalived.conf",

@@ -25,7 +25,7 @@ _BAD_LINE = re.compile(r"^\S+ ERROR |Traceback")
 
 
 class Host:
-    """One machine. `environment` is added to that of its processes."""
+    """One machine. `environment` is added to that of its processes, and `hosts_file` is their /etc/hosts."""
 
     def __init__(self, network: Network, number: int, directory: Path, config: Path) -> None:
         self._network, self.number, self._config = network, number, config
@@ -33,12 +33,16 @@ class Host:
         self._output = directory / f"output-{number}"
         self.process: subprocess.Popen[bytes] | None = None
         self.environment: Mapping[str, str] = {}
+        self.hosts_file: Path | None = None
 
     def _command(self, *arguments: str) -> dict[str, Any]:
         where = ("--config", str(self._config), "--data-dir", str(self.data_dir))
         command = self._network.command(
             self.number, sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments, *where
         )
+        if self.hosts_file is not None:  # in a mount namespace of its own
+            script = 'mount --bind "$0" /etc/hosts && exec "$@"'
+            command = ["unshare", "--mount", "sh", "-c", script, str(self.hosts_file), *command]
         environment = {**os.environ, "AURORA_MYSQL_ADMIN_PASSWORD": PASSWORD, "PYTHONPATH": str(ROOT)}
         return {"args": command, "env": {**environment, **self.environment}}
 

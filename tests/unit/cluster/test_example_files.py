@@ -23,7 +23,7 @@ CONF = ROOT / "conf"
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="systemd is not installed")
 def test_systemd_takes_the_unit(tmp_path: Path) -> None:
     text = (CONF / "aurora-mysql.service").read_text()
-    command = re.search(r"^ExecStart=(\S+) start$", text, re.M)
+    command = re.search(r"^ExecStart=(\S+) start --must-exist$", text, re.M)
     assert command is not None
     unit = tmp_path / "aurora-mysql.service"
     unit.write_text(text.replace(command[1], sys.executable))
