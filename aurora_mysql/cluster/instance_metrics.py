@@ -11,6 +11,7 @@ import aurora_mysql
 from aurora_mysql.backup.source import Past
 from aurora_mysql.control import measurements
 from aurora_mysql.control.families import Family
+from aurora_mysql.control.health import HealthCheck
 from aurora_mysql.control.machine_measurements import of_machines
 from aurora_mysql.control.measurements import Kept
 from aurora_mysql.control.metrics_server import MetricsServer
@@ -32,7 +33,8 @@ class InstanceMetrics:
 
     def __init__(self, instance: Instance) -> None:
         self._instance = instance
-        self._server = MetricsServer(self.families, self._reports)
+        check = HealthCheck(instance.state.cluster_id, lambda: [self._report()])
+        self._server = MetricsServer(self.families, health=check)
         self._began_s = time.monotonic()
         self._past = Glimpses[str, Kept | None]("metrics", _PAST_FRESH_S)
         #: Where it listens; 0: nowhere.
@@ -55,8 +57,8 @@ class InstanceMetrics:
     async def stop(self) -> None:
         await self._server.stop()
 
-    async def _reports(self) -> list[dict[str, Any]]:
-        return [self._instance.report()]
+    async def _report(self) -> dict[str, Any]:
+        return self._instance.report()
 
     def families(self) -> Sequence[Family]:
         """Everything that can be told now, without a wait."""

@@ -14,6 +14,7 @@ from typing import Any
 from aurora_mysql.cluster.etcd_urls import EtcdEndpoint
 from aurora_mysql.cluster.fleet.reports import Claim
 from aurora_mysql.errors import AuroraError
+from aurora_mysql.network.error_text import describe_error
 
 #: The first timeout is short: a member whose leader has died answers nothing, and the next try comes after its
 #: election. It doubles whenever it expires, up to more than the 7 s that etcd allows itself for a commit.
@@ -51,7 +52,7 @@ class EtcdClient:
             if isinstance(error, TimeoutError):
                 self._set_timeout(2 * timeout_s)
                 raise NoAgreementError(f"etcd at {self._endpoint}: no answer in time") from None
-            raise NoAgreementError(f"etcd at {self._endpoint}: {error}") from None
+            raise NoAgreementError(f"etcd at {self._endpoint}: {describe_error(error)}") from None
         self._set_timeout(2 * (time.monotonic() - began_s))
         return answer
 

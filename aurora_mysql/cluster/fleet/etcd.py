@@ -14,6 +14,7 @@ from aurora_mysql.cluster.config import ClusterConfig
 from aurora_mysql.cluster.etcd_urls import EtcdEndpoint, parse_etcd_urls
 from aurora_mysql.cluster.fleet.agreement import Agreement
 from aurora_mysql.errors import ConfigError
+from aurora_mysql.network.addresses import listen_address
 from aurora_mysql.network.roster import ZONES, Machine, Roster
 from aurora_mysql.network.site import Site
 
@@ -72,14 +73,15 @@ def member_command(site: Site, cluster_id: str) -> list[str] | None:
         return None
     name = etcd_name(roster)
     for_clients, for_peers = (_url(own, port) for port in own.etcd_ports)
+    listening = replace(own, address=listen_address(own.address))  # etcd binds only to IP addresses
     settings = {
         "name": own.name,
         "data-dir": site.directory / name,
         "initial-cluster-token": f"{cluster_id}-{name}",
         "initial-cluster": ",".join(f"{one.name}={_url(one, one.etcd_ports[1])}" for one in members),
-        "listen-client-urls": for_clients,
+        "listen-client-urls": _url(listening, own.etcd_ports[0]),
         "advertise-client-urls": for_clients,
-        "listen-peer-urls": for_peers,
+        "listen-peer-urls": _url(listening, own.etcd_ports[1]),
         "initial-advertise-peer-urls": for_peers,
         "heartbeat-interval": 50,
         "election-timeout": 500,
@@ -89,9 +91,11 @@ def member_command(site: Site, cluster_id: str) -> list[str] | None:
         "logger": "zap",
         "log-level": "warn",
     }
+    trusted = site.pinned.bundle(roster)
     for side in ("", "peer-"):
         settings[f"{side}client-cert-auth"] = "true"
-        for setting, file in (("cert", "own.pem"), ("key", "own.key"), ("trusted-ca", "authority.pem")):
+        settings[f"{side}trusted-ca-file"] = trusted
+        for setting, file in (("cert", "own.pem"), ("key", "own.key")):
             settings[f"{side}{setting}-file"] = site.directory / file
     return ["etcd", *(f"--{setting}={value}" for setting, value in settings.items())]
 

@@ -32,8 +32,8 @@ def minimal_environment(environment: Mapping[str, str]) -> dict[str, str]:
 def skip_san_flag(version_output: str) -> str:
     """Return the flag that lets a peer connect from an address that its certificate does not name.
 
-    The kernel chooses the source address, which need not be the machine's `--address`. Peers still need a certificate
-    from the cluster's own authority. `version_output` is the output of `etcd --version`.
+    The kernel chooses the source address, which need not be the machine's `--address`. Peers still need the certificate
+    of a machine in the roster. `version_output` is the output of `etcd --version`.
     """
     found = re.search(r"etcd Version: (\d+)\.(\d+)", version_output)
     is_experimental = found is not None and (int(found[1]), int(found[2])) < (3, 6)

@@ -42,7 +42,7 @@ class EtcdMonitor:
         self._config, self._directory, self._site = config, directory, site
         self._cluster_id, self._view = cluster_id, view
         self.helper = Helper(ETCD, directory)
-        self._command: tuple[Roster, list[str] | None] | None = None
+        self._command: tuple[Roster, int, list[str] | None] | None = None
         self._started_for = ""
         self._is_installed = True
         self._probes: _Probes | None = None
@@ -65,10 +65,10 @@ class EtcdMonitor:
 
     async def keep_member(self) -> None:
         """Keep this machine's member running if the roster gives it one."""
-        roster = self._site.roster
-        if self._command is None or self._command[0] is not roster:
-            self._command = roster, self._launch_command()
-        command = self._command[1]
+        roster, revision = self._site.roster, self._site.pinned.revision
+        if self._command is None or self._command[0] is not roster or self._command[1] != revision:
+            self._command = roster, revision, self._launch_command()
+        command = self._command[2]
         self._is_installed = command is None or self.helper.is_running or shutil.which("etcd") is not None
         if self._is_installed and await self.helper.keep(command):
             self._started_for = etcd.etcd_name(roster)

@@ -12,6 +12,7 @@ from typing import Any
 from aurora_mysql.cluster.control import ControlClient, ControlError
 from aurora_mysql.cluster.fleet.reports import Report
 from aurora_mysql.cluster.fleet.tunnels import RefusedError, open_tunnel
+from aurora_mysql.network.error_text import describe_error
 from aurora_mysql.network.roster import Machine, Roster
 from aurora_mysql.network.site import Site
 
@@ -62,8 +63,8 @@ class Peer:
                 await self._listen()
             except (OSError, ControlError, ValueError, KeyError, TypeError) as error:
                 if not self.trouble:
-                    log.warning("%s does not answer: %s", self._machine.name, error)
-                self.trouble = str(error) or "no answer in time"
+                    log.warning("%s does not answer: %s", self._machine.name, describe_error(error))
+                self.trouble = describe_error(error)
                 if isinstance(error, RefusedError) and "roster" in error.answer:
                     self._on_news(Roster.from_json(error.answer["roster"]))
             except Exception:

@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 
 _OF_WRITER = (
     *("backtrack", "backtrack_state", "copy_replace", "copy_cancel", "reset_administrator", "failover", "volume"),
-    *("invite", "join", "machine_remove", "region_switch"),
+    *("invite", "revoke", "join", "machine_remove", "region_switch"),
 )
 _PASSED_ON_S, _LONG_S = 90.0, 3600.0
 _ETCD_WAIT_S, _ETCD_RETRY_S = 2.0, 0.2
@@ -56,6 +56,7 @@ class FleetRequests:
             "machines": self.machines,
             "region_promote": self._detach,
             "invite": self._fleet.steward.invite,
+            "revoke": self._fleet.steward.revoke,
             "join": self._fleet.steward.join,
             "machine_remove": self._fleet.steward.remove,
             "region_switch": self._fleet.steward.switch,

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.cluster.config import MAX_READERS
 from aurora_mysql.cluster.control import ControlError
-from aurora_mysql.cluster.fleet import election, etcd, joining
+from aurora_mysql.cluster.fleet import admission, election, etcd, joining
 from aurora_mysql.cluster.fleet.election import View
 from aurora_mysql.cluster.fleet.etcd_health import RebuildSchedule, rebuilds_without_writer
 from aurora_mysql.cluster.fleet.reports import Report
@@ -128,15 +128,22 @@ class Steward:
         await self._change(lambda roster: roster.inviting(joining.digest_of(secret), now_s + valid_s, now_s))
         return {"token": str(joining.Token(own.address, own.port, own.certificate, secret))}
 
+    async def revoke(self, digest: str | None) -> bool:
+        """Invalidate the join token with this digest, or all tokens for None."""
+        await self._change(lambda roster: admission.revoke(roster, digest, time.time()))
+        return True
+
     async def join(self, request: dict[str, Any]) -> dict[str, Any]:
         supervisor = self._supervisor
         if len(self._fleet.regions()) > MAX_READERS:
             raise ControlError(f"a cluster has at most {MAX_READERS} readers")
+        view = self._fleet.view()
+        lost = [machine.name for machine in view.roster.machines if view.is_lost(machine.name)]
         try:
-            machine, certificate = joining.admitted(self._site, supervisor.state, request)
+            machine, certificate = joining.admitted(self._site, supervisor.state, request, lost)
         except (KeyError, TypeError, ValueError) as error:
             raise ControlError(f"this is no request to join: {error}") from None
-        await self._change(lambda roster: roster.joined(machine))
+        await self._change(lambda roster: admission.admit(roster, machine, lost))
         return joining.welcome(supervisor.directory, supervisor.state, self._site.roster, machine.name, certificate)
 
     async def remove(self, name: str) -> bool:

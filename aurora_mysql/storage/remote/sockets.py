@@ -18,7 +18,9 @@ import time
 from collections.abc import Callable
 from typing import Protocol
 
+from aurora_mysql.network.addresses import listen_address, resolve
 from aurora_mysql.network.certificates import fingerprint
+from aurora_mysql.network.error_text import describe_error
 from aurora_mysql.network.site import PROTOCOL_VERSIONS, Site, tune
 from aurora_mysql.storage.remote.wire import UnreachableError
 from aurora_mysql.threads import NoThreadError, start_thread
@@ -61,7 +63,7 @@ class SocketLine:
             raise self.failure(error) from None
 
     def failure(self, error: Exception) -> UnreachableError:
-        return UnreachableError(f"{self._peer} does not answer: {error}")
+        return UnreachableError(f"{self._peer} does not answer: {describe_error(error)}")
 
     @property
     def has_more(self) -> bool:
@@ -195,11 +197,12 @@ class SocketLink:
         if machine is None:
             raise UnreachableError(f"{self._name} is no machine of the cluster any more")
         try:
-            with socket.create_connection((machine.address, machine.storage_port), self.silence_s) as plain:
+            address = resolve(machine.address, self.silence_s)
+            with socket.create_connection((address, machine.storage_port), self.silence_s) as plain:
                 tune(plain)
                 connection = self._site.as_client.wrap_socket(plain)
         except OSError as error:
-            raise UnreachableError(f"{self._name} does not answer: {error}") from None
+            raise UnreachableError(f"{self._name} does not answer: {describe_error(error)}") from None
         line = SocketLine(connection, self._name, self._closed)
         if fingerprint(connection.getpeercert(True)) != machine.certificate:
             line.close()
@@ -272,8 +275,9 @@ class LineServer:
     ) -> None:
         self._site, self._converse, self._unheard_s, self._silence_s = site, converse, unheard_s, silence_s
         own = site.own
-        family = socket.AF_INET6 if ":" in own.address else socket.AF_INET
-        self._listener = socket.create_server((own.address, own.storage_port), family=family)
+        address = listen_address(own.address)
+        family = socket.AF_INET6 if ":" in address else socket.AF_INET
+        self._listener = socket.create_server((address, own.storage_port), family=family)
         self._places = threading.BoundedSemaphore(_MOST_LINES)
         self._lock = threading.Lock()
         self._strangers: dict[ssl.SSLSocket, None] = {}
