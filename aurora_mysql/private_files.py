@@ -8,6 +8,7 @@ import stat
 from contextlib import suppress
 from pathlib import Path
 
+from aurora_mysql import path_checks
 from aurora_mysql.errors import ConfigError
 
 _FOR_OTHERS = stat.S_IRWXG | stat.S_IRWXO
@@ -41,7 +42,7 @@ def make_private(path: Path) -> None:
     check_owner(path)
     try:
         path = path.resolve()
-        if _close(path) and path.is_dir():
+        if _close(path) and path_checks.is_dir(path):
             for directory, _, files in os.walk(path):
                 for part in (Path(directory), *(Path(directory) / file for file in files)):
                     with suppress(FileNotFoundError):  # instances may be at work there
@@ -64,7 +65,7 @@ def close_ours(path: Path) -> None:
     ours = os.geteuid()
     if path.stat().st_uid == ours:
         make_private(path)
-    elif path.is_dir():
+    elif path_checks.is_dir(path):
         for entry in path.iterdir():
             if entry.stat().st_uid == ours:
                 make_private(entry)

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import duckdb
 
+from aurora_mysql import path_checks
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.materialisation import Bootstrap
 from aurora_mysql.engine.options import EngineOptions
@@ -119,10 +120,10 @@ def _failed_before(directory: Path) -> range:
 def _origins(directory: Path) -> list[str]:
     """What to begin from, in this order."""
     mark = directory / _MARK
-    if mark.exists():
+    if path_checks.exists(mark):
         log.warning("discarding this instance's file: %s", mark.read_text(errors="replace"))
         return [_CHECKPOINT, _NOTHING]
-    own = (directory / FILE_NAME).exists() and not (directory / _HYDRATING).exists()
+    own = path_checks.exists(directory / FILE_NAME) and not path_checks.exists(directory / _HYDRATING)
     return [*([_OWN_FILE] if own else []), _HYDRATED_CHECKPOINT, _CHECKPOINT, _NOTHING]
 
 

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql import path_checks
 from aurora_mysql.backup.exported import export_snapshot, import_snapshot, open_export
 from aurora_mysql.backup.founding import Founded, found_cluster, prepare_directory
 from aurora_mysql.backup.progress import Progress
@@ -327,7 +328,7 @@ def join_times(arguments: list[str]) -> list[str]:
 
 def _password(directory: DataDir, root: RootKey | None) -> str:
     """The administrator's first password, empty where it was taken away."""
-    return directory.password(root) if directory.password_path.exists() else ""
+    return directory.password(root) if path_checks.exists(directory.password_path) else ""
 
 
 def _add_keys(parser: argparse.ArgumentParser) -> None:
@@ -355,7 +356,7 @@ def _target(options: argparse.Namespace) -> Path:
     if len(given) != 1:
         raise ConfigError("name one new directory for the new cluster")
     target: Path = given[0].absolute()
-    if target.exists() and (not target.is_dir() or any(target.iterdir())):
+    if path_checks.exists(target) and (not path_checks.is_dir(target) or any(target.iterdir())):
         raise ConfigError(f"{target} is not empty: give a new directory")
     return target
 

@@ -12,6 +12,7 @@ import os
 import shutil
 from pathlib import Path
 
+from aurora_mysql import path_checks
 from aurora_mysql.storage.disk import NO_SPACE
 
 log = logging.getLogger(__name__)
@@ -40,7 +41,7 @@ class HeldRoom:
 
     def look(self) -> bool:
         """Whether there is room for more rows. Raises OSError when the disk can't be looked at."""
-        free_bytes, held = shutil.disk_usage(self._path.parent).free, self._path.exists()
+        free_bytes, held = shutil.disk_usage(self._path.parent).free, path_checks.exists(self._path)
         if held and free_bytes < self._bytes // 2:
             self._path.unlink()
             held = False

@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
+from aurora_mysql import path_checks
 from aurora_mysql.cluster.actions import add_action
 from aurora_mysql.cluster.cluster_key import unlock_cluster
 from aurora_mysql.cluster.config import ClusterConfig, reachable
@@ -103,7 +104,7 @@ class ServiceCommands:
         sys.stdout.flush()
         address = [f"--host={reachable(host)}", f"--port={port}", f"--user={config.admin_user}", "--protocol=TCP"]
         certificate = directory.root / CERTIFICATE_FILE
-        if config.tls and not config.tls_cert and certificate.exists():
+        if config.tls and not config.tls_cert and path_checks.exists(certificate):
             # The cluster made it itself, so the client must be told to trust it.
             address.append(f"--ssl-ca={certificate}")
         os.execve(program, [program, *address, *options.arguments], {**os.environ, "MYSQL_PWD": password})
@@ -113,7 +114,7 @@ class ServiceCommands:
         directory = DataDir(config.data_dir)
         root = unlock_cluster(directory, directory.load(), key=config.encryption_key)
         kept = directory.password_path
-        before = kept.read_text() if kept.exists() else None
+        before = kept.read_text() if path_checks.exists(kept) else None
         directory.keep_password(config.admin_password, root)
         try:
             answer = self._ask(options, "reset_administrator")

@@ -21,6 +21,7 @@ from typing import Any
 import duckdb
 from fsspec.spec import AbstractFileSystem
 
+from aurora_mysql import path_checks
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.encryption.sealed_file import DATABASE, SPILL, SealedFile
 from aurora_mysql.errors import StorageError
@@ -77,13 +78,13 @@ class _OwnFileSystem(AbstractFileSystem):  # type: ignore[misc]
         return _OpenFile(sealed)
 
     def exists(self, path: str, **_: Any) -> bool:
-        return _path(path).exists()
+        return path_checks.exists(_path(path))
 
     def isfile(self, path: str) -> bool:
-        return _path(path).is_file()
+        return path_checks.is_file(_path(path))
 
     def isdir(self, path: str) -> bool:
-        return _path(path).is_dir()
+        return path_checks.is_dir(_path(path))
 
     def ls(self, path: str, detail: bool = True, **_: Any) -> list[Any]:
         entries = [self.info(str(entry)) for entry in _path(path).iterdir()]
@@ -95,7 +96,7 @@ class _OwnFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def info(self, path: str, **_: Any) -> dict[str, Any]:
         file = _path(path)
-        if file.is_dir():
+        if path_checks.is_dir(file):
             return {"name": str(file), "size": 0, "type": "directory"}
         return {"name": str(file), "size": self._plain_size(file), "type": "file"}
 

@@ -19,6 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import Literal, Protocol
 
+from aurora_mysql import path_checks
 from aurora_mysql.storage.path_look import Identities, looks_at
 from aurora_mysql.storage.write_ring import Done, WriteRing
 
@@ -313,7 +314,7 @@ class LocalDisk:
         return os.listdir(directory)
 
     def exists(self, path: Path) -> bool:
-        return path.exists()
+        return path_checks.exists(path)
 
     def size(self, path: Path) -> int:
         return path.stat().st_size

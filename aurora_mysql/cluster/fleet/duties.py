@@ -9,6 +9,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
+from aurora_mysql import path_checks
 from aurora_mysql.cluster.control import ControlError
 from aurora_mysql.cluster.fleet import detachment, election
 from aurora_mysql.cluster.fleet.helpers import STORAGE
@@ -80,7 +81,7 @@ class Duties:
         else:
             await asyncio.to_thread(detachment.begin, directory)
         for name in supervisor.members:
-            if directory.instance(name).exists():
+            if path_checks.exists(directory.instance(name)):
                 mark_unusable(directory.instance(name), "the volume is made anew")
         await asyncio.to_thread(detachment.finish, directory)
         supervisor.state.medium = ChunkMedium()  # an object store is the other region's

@@ -13,7 +13,7 @@ import time
 from typing import TYPE_CHECKING, Any
 
 import aurora_mysql
-from aurora_mysql import own_process
+from aurora_mysql import own_process, path_checks
 from aurora_mysql.cluster.control import ControlClient, ControlError, UnansweredError
 from aurora_mysql.cluster.fleet import election, etcd
 from aurora_mysql.cluster.fleet.agreement import Agreement, NoAgreementError
@@ -70,7 +70,7 @@ class Fleet:
         self.succeeding: Roster | None = None
         self._claim_path = self.site.directory / "claim.json"
         self.claim = Claim(1, self.site.roster.founder)
-        if self._claim_path.exists():
+        if path_checks.exists(self._claim_path):
             self.claim = Claim(*json.loads(self._claim_path.read_text()))
         self._claimed_s, self._vacant_since_s = time.monotonic(), math.inf
         self.etcd = EtcdMonitor(supervisor.config, self._directory, self.site, supervisor.state.cluster_id, self.view)

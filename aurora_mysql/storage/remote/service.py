@@ -11,6 +11,7 @@ from contextlib import ExitStack
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+from aurora_mysql import path_checks
 from aurora_mysql.errors import StorageError
 from aurora_mysql.network.roster import ZONES
 from aurora_mysql.storage.custody import LocalCustody, LockKind
@@ -101,7 +102,7 @@ class StorageConversation:
 
 
 def _remove_tree(path: Path) -> None:
-    if path.is_symlink():
+    if path_checks.is_symlink(path):
         path.unlink()
-    elif path.exists():
+    elif path_checks.exists(path):
         shutil.rmtree(path)
