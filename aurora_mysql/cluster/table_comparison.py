@@ -18,6 +18,7 @@ import pymysql
 from aurora_mysql.cluster.config import reachable
 from aurora_mysql.cluster.control import ControlError
 from aurora_mysql.cluster.data_dir import DataDir
+from aurora_mysql.cluster.fleet.remote_writer import fetch_durable_lsn, find_remote_writer
 from aurora_mysql.cluster.status_document import ask_instance
 from aurora_mysql.sql.show.type_text import backtick
 
@@ -53,22 +54,25 @@ def verified(directory: DataDir, user: str, password: str, names: Sequence[str])
     """
     members = directory.load().members
     writer = next((spec.id for spec in members if _status(directory, spec.id)["role"] == "writer"), None)
+    addresses = {spec.id: (reachable(spec.host), spec.port) for spec in members}
+    is_remote = writer is None
     if writer is None:
-        where = "; or go to its machine" if directory.load().machine else ""
-        raise ControlError(f"there is no writer now; try again{where}")
+        remote = find_remote_writer(directory)
+        writer, addresses[remote.id] = remote.id, (remote.host, remote.port)
     settings = (
         f"SET aurora_memory_plans = OFF, transaction_isolation = 'REPEATABLE-READ', lock_wait_timeout = {_PATIENCE_S}"
     )
     account: dict[str, Any] = {"user": user, "password": password, "autocommit": True, "init_command": settings}
     try:
         with ExitStack() as stack:
-            places = {spec.id: {"host": reachable(spec.host), "port": spec.port, **account} for spec in members}
+            places = {name: {"host": host, "port": port, **account} for name, (host, port) in addresses.items()}
             sessions = {name: stack.enter_context(pymysql.connect(**place)) for name, place in places.items()}
             keeper = stack.enter_context(pymysql.connect(**places[writer]))
             for database, table in _tables(keeper, names):
                 name = f"{backtick(database)}.{backtick(table)}"
                 keeper.query(f"LOCK TABLES {name} READ")
-                _open_views(directory, sessions, _status(directory, writer)["visible_lsn"])
+                lsn = fetch_durable_lsn(directory) if is_remote else _status(directory, writer)["visible_lsn"]
+                _open_views(directory, sessions, writer, lsn)
                 keeper.query("UNLOCK TABLES")
                 yield f"{database}.{table}", list(_findings(sessions, writer, name))
     except pymysql.MySQLError as error:
@@ -98,10 +102,10 @@ def _tables(session: Any, names: Sequence[str]) -> list[Row]:
     return list(itertools.chain(*meant.values())) if names else tables
 
 
-def _open_views(directory: DataDir, sessions: Mapping[str, Any], lsn: int) -> None:
+def _open_views(directory: DataDir, sessions: Mapping[str, Any], writer: str, lsn: int) -> None:
     until_s = time.monotonic() + _PATIENCE_S
     for instance, session in sessions.items():
-        while _status(directory, instance)["visible_lsn"] < lsn:
+        while instance != writer and _status(directory, instance)["visible_lsn"] < lsn:
             if time.monotonic() > until_s:
                 raise ControlError(f"{instance} lags by more than {_PATIENCE_S} s")
             time.sleep(0.005)
