@@ -520,6 +520,7 @@ ERRORS: dict[int, tuple[str, str]] = {
         "User account `%s`@`%s` is directly or indirectly granted to the role `%s`@`%s`. The GRANT would create a loop",
     ),
     3880: ("HY000", "Cannot set mandatory_roles: AuthId `%s`@`%s` has '%s' privilege."),
+    3888: ("HY000", "Failed to set up SSL because of the following SSL library error: %s"),
     3897: ("HY000", "AuthId `%s`@`%s` is set as mandatory_roles. Cannot grant the '%s' privilege."),
     4005: ("HY000", "User '%s'@'%s' is referenced as a definer account in %s."),
     4006: ("HY000", "Operation %s failed for '%s'@'%s' as it is referenced as a definer account in %s."),
