@@ -237,16 +237,14 @@ class Backtrack:
             )
             delta = CatalogDelta(tables={(table.database, table.name): table}, next_table_id=table.id + 1)
             await engine.commit_schema(self._ctx, delta, create_table_statements(table))
-        counted = [
-            position
-            for position, column in enumerate(table.columns)
-            if column.auto_increment or column.name == HIDDEN_KEY
-        ]
+        # The logged counter belongs to the AUTO_INCREMENT column, or else to the hidden key.
+        numbered = table.auto_increment_column or table.column(HIDDEN_KEY)
+        counted = [] if numbered is None else [table.position[numbered.name.lower()]]
         next_value = max(file.counters().get(definition.id, 1), table.auto_increment)
         batches = file.rows(definition, _FILL_ROWS)
         while rows := await asyncio.to_thread(next, batches, None):
             for position in counted:
-                next_value = max(next_value, max((row[position] or 0) for row in rows) + 1)
+                next_value = max(next_value, round(max((row[position] or 0) for row in rows)) + 1)
             await engine.apply_queue.room()
             change = TableChange(table.id, rows, (), RowsBefore())
             await engine.commit_log.commit(Commit(changes=[change], counters={table.id: next_value}))

@@ -309,6 +309,7 @@ class Engine:
         """
         if self.visible_lsn < volume.vdl:
             raise StorageError(f"visible LSN {self.visible_lsn} is behind the volume's VDL {volume.vdl}")
+        self.numbering.reset_checks()
         self._log = CommitLog(
             volume,
             timeout_s=self.options.commit_timeout_s,
@@ -405,6 +406,8 @@ class Engine:
             else:
                 lsn = await self._log_schema(commit)
                 await self.apply_queue.wait(lsn)
+            if changes:
+                self.numbering.reset_checks()
             self._swap_catalog(delta, lsn)
             ctx.seen_lsn = max(ctx.seen_lsn, lsn)
             return lsn

@@ -5,27 +5,46 @@ Counters travel with commits: a promoted reader goes on where the log ends. Owne
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 import msgpack
 
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Commit
 
 #: The first number that is not given.
 END_OF_NUMBERS = 2**64 - 1
+#: The first hidden key of a table whose counter belongs to its AUTO_INCREMENT column. Earlier versions take both from
+#: that counter, and one of them may be the writer again during an upgrade: this is out of its reach.
+_FIRST_SEPARATE_KEY = 2**62
+
+_BITS = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32, "bigint": 64}
+
+
+def largest_number(column: Column) -> int:
+    """Return the last number that the AUTO_INCREMENT `column` can be given."""
+    if column.type.name in _BITS:
+        return (1 << (_BITS[column.type.name] - (not column.type.unsigned))) - 1
+    return 1 << (24 if column.type.name == "float" else 53)
 
 
 class Numbering:
-    """Invariant: no number is given twice while the table's counter is logged with the commit that stores it."""
+    """Invariant: no number is given twice while the table's counter is logged with the commit that stores it.
+
+    A number of an AUTO_INCREMENT column may still be taken, by a cascade for example, so the caller checks it like any
+    other value. A hidden key is free: only this class makes them, above the stored ones (:meth:`raise_above_stored`).
+    """
 
     def __init__(self, packed: bytes | None) -> None:
         """`packed` is what :meth:`take_packed` gave for DuckDB's file."""
         self._next: dict[int, int] = {} if packed is None else msgpack.unpackb(packed, strict_map_key=False)
         self._logged = dict(self._next)
-        #: The greatest value that a statement has named.
-        self._named: dict[int, int] = {}
+        self._highest_explicit: dict[int, int] = {}
+        #: The next hidden key of tables that also have an AUTO_INCREMENT column. It is not logged.
+        self._next_separate_key: dict[int, int] = {}
+        #: Tables whose counters were compared with their rows.
+        self._checked: set[int] = set()
         self._is_packed = True
 
     def next(self, table: Table, count: int = 1) -> int:
@@ -40,22 +59,53 @@ class Numbering:
         self._next[table.id] = first + count
         return first
 
+    def next_hidden_key(self, table: Table, count: int = 1) -> int:
+        """Reserve `count` consecutive hidden keys and return the first."""
+        if table.auto_increment_column is None:
+            return self.next(table, count)
+        first = self._next_separate_key.get(table.id, _FIRST_SEPARATE_KEY)
+        self._next_separate_key[table.id] = first + count
+        return first
+
     def give_back(self, table: Table, first: int, count: int) -> None:
-        """Numbers that :meth:`next` gave were not used. The next ones are these, if nobody else has any of them."""
-        if self._next.get(table.id) == first + count and self.is_fresh(table, first):
+        """Return unused numbers from :meth:`next`, unless the counter has moved or one of them was stored since."""
+        if self._next.get(table.id) == first + count and first > self._highest_explicit.get(table.id, 0):
             self._next[table.id] = first
 
-    def is_fresh(self, table: Table, first: int) -> bool:
-        """Whether nobody has named `first`, which :meth:`next` gave, or a greater value since. To be asked once the
-        keys are locked: who waits for that may find them taken."""
-        return first > self._named.get(table.id, 0)
+    def bump(self, table: Table, value: float) -> None:
+        """Keep the counter above `value`, which a statement has stored in the AUTO_INCREMENT column."""
+        number = round(value)
+        if number > self._highest_explicit.get(table.id, 0):
+            self._highest_explicit[table.id] = number
+        if number >= self.value(table):
+            self._next[table.id] = min(number + 1, END_OF_NUMBERS)
 
-    def bump(self, table: Table, value: int) -> None:
-        """An explicit `value` was stored: the counter stays above it."""
-        if value > self._named.get(table.id, 0):
-            self._named[table.id] = value
-        if value >= self.value(table):
-            self._next[table.id] = min(value + 1, END_OF_NUMBERS)
+    def unchecked_columns(self, table: Table) -> list[str]:
+        """Return the numbered columns of `table` if :meth:`raise_above_stored` is due before the next insert."""
+        if table.id in self._checked or table.temporary:
+            return []
+        return [column.name for column in table.columns if column.auto_increment or column.name == HIDDEN_KEY]
+
+    def is_checked(self, table: Table) -> bool:
+        """Return whether :meth:`raise_above_stored` was called for `table`."""
+        return table.id in self._checked
+
+    def raise_above_stored(self, table: Table, highest: Mapping[str, float]) -> None:
+        """Move the counters above the `highest` stored value of each numbered column.
+
+        Earlier versions left counters too low after an UPDATE or an ALTER TABLE.
+        """
+        for name, value in highest.items():
+            if name == HIDDEN_KEY and table.auto_increment_column is not None:
+                current = self._next_separate_key.get(table.id, _FIRST_SEPARATE_KEY)
+                self._next_separate_key[table.id] = max(current, round(value) + 1)
+            else:
+                self.bump(table, value)
+        self._checked.add(table.id)
+
+    def reset_checks(self) -> None:
+        """Compare counters with rows again: rows may have come from another writer, or back from the past."""
+        self._checked.clear()
 
     def value(self, table: Table) -> int:
         """The next number that would be given."""
@@ -87,7 +137,9 @@ class Numbering:
     def forget(self, table_id: int) -> None:
         self._next.pop(table_id, None)
         self._logged.pop(table_id, None)
-        self._named.pop(table_id, None)
+        self._highest_explicit.pop(table_id, None)
+        self._next_separate_key.pop(table_id, None)
+        self._checked.discard(table_id)
 
     def take_packed(self) -> bytes | None:
         """All counters as bytes; None when they are as they were at the last call."""

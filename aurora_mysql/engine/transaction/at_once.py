@@ -100,9 +100,9 @@ class TransactionAtOnce(TransactionUnique):
             return False
         return needs.are_met(self._engine, self.owner, row, self._buffer, parents=checks_parents(self._ctx))
 
-    def insert_now(self, table: Table, row: Row, *, fresh: bool, needs: RowNeeds | None = None) -> bool:
+    def insert_now(self, table: Table, row: Row, *, needs: RowNeeds | None = None) -> bool:
         """Lock and buffer a new row; False when something must be waited for, its key is taken or its `needs` are not
-        met. `fresh`: the key was just generated, so nobody has it."""
+        met."""
         stored = self.writable_now(table)
         if stored is None or not self.enters_now(table, row):
             return False
@@ -113,7 +113,7 @@ class TransactionAtOnce(TransactionUnique):
             self.insert(table, row)
             return True
         normal = keys.of_row(row)
-        if not fresh and self._latest_now(stored, normal) != (True, None):
+        if self._latest_now(stored, normal) != (True, None):
             return False
         if not self._lock_now(table, normal):
             return False

@@ -8,7 +8,6 @@ from typing import Any
 
 import duckdb
 import pyarrow as pa
-import pyarrow.compute as pc
 
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.catalog.wide_decimal import has_wide
@@ -39,9 +38,7 @@ _FEW_ROWS = 5_000
 class TransactionBulk(TransactionUnique):
     """Rows that stay columns until they are in DuckDB."""
 
-    async def put_columns(
-        self, table: Table, rows: ColumnRows, unique: Sequence[Index], *, surely_new: Index | None = None
-    ) -> bool:
+    async def put_columns(self, table: Table, rows: ColumnRows, unique: Sequence[Index]) -> bool:
         """Lock the table and buffer new rows, if that needs no wait and none of their values in the `unique` indexes
         is taken. `rows` lack the hidden key, if the table has one; it is given here.
 
@@ -67,14 +64,9 @@ class TransactionBulk(TransactionUnique):
         keys = engine.keys_of(table)
         rows = self._with_hidden_key(table, rows)
         chunks = _new_rows(own)
-        if surely_new is not None:
-            least = pc.min(rows.column(table.key_positions[0])).as_py()
-            surely_new = surely_new if engine.numbering.is_fresh(table, least) else None
 
         def new_rows(cursor: duckdb.DuckDBPyConnection) -> ColumnRows | None:
             for index in unique:
-                if index is surely_new:
-                    continue
                 values = index_values(table, index, rows)
                 if values is None:
                     return None
@@ -93,16 +85,14 @@ class TransactionBulk(TransactionUnique):
             self._buffer.put_columns(keys, part)
         return True
 
-    async def first_columns(
-        self, table: Table, rows: ColumnRows, unique: Sequence[Index], *, surely_new: Index | None = None
-    ) -> ColumnRows | None:
+    async def first_columns(self, table: Table, rows: ColumnRows, unique: Sequence[Index]) -> ColumnRows | None:
         """The rows, with their hidden key, of a table that nobody else knows and that has no others; None as
         :meth:`put_columns` tells False. Nothing is locked or buffered."""
         if has_wide(table):
             return None
 
         def new_rows(cursor: duckdb.DuckDBPyConnection) -> ColumnRows | None:
-            found = (index_values(table, index, rows) for index in unique if index is not surely_new)
+            found = (index_values(table, index, rows) for index in unique)
             if any(values is None or any_equal(cursor, values) for values in found):
                 return None
             return in_key_order(table, rows)
@@ -113,7 +103,7 @@ class TransactionBulk(TransactionUnique):
     def _with_hidden_key(self, table: Table, rows: ColumnRows) -> ColumnRows:
         if not self._engine.keys_of(table).has_hidden_key:
             return rows
-        first = self._engine.numbering.next(table, len(rows))
+        first = self._engine.numbering.next_hidden_key(table, len(rows))
         numbers = pa.array(range(first, first + len(rows)), type=pa.int64())
         return ColumnRows(rows.table.append_column(table.columns[-1].name, numbers))
 
@@ -155,13 +145,15 @@ class TransactionBulk(TransactionUnique):
         return found
 
     async def are_free(self, table: Table, index: Index, rows: ColumnRows) -> bool:
-        """Whether `rows` have different values in the unique `index`, and no committed row has one of them. The table
-        is locked as a whole."""
+        """Whether `rows` have different values in the unique `index`, and no committed row, or row that this
+        transaction wrote as columns, has one of them. The caller has locked the values or the whole table."""
         await self.applied(table)
+        chunks = _new_rows(self._buffer.tables.get(table.id))
 
         def are_free(cursor: duckdb.DuckDBPyConnection) -> bool:
             values = index_values(table, index, rows)
-            return values is not None and not taken(cursor, table, index, values, ())
+            earlier = [index_values(table, index, chunk) for chunk in chunks]
+            return values is not None and not taken(cursor, table, index, values, earlier)
 
         return await self._with_cursor(are_free)
 

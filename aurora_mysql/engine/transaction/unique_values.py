@@ -81,17 +81,31 @@ class TransactionUnique(TransactionLocks):
         """Buffer a new row, whose locks the caller holds. A hidden key is given here."""
         keys = self._engine.keys_of(table)
         if keys.has_hidden_key and (len(row) < len(table.columns) or row[-1] is None):
-            row = (*row[: len(table.columns) - 1], self._engine.numbering.next(table))
+            row = (*row[: len(table.columns) - 1], self._engine.numbering.next_hidden_key(table))
         self._buffer.put(keys, row)
 
-    async def put_new(
-        self, table: Table, rows: Sequence[Row], unique: Sequence[Index], *, surely_new: Index | None = None
-    ) -> bool:
+    async def check_counters(self, table: Table) -> None:
+        """Move the counters of `table` above its committed rows. This reads DuckDB once for each table and writer."""
+        numbering = self._engine.numbering
+        names = numbering.unchecked_columns(table)
+        highest: dict[str, float] = {}
+        if names:
+            await self.use_table(table)
+            stored = await self._settled(table)
+            # Dirty rows are taken first: those that the applier reaches meanwhile are then in one of the two.
+            dirty = [version.row for version in stored.dirty.values() if version.row is not None]
+            sql = f"SELECT {', '.join(f'max({quote(name)})' for name in names)} FROM vol.main.{table.physical_name}"
+            (applied,) = await self._with_cursor(lambda cursor: cursor.execute(sql).fetchall())
+            for name, value in zip(names, applied, strict=True):
+                position = table.position[name.lower()]
+                highest[name] = max([value or 0, *(row[position] or 0 for row in dirty)])
+        numbering.raise_above_stored(table, highest)
+
+    async def put_new(self, table: Table, rows: Sequence[Row], unique: Sequence[Index]) -> bool:
         """Lock and buffer many new rows at once, if none of their values in the `unique` indexes is taken.
 
-        False: one may be taken (or two rows have the same); nothing was buffered, look row by row. `surely_new` is an
-        index whose values were just generated. A transaction that holds very many row locks gets the table's instead,
-        if nobody else uses it.
+        False: one may be taken (or two rows have the same); nothing was buffered, look row by row. A transaction that
+        holds very many row locks gets the table's instead, if no other transaction uses it.
 
         Raises:
             MySQLError: 1205, 1213, 1317, 1836 on a reader, 1792.
@@ -125,8 +139,6 @@ class TransactionUnique(TransactionLocks):
             distinct = distinct_values(keys, index, values, self._buffer, store)
             if distinct is None:
                 return False
-            if index is surely_new and engine.numbering.is_fresh(table, min(distinct)[0]):
-                continue
             with contextlib.suppress(NotIndexedError):
                 if index is table.key_index and store.pages is not None:
                     self.need_index(store, KEY_ENDS)
@@ -138,7 +150,7 @@ class TransactionUnique(TransactionLocks):
                 return False
         if keys.has_hidden_key:
             width = len(table.columns) - 1
-            first = engine.numbering.next(table, len(rows))
+            first = engine.numbering.next_hidden_key(table, len(rows))
             rows = [(*row[:width], number) for number, row in enumerate(rows, start=first)]
         if engine.locks.holders(gap_resource(table)):
             for row in rows:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
 import duckdb
 
 from aurora_mysql.catalog.model import (
-    HIDDEN_KEY,
     Catalog,
     CatalogDelta,
     ForeignKey,
@@ -37,7 +37,7 @@ from aurora_mysql.sql.ddl.in_place import can_stay, in_place
 from aurora_mysql.sql.ddl.parse_alter import AlterSpec
 from aurora_mysql.sql.ddl.partitions import alter_partitions
 from aurora_mysql.sql.ddl.plan import Run
-from aurora_mysql.sql.ddl.rebuild import Rebuild, copies_in_mysql, needs_rebuild, on_data
+from aurora_mysql.sql.ddl.rebuild import Rebuild, changes_auto_increment, copies_in_mysql, needs_rebuild, on_data
 from aurora_mysql.sql.ddl.tables import MANY_PARTS, physical_create, renamed
 from aurora_mysql.sql.ddl.temporary import alter_temporary, temporary_table
 from aurora_mysql.sql.result import Ok, Result
@@ -80,7 +80,8 @@ async def alter_table(run: Run, spec: AlterSpec) -> Result:
         new = altered.table
         if rebuild:
             new, statements, changes = await _with_rows(run, table, altered, copies=spec.copies)
-        new = await _with_counter(run, table, new, altered, rebuild, counted)
+        if rebuild or altered.auto_increment is not None:
+            new = await _with_counter(run, table, new, altered, changes[0].upserts if changes else None)
         for name in altered.new_foreign_keys if run.foreign_key_checks else ():
             fk = next(f for f in new.foreign_keys if f.name == name)
             parent = table if (fk.ref_database, fk.ref_table) == (table.database, table.name) else catalog.table(
@@ -108,7 +109,10 @@ async def _with_rows(
     can compute them. `copies`: the rows don't stay where they are, even if they can."""
     plan = Rebuild(run, table, altered)
     new = replace(altered.table.with_own_rows(run.engine.catalog.next_table_id), create_time_us=time.time_ns() // 1000)
-    if can_stay(table, altered) and not copies:
+    stays = can_stay(table, altered) and not copies
+    if stays and changes_auto_increment(table, altered):
+        await on_data(run, plan.inspect)
+    if stays and not plan.fills_numbers:
         await on_data(run, plan.refuse_zero_dates)
         return *in_place(table, new, altered, plan.value), []
     await on_data(run, plan.validate)
@@ -178,29 +182,10 @@ def _renames(altered: Altered) -> dict[str, str]:
     return found
 
 
-async def _with_counter(run: Run, old: Table, new: Table, altered: Altered, rebuild: bool, rows: int) -> Table:
-    """`new` with the right next AUTO_INCREMENT value (also of a new hidden key)."""
-    column = new.auto_increment_column
-    current = run.engine.numbering.value(old) if old.auto_increment_column or HIDDEN_KEY in old.position else 1
-    if HIDDEN_KEY in new.position and HIDDEN_KEY not in old.position:
-        current = max(current, rows + 1)
-    if column is not None and altered.origin.get(column.name.lower()) is None:
-        current = rows + 1
-    elif column is not None and (altered.auto_increment is not None or old.auto_increment_column is None):
-        source = old.column(altered.origin[column.name.lower()] or column.name)
-        assert source is not None, "an altered column has its origin in the old table"
-        physical, name = old.physical_name, quote(source.name)
-
-        def highest(cursor: duckdb.DuckDBPyConnection) -> int:
-            found = cursor.execute(f"SELECT TRY_CAST(max({name}) AS BIGINT) FROM vol.main.{physical}").fetchall()
-            return int(found[0][0] or 0)
-
-        current = await on_data(run, highest) + 1
-    if altered.auto_increment is not None:
-        current = max(current, altered.auto_increment)
-    if not rebuild and altered.auto_increment is None:
-        return new
-    return replace(new, auto_increment=max(current, 1))
+async def _with_counter(run: Run, old: Table, new: Table, altered: Altered, rows: Sequence[Row] | None) -> Table:
+    """Return `new` with the next value of its AUTO_INCREMENT column, or else of its hidden key."""
+    plan = Rebuild(run, old, altered)
+    return replace(new, auto_increment=await on_data(run, partial(plan.next_number, rows=rows)))
 
 
 def _refuse_orphans(

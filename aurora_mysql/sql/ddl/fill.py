@@ -170,11 +170,11 @@ async def insert_selected(
     transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
     kept: list[ColumnRows] = []
 
-    async def keep(table: Table, rows: ColumnRows, unique: Sequence[Index], *, surely_new: Index | None = None) -> bool:
+    async def keep(table: Table, rows: ColumnRows, unique: Sequence[Index]) -> bool:
         # All of the rows or none: what goes by rows is not compared with them.
         if not columns or len(rows) < len(selected.rows):
             return False
-        made = await transaction.first_columns(table, rows, unique, surely_new=surely_new)
+        made = await transaction.first_columns(table, rows, unique)
         kept.extend([] if made is None else [made])
         return made is not None
 

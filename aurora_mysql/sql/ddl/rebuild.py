@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -32,9 +32,11 @@ from aurora_mysql.catalog.values import converter, render_key
 from aurora_mysql.catalog.wide_decimal import units
 from aurora_mysql.catalog.zero_date import ANY_DATE, ZeroDate, as_duckdb
 from aurora_mysql.engine.fetched import fetch_all
+from aurora_mysql.engine.numbering import END_OF_NUMBERS, largest_number
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.ddl.alter_definition import Altered
+from aurora_mysql.sql.ddl.auto_increment import fill_numbers, first_number
 from aurora_mysql.sql.ddl.build import storage_bytes
 from aurora_mysql.sql.ddl.generated import (
     evaluate,
@@ -61,9 +63,20 @@ def _layout(table: Table) -> list[tuple[str, str, str | None]]:
     return [(c.name, duckdb_type(c.type), c.type.collation) for c in table.columns]
 
 
+def changes_auto_increment(old: Table, altered: Altered) -> bool:
+    """Return whether a column that stays gains or loses AUTO_INCREMENT."""
+    return any(
+        was.auto_increment != column.auto_increment
+        for column in altered.table.columns
+        if (was := old.column(altered.origin.get(column.name.lower()) or "")) is not None
+    )
+
+
 def needs_rebuild(old: Table, altered: Altered) -> bool:
     """True when stored data, key look-ups or row identity change; else the catalog change is enough."""
     new = altered.table
+    if changes_auto_increment(old, altered):
+        return True
     if any(source is None or source.lower() != name for name, source in altered.origin.items()):
         return True  # swapped columns may look as if nothing had changed
     if [(c.name, c.generated) for c in old.columns] != [
@@ -94,7 +107,7 @@ def copies_in_mysql(old: Table, altered: Altered, *, strict: bool, foreign_key_c
     """True when MySQL would copy the rows one by one, and so count them as affected; what it does in place counts none,
     whatever is rebuilt here."""
     new = altered.table
-    if old.primary is not None and new.primary is None:
+    if (old.primary is not None and new.primary is None) or changes_auto_increment(old, altered):
         return True
     if altered.new_checks or (altered.new_foreign_keys and foreign_key_checks):
         return True  # the rows have to be looked at
@@ -143,13 +156,61 @@ class Rebuild:
         self._zone = str(run.ctx.variables.get("time_zone", "SYSTEM"))
         self._now = statement_time(run.ctx)
         self._today = self._now.astimezone(zone_named(self._zone)).date()
+        self._keeps_zero = "NO_AUTO_VALUE_ON_ZERO" in str(run.ctx.variables.get("sql_mode", ""))
+        self._first_number = first_number(old, altered, run.engine.numbering.value(old))
+        #: A column becomes AUTO_INCREMENT, and some of its rows need a number. Set by :meth:`inspect`.
+        self.fills_numbers = False
+        self._has_duplicate_keys = False
+
+    def inspect(self, cursor: duckdb.DuckDBPyConnection) -> None:
+        """Read the facts about the old rows on which :attr:`computes` depends."""
+        column = self._altered.table.auto_increment_column
+        source = None if column is None else self._source(column)
+        if column is not None and source is not None and not source.auto_increment:
+            item = self.value(column)
+            missing = f"{item} IS NULL" if self._keeps_zero else f"coalesce({item}, 0) = 0"
+            self.fills_numbers = bool(cursor.execute(f"SELECT 1 FROM {self._from} WHERE {missing} LIMIT 1").fetchall())
+        if HIDDEN_KEY in self._altered.table.position or (column is not None and source is None):
+            repeated = f"SELECT 1 FROM {self._from} GROUP BY {self._order} HAVING count(*) > 1 LIMIT 1"
+            self._has_duplicate_keys = bool(cursor.execute(repeated).fetchall())
+
+    def next_number(self, cursor: duckdb.DuckDBPyConnection, rows: Sequence[Row] | None) -> int:
+        """Return the counter of the new table. `rows` are its rows, if the session has computed them.
+
+        Raises:
+            MySQLError: 1467 when the numbers of an added column don't fit it.
+        """
+        old, new = self._old, self._altered.table
+        column = new.auto_increment_column or new.column(HIDDEN_KEY)
+        if column is None:
+            return self._altered.auto_increment or 1
+        source = old.column(HIDDEN_KEY) if column.name == HIDDEN_KEY else self._source(column)
+        if rows is not None:
+            position = new.position[column.name.lower()]
+            highest = max((row[position] or 0 for row in rows), default=0)
+        elif source is None:
+            highest = self.rows(cursor) + (self._first_number - 1 if column.auto_increment else 0)
+        else:
+            item = self.value(column) if column.auto_increment else quote(HIDDEN_KEY)
+            highest = cursor.execute(f"SELECT max({item}) FROM {self._from}").fetchall()[0][0] or 0
+        if column.auto_increment and source is None and highest > largest_number(column) and self.rows(cursor):
+            raise mysql_error(1467)
+        if not column.auto_increment:
+            # A copy numbers the hidden keys from 1.
+            return max(int(highest), self.rows(cursor)) + 1
+        return min(max(round(highest) + 1, self._first_number), END_OF_NUMBERS)
 
     def rows(self, cursor: duckdb.DuckDBPyConnection) -> int:
         return int(cursor.execute(f"SELECT count(*) FROM {self._from}").fetchall()[0][0])
 
     @property
     def computes(self) -> bool:
-        """True when new values come from expressions, which only the session that runs the statement can evaluate."""
+        """True when new values come from expressions, which only the session that runs the statement can evaluate.
+
+        The session also numbers rows that have the same key: each applier could put those in another order.
+        """
+        if self.fills_numbers or self._has_duplicate_keys:
+            return True
         return bool(generated_columns(self._altered.table)) or bool(self._expression_defaults)
 
     @property
@@ -165,7 +226,9 @@ class Rebuild:
 
     def fetch(self, cursor: duckdb.DuckDBPyConnection) -> list[Row]:
         """All rows, as storage rows of the new table; generated columns and expression defaults still NULL."""
-        rows: list[Row] = fetch_all(cursor.execute(f"{self.select()} ORDER BY {self._order}"))
+        rows: list[Row] = fetch_all(cursor.execute(f"{self.select()} AS old ORDER BY {self._qualified_order}"))
+        if self.fills_numbers:
+            return fill_numbers(self._altered.table, rows, self._first_number, keeps_zero=self._keeps_zero)
         return rows
 
     async def computed_rows(self) -> list[Row]:
@@ -189,6 +252,11 @@ class Rebuild:
     def _order(self) -> str:
         return ", ".join(quote(key_column_name(self._old, c)) for c in self._old.key_columns)
 
+    @property
+    def _qualified_order(self) -> str:
+        """Return :attr:`_order` so that no new column of the same name takes its place."""
+        return ", ".join(f"old.{quote(key_column_name(self._old, c))}" for c in self._old.key_columns)
+
     def _source(self, column: Column) -> Column | None:
         name = self._altered.origin.get(column.name.lower())
         return None if name is None else self._old.column(name)
@@ -201,7 +269,7 @@ class Rebuild:
             source = self._source(column)
             if source is None or column.generated is not None:
                 continue
-            if source.nullable and not column.nullable:
+            if source.nullable and not column.nullable and not column.auto_increment:
                 self._refuse_nulls(cursor, source, column)
             if source.type == column.type:
                 continue
@@ -215,6 +283,7 @@ class Rebuild:
                     row += 1
                     if text is not None:
                         convert(text, row, run.ctx.warn)
+        self.inspect(cursor)
         for index in self._altered.table.indexes:
             if index.unique and not self.computes:
                 self._refuse_duplicates(cursor, index)
@@ -272,21 +341,22 @@ class Rebuild:
     def _item(self, column: Column) -> str:
         source = self._source(column)
         item = self.value(column)
-        if source is not None and source.nullable and not column.nullable and column.generated is None:
+        is_computed = column.generated is not None or column.auto_increment
+        if source is not None and source.nullable and not column.nullable and not is_computed:
             item = f"coalesce({item}, {literal(implicit_default(column), duckdb_type(column.type))})"
         return item
 
     def value(self, column: Column) -> str:
         """What `column` has in a row of the old table, as an expression of DuckDB."""
         if column.name == HIDDEN_KEY:
-            kept = self._old.column(HIDDEN_KEY)
-            return quote(HIDDEN_KEY) if kept is not None else f"row_number() OVER (ORDER BY {self._order})"
+            return f"row_number() OVER (ORDER BY {self._order})"
         source = self._source(column)
         if column.generated is not None:
             return f"CAST(NULL AS {duckdb_type(column.type)})"
         if source is None:
             if column.auto_increment:
-                return f"row_number() OVER (ORDER BY {self._order})"
+                number = f"CAST(row_number() OVER (ORDER BY {self._order}) AS HUGEINT) + {self._first_number - 1}"
+                return f"TRY_CAST({number} AS {duckdb_type(column.type)})"
             return literal(self._default_value(column), duckdb_type(column.type))
         if source.type == column.type or (
             not values_may_change(source, replace(column, nullable=True))

@@ -115,18 +115,12 @@ async def alter_temporary(run: Run, table: Table, spec: AlterSpec) -> Result:
         counted = plan.rows(cursor)
         plan.validate(cursor)
         rows = plan.fetch(cursor)
+        counter = plan.next_number(cursor, rows)
     finally:
         cursor.unregister(source)
         run.engine.duck.give_back(cursor)
-    counter = run.engine.numbering.value(table)
-    if altered.auto_increment is not None:
-        counter = max(altered.auto_increment, 1)
     new = dataclasses.replace(
-        altered.table,
-        id=next_temporary_id(),
-        database=target[0],
-        name=target[1],
-        auto_increment=max(counter, len(rows) + 1),
+        altered.table, id=next_temporary_id(), database=target[0], name=target[1], auto_increment=counter
     )
     rows = await fill_generated(run, new, await plan.with_defaults(rows))
     refuse_duplicates(new, rows)

@@ -30,9 +30,7 @@ COLUMN_ROWS = (5_000, 500)
 class PutColumns(Protocol):
     """Takes new rows, unless one of their `unique` values is taken or they must go another way: False then."""
 
-    async def __call__(
-        self, table: Table, rows: ColumnRows, unique: Sequence[Index], *, surely_new: Index | None = None
-    ) -> bool: ...
+    async def __call__(self, table: Table, rows: ColumnRows, unique: Sequence[Index]) -> bool: ...
 
 
 class ColumnInserter(RowInserter):
@@ -62,6 +60,7 @@ class ColumnInserter(RowInserter):
         if count < COLUMN_ROWS[self.tx.autocommit or changes] or not self.takes_columns:
             return False
         loop, writer = asyncio.get_running_loop(), self.writer
+        await self._check_counters()
         unnamed = self._unnamed(texts)
         made = None
         if unnamed is not None:
@@ -81,10 +80,9 @@ class ColumnInserter(RowInserter):
                 raise mysql_error(1467)
             made[auto] = pa.array(numbers, type=arrow_type(writer.columns[auto].type))
         rows = ColumnRows(pa.table(made, names=[c.name for c in writer.columns]))
-        known = writer.table.key_index if numbers and self._auto_is_key else None
         put_columns = self.put_columns or self.tx.put_columns
         parents = await foreign_keys.columns_have_parents(self.pc, self.ctx, self.tx, writer.table, rows)
-        if not parents or not await put_columns(writer.table, rows, writer.unique, surely_new=known):
+        if not parents or not await put_columns(writer.table, rows, writer.unique):
             self._reserved.extend(reversed(numbers))
             return False
         self.number += count
@@ -125,14 +123,23 @@ class ColumnInserter(RowInserter):
         new = found.new
         if auto is not None and is_numbered:
             self.rows_to_come = self.rows_to_come or count
-            new = self._numbered(new, auto)
-            if self._auto_is_key and len(new):
-                numbers = new.column(auto).to_pylist()
+            numbers = self._numbers_for(len(new), auto)
+            if numbers:
+                column = writer.columns[auto]
+                array = pa.array(numbers, type=arrow_type(column.type))
+                new = ColumnRows(new.table.set_column(auto, column.name, array))
+            if numbers and self._auto_is_key:
                 await self.tx.lock_keys(table, [(number,) for number in numbers])
-                if not writer.engine.numbering.is_fresh(table, numbers[0]):
+                assert table.key_index is not None, "the AUTO_INCREMENT column is the key"
+                if not await self.tx.are_free(table, table.key_index, new):
+                    self._reserved.extend(reversed(numbers))
                     return False
+            self.first_id = self.first_id or (numbers[0] if numbers else 0)
         elif auto is not None:
-            self._explicit(made[auto])
+            self.last_id = made[auto][-1].as_py()
+            # A row that updates another one does not store its own value.
+            self._skip_past(pc.max(new.column(auto)).as_py() or 0)
+            self._skip_past(pc.max(found.changed.column(auto)).as_py() or 0)
         if not self.tx.takes_more_columns_of(table):
             return False
         if len(new):
@@ -157,20 +164,15 @@ class ColumnInserter(RowInserter):
     def _explicit(self, numbers: Any) -> None:
         """An AUTO_INCREMENT column is given these values."""
         self.last_id = numbers[-1].as_py()
-        self.writer.engine.numbering.bump(self.writer.table, pc.max(numbers).as_py())
+        self._skip_past(pc.max(numbers).as_py())
 
-    def _numbered(self, rows: ColumnRows, auto: int) -> ColumnRows:
-        """`rows` with generated values in the column at `auto`. Numbers are reserved for all of the statement, even if
-        none needs one. Raises 1467."""
-        column = self.writer.columns[auto]
-        numbers = [self._generated() for _ in range(max(len(rows), 1))][: len(rows)]
-        if not numbers:
-            return rows
-        if clean(column, numbers) is None:
+    def _numbers_for(self, count: int, auto: int) -> list[int]:
+        """Generate `count` values for the column at `auto`. Numbers are reserved for all of the statement, even if no
+        row needs one. Raises 1467."""
+        numbers = [self._generated() for _ in range(max(count, 1))][:count]
+        if numbers and clean(self.writer.columns[auto], numbers) is None:
             raise mysql_error(1467)
-        self.first_id = self.first_id or numbers[0]
-        array = pa.array(numbers, type=arrow_type(column.type))
-        return ColumnRows(rows.table.set_column(auto, column.name, array))
+        return numbers
 
     def _unnamed(self, texts: Sequence[Any]) -> dict[int, Value] | None:
         """What columns get that have no value, or DEFAULT, in every row, but for AUTO_INCREMENT; None when that is not

@@ -75,6 +75,10 @@ class ColumnReach:
             return False
         if not await self._children(table, old, rows, changing, depth):
             return False
+        # As in InnoDB, a cascade leaves the counter where it is.
+        auto = table.auto_increment_column
+        if auto is not None and cascading is None and (position := table.position[auto.name.lower()]) in changing:
+            tx.engine.numbering.bump(table, pc.max(rows.column(position)).as_py())
         if moved is None:
             tx.change_columns(table, rows, before)
             return True

@@ -9,7 +9,7 @@ puts the row into an open transaction, :meth:`OneRowWrite.alone` is a transactio
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from typing import Any
 
@@ -244,6 +244,7 @@ class OneRowInsert(OneRowWrite):
         super().__init__(writer.engine, writer.table)
         self._writer, self._params_per_row = writer, params_per_row
         self._needs = needs if needs.any else None
+        self._is_numbered = writer.auto is not None or self._table.key_index is None
         positions = [self._table.position[column.name.lower()] for column in targets]
         self._given = [
             (only_short(column, source), position, column.nullable)
@@ -292,16 +293,20 @@ class OneRowInsert(OneRowWrite):
         row = self._values(ctx, params)
         if row is None:
             return None
-        if self._writer.auto is not None and tx.insertable_now(self._table) is None:
+        table, needs = self._table, self._needs
+        if self._writer.auto is not None and tx.insertable_now(table) is None:
             return None  # before it takes a number
-        needs = self._needs
-        numbered = self._number(ctx, params, row, lambda: needs is None or tx.needs_met_now(self._table, needs, row))
+        numbered = self._number(ctx, params, row)
         if numbered is None:
             return None
-        insert_id, generated = numbered
-        if not tx.insert_now(self._table, tuple(row), fresh=generated, needs=None if generated else needs):
+        if numbered[1] and needs is not None:
+            # These come first: giving up must not leave a lock on a number that another session may get.
+            if not tx.needs_met_now(table, needs, row):
+                return None
+            needs = None
+        if not tx.insert_now(table, tuple(row), needs=needs):
             return None
-        return self._inserted(ctx, insert_id, generated=generated)
+        return self._inserted(ctx, *numbered)
 
     def alone(self, ctx: SessionContext, params: Sequence[Value], isolation: str, told: Told) -> Ok | Later | None:
         engine, table = self._engine, self._table
@@ -334,27 +339,27 @@ class OneRowInsert(OneRowWrite):
     ) -> bool:
         """Number, lock and log the row; False for the long way."""
         engine, table, keys = self._engine, self._table, stored.keys
-        numbered = self._number(ctx, params, row, lambda: True)
+        numbered = self._number(ctx, params, row)
         if numbered is None:
             return False
-        insert_id, generated = numbered
         if keys.has_hidden_key:
-            row.append(engine.numbering.next(table))
+            row.append(engine.numbering.next_hidden_key(table))
         new = tuple(row)
         key = keys.of_row(new)
-        fresh = generated or keys.has_hidden_key
-        if not fresh and newest_in_memory(engine.row_store, stored, key) != (True, None):
+        if not keys.has_hidden_key and newest_in_memory(engine.row_store, stored, key) != (True, None):
             return False
         change = TableChange(table.id, (new,), (), RowsBefore(None, ()))
-        if not write.begin(key, (None, new), change, partial(told, Ok(1, insert_id))):
+        if not engine.locks.try_acquire(write, ("r", table.id, key), "X"):
             return False
-        self._inserted(ctx, insert_id, generated=generated)
-        return True
+        # The counter moves first, because the commit logs it.
+        return write.begin(key, (None, new), change, partial(told, self._inserted(ctx, *numbered)))
 
     def _values(self, ctx: SessionContext, params: Sequence[Value]) -> list[Any] | None:
         """The row without its AUTO_INCREMENT value."""
         writer = self._writer
         if writer.checks or ctx.busy_tables or len(params) != (self._params_per_row or len(params)):
+            return None
+        if self._is_numbered and not self._engine.numbering.is_checked(self._table):
             return None
         converters = writer.converters(ctx)
         try:
@@ -371,11 +376,11 @@ class OneRowInsert(OneRowWrite):
             return None
         return row
 
-    def _number(
-        self, ctx: SessionContext, params: Sequence[Value], row: list[Any], is_ready: Callable[[], bool]
-    ) -> tuple[int, bool] | None:
-        """Give the row its AUTO_INCREMENT value: what the OK packet tells of it, and whether it was generated. None
-        when it can't be stored, or one would be generated and nothing `is_ready` for it."""
+    def _number(self, ctx: SessionContext, params: Sequence[Value], row: list[Any]) -> tuple[int, bool] | None:
+        """Put the AUTO_INCREMENT value into `row`; return it and whether it is generated, or None to give up.
+
+        The counter stays where it is until :meth:`_inserted`, which must follow in the same turn of the event loop.
+        """
         writer = self._writer
         auto = writer.auto_position
         if auto is None:
@@ -395,16 +400,13 @@ class OneRowInsert(OneRowWrite):
             return None
         row[auto] = number
         if generated:
-            if not is_ready():
-                return None
-            return engine.numbering.next(self._table), True
-        if isinstance(number, int) and number:
-            engine.numbering.bump(self._table, number)
-            return number, False
-        return 0, False
+            return engine.numbering.value(self._table), True
+        # Other values, such as a fraction or a text that converts to 0, are left to the general path.
+        return (number, False) if isinstance(number, int) and number else None
 
-    @staticmethod
-    def _inserted(ctx: SessionContext, insert_id: int, *, generated: bool) -> Ok:
+    def _inserted(self, ctx: SessionContext, insert_id: int, generated: bool) -> Ok:
+        if insert_id:
+            self._engine.numbering.bump(self._table, insert_id)
         ctx.id_from_function = 0
         if generated:
             ctx.last_insert_id = insert_id
@@ -433,6 +435,8 @@ def changes_no_others(writer: TableWriter, engine: Engine, positions: Collection
         return False
     changing = {p for p, column in enumerate(writer.columns) if p in positions or column.on_update is not None}
     meaning = [*(index.columns for index in writer.unique), *(fk.columns for fk in table.foreign_keys)]
+    if writer.auto_position in changing:
+        return False  # the counter may have to move
     return changing.isdisjoint(table.position[name.lower()] for columns in meaning for name in columns)
 
 

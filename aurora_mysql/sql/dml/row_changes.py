@@ -62,3 +62,4 @@ async def _put(pc: PlanContext, writer: TableWriter, ctx: SessionContext, tx: Tr
     await foreign_keys.parent_changes(pc, ctx, tx, table, old, new)
     await tx.enter_gap(table, new, old)
     tx.update(table, old, new)
+    writer.move_counter(old, new)

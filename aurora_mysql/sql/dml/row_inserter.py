@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from aurora_mysql.catalog.model import Column
+from aurora_mysql.engine.numbering import largest_number
 from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.engine.transaction.row_needs import checks_parents
 from aurora_mysql.engine.waiting import Turn
@@ -87,6 +88,8 @@ class RowInserter:
         self._turn = Turn(ctx)
         self._portion = 1
         self._reserved: list[int] = []
+        #: The greatest explicit AUTO_INCREMENT value among rows that are made but not written yet.
+        self._pending_explicit: float = 0
         self._parents: set[tuple[str, tuple[Value, ...]]] = set()
         referred = (table.database, table.name) in pc.engine.catalog.referencing
         #: REPLACE leaves a row as it is that has all its values, unless somebody would notice.
@@ -104,6 +107,7 @@ class RowInserter:
         """
         if self._turn.is_over():
             await self._turn.pass_on()
+        await self._check_counters()
         mark = self.tx.statement_mark()
         try:
             row, fresh = await self._made(given)
@@ -111,6 +115,10 @@ class RowInserter:
         except MySQLError as error:
             self._pass_over(error)
             self.tx.rollback_to_mark(mark)
+
+    async def _check_counters(self) -> None:
+        if not self.writer.engine.numbering.is_checked(self.writer.table):
+            await self.tx.check_counters(self.writer.table)
 
     def refuse_missing(self) -> None:
         """Raise 1364 for a column that every row lacks, before there is one. A trigger may still give it."""
@@ -127,6 +135,7 @@ class RowInserter:
             for values in given:
                 await self.row(values)
             return
+        await self._check_counters()
         made = self._made_clean(given)
         if made is None:
             made = []
@@ -142,10 +151,8 @@ class RowInserter:
                     self._pass_over(error)
         generated = bool(made) and all(fresh for _, fresh in made)
         rows = [row for row, _ in made]
-        known = self.writer.table.key_index if generated and self._auto_is_key else None
-        if await self._all_have_parents(rows) and await self.tx.put_new(
-            self.writer.table, rows, self.writer.unique, surely_new=known
-        ):
+        if await self._all_have_parents(rows) and await self.tx.put_new(self.writer.table, rows, self.writer.unique):
+            self._skip_past(self._pending_explicit)
             self.affected += len(rows)
             if generated and rows and self.writer.auto_position is not None:
                 self.first_id = self.first_id or rows[0][self.writer.auto_position]
@@ -205,7 +212,7 @@ class RowInserter:
         elif auto is not None:
             explicit = columns[auto] or (0,)
             self.last_id = explicit[-1]
-            writer.engine.numbering.bump(writer.table, max(explicit))
+            self._pending_explicit = max(explicit)
         self.number += count
         whole: list[Sequence[Any]] = [values for values in columns if values is not None]
         return [(row, fresh) for row in zip(*whole, strict=True)]
@@ -278,15 +285,24 @@ class RowInserter:
             row = (*row[:auto], number, *row[auto + 1 :])
         elif auto is not None:
             explicit = row[auto]
-            if isinstance(explicit, int) and explicit:
-                writer.engine.numbering.bump(writer.table, explicit)
-                self.last_id = explicit
-                self._reserved = [number for number in self._reserved if number > explicit]
+            if explicit:
+                self.last_id = round(explicit)
+                self._pending_explicit = max(self._pending_explicit, explicit)
         return row, fresh
+
+    def _skip_past(self, explicit: float) -> None:
+        """Make the table's counter and the statement's reserved numbers continue above an `explicit` value."""
+        self._pending_explicit = 0
+        if explicit > 0:
+            self.writer.engine.numbering.bump(self.writer.table, explicit)
+            while self._reserved and self._reserved[-1] <= explicit:
+                self._reserved.pop()
 
     def _generated(self) -> int:
         """The next AUTO_INCREMENT value of the statement. As InnoDB does, values are reserved for all given rows at
         once, for a query's rows in doubling portions; what is left over is lost."""
+        if self._pending_explicit:
+            self._skip_past(self._pending_explicit)
         if self._reserved:
             return self._reserved.pop()
         count = self.rows_to_come or self._portion
@@ -294,7 +310,9 @@ class RowInserter:
         self.rows_to_come = 0
         first = self.writer.engine.numbering.next(self.writer.table, count)
         self._reserved = list(range(first + count - 1, first, -1))
-        return first
+        # InnoDB's counter stops at the end of the type, so a full table gives a duplicate.
+        auto = self.writer.auto
+        return min(first, largest_number(auto)) if auto is not None else first
 
     def _give_back(self, row: Row, fresh: bool) -> None:
         """A generated value that was not stored serves the statement's next row."""
@@ -309,19 +327,20 @@ class RowInserter:
     async def _put(self, row: Row, fresh: bool, more: Sequence[Value]) -> None:
         rules, writer, ctx, tx = self.rules, self.writer, self.ctx, self.tx
         table = writer.table
+        self._pending_explicit = 0  # only a row that is written moves the counter
         while True:
-            found = await writer.conflict(
-                tx, row, fresh_key=fresh and self._auto_is_key, shared=rules.update is None and not rules.replace
-            )
+            found = await writer.conflict(tx, row, shared=rules.update is None and not rules.replace)
             if found is None:
                 break
             index, other = found
+            # A generated value that is taken replaces no row, and is of no use to the next row either.
+            is_taken = fresh and writer.auto is not None and index.columns == (writer.auto.name,)
             if rules.update is not None:
-                self._give_back(row, fresh)
+                self._give_back(row, fresh and not is_taken)
                 await self._update(rules.update, other, row, more)
                 return
-            if not rules.replace:
-                self._give_back(row, fresh)
+            if not rules.replace or is_taken:
+                self._give_back(row, fresh and not is_taken)
                 raise writer.duplicate(index, row)
             if other == row and index is writer.unique[-1] and self._may_stay:
                 self.affected += 1  # as MySQL counts it
@@ -340,6 +359,8 @@ class RowInserter:
             await tx.lock_table(table, "IX")
         await tx.enter_gap(table, row)
         tx.insert(table, row)
+        if not fresh and writer.auto_position is not None:
+            self._skip_past(row[writer.auto_position])
         if writer.triggers.has("AFTER", "INSERT"):
             await writer.triggers.fire("AFTER", "INSERT", None, row, ctx, tx)
         self.affected += 1
@@ -377,5 +398,7 @@ class RowInserter:
             self.affected += 2
             if writer.auto_position is not None:
                 self.last_id = changed[writer.auto_position]
+                if changed[writer.auto_position] != old[writer.auto_position]:
+                    self._skip_past(changed[writer.auto_position])
         else:
             self.affected += 1 if ctx.found_rows_flag else 0

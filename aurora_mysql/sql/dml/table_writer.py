@@ -167,24 +167,23 @@ class TableWriter:
     def values_of(self, index: Index, row: Row) -> list[Value]:
         return [row[p] for p in self._positions[index.name]]
 
-    async def conflict(
-        self, tx: Transaction, row: Row, *, fresh_key: bool = False, shared: bool = False
-    ) -> tuple[Index, Row] | None:
+    async def conflict(self, tx: Transaction, row: Row, *, shared: bool = False) -> tuple[Index, Row] | None:
         """The first unique index in which `row` meets another one, and that one; every value is locked.
 
         `shared`: the other row will not be changed, so a shared lock on it is enough.
-        `fresh_key`: the key was just generated, so locking it is enough, unless somebody named it meanwhile.
         """
         for index in self.unique:
             values = self.values_of(index, row)
-            if fresh_key and index is self.table.key_index and len(values) == 1:
-                await tx.lock_keys(self.table, [tuple(values)])
-                if self.engine.numbering.is_fresh(self.table, row[self.table.key_positions[0]]):
-                    continue
             found = await tx.find_unique(self.table, index, values, for_insert=shared)
             if found is not None:
                 return index, found
         return None
+
+    def move_counter(self, old: Row, new: Row) -> None:
+        """Keep the AUTO_INCREMENT counter above the value of `new`, which was just written in place of `old`."""
+        auto = self.auto_position
+        if auto is not None and old[auto] != new[auto]:
+            self.engine.numbering.bump(self.table, new[auto])
 
     async def check(self, row: Row, ctx: SessionContext, tx: Transaction) -> None:
         """Raise 3819 when a CHECK constraint is false (NULL passes), 1369 when a view does not show the row, 1526 when

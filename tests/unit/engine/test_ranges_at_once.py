@@ -18,9 +18,9 @@ def test_a_range_holds_up_what_comes_into_it_and_nothing_else(tmp_path: Path) ->
         await writer.get(LINES, (1, 1))
         memory = keeper.memory_now(LINES)
         assert memory is not None and keeper.keep_ranges_now(LINES, [key_range(LINES, ("a",), (1,), (1,))])
-        assert writer.insert_now(LINES, (2, 2, 0), fresh=False)
-        assert not writer.insert_now(LINES, (1, 3, 0), fresh=False), "it would come into the range"
-        assert keeper.insert_now(LINES, (1, 4, 0), fresh=False), "one's own range is not in the way"
+        assert writer.insert_now(LINES, (2, 2, 0))
+        assert not writer.insert_now(LINES, (1, 3, 0)), "it would come into the range"
+        assert keeper.insert_now(LINES, (1, 4, 0)), "one's own range is not in the way"
         known, row = writer.lock_row_now(LINES, (1, 2))
         assert known and row is not None
         assert writer.update_now(LINES, row, (1, 2, 7)), "the row was there before"
