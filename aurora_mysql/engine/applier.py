@@ -53,10 +53,12 @@ _BULKY_ROWS, _BULKY_BYTES = 10_000, 1 << 20
 @dataclass(slots=True)
 class _Pending:
     """What a batch makes of one table: the last image of each key (None: it goes), and the keys that DuckDB may have
-    as yet."""
+    as yet. `doubled` has the earlier rows of keys that were inserted twice, as earlier versions could: they stay, so
+    that the table does not depend on where batches end."""
 
     images: dict[Key, Row | None] = field(default_factory=dict)
     replaced: list[Key] = field(default_factory=list)
+    doubled: dict[Key, list[Row]] = field(default_factory=dict)
 
     def add(self, keys: TableKeys, change: TableChange) -> None:
         images, replaced, before = self.images, self.replaced, change.before
@@ -66,6 +68,7 @@ class _Pending:
             if key not in images:
                 replaced.append(key)
             images[key] = None
+            self.doubled.pop(key, None)
         old_rows: Iterable[tuple[Any, ...] | None]
         if before is None:
             old_rows = repeat(())  # not known: there may be one
@@ -76,8 +79,13 @@ class _Pending:
         for row, old in zip(change.upserts, old_rows, strict=False):
             key = of_row(row)
             # What came earlier in the batch has the key's place already.
-            if old is not None and key not in images:
-                replaced.append(key)
+            if key not in images:
+                if old is not None:
+                    replaced.append(key)
+            elif old is not None:
+                self.doubled.pop(key, None)
+            elif (earlier := images[key]) is not None:
+                self.doubled.setdefault(key, []).append(earlier)
             images[key] = row
 
 
@@ -373,6 +381,7 @@ class Applier:
                 give_way()
             layout.delete(replaced)
             layout.insert([row for row in images.values() if row is not None])
+            layout.insert([row for earlier in found.doubled.values() for row in earlier])
             rows += len(images)
         pending.clear()
         return rows

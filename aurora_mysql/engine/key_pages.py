@@ -242,6 +242,8 @@ class PagesRead:
     rows: dict[int, dict[int, Row]]
     row_bytes: int
     packed: dict[int, bytes]
+    #: Several rows have the same key, which pages can't hold.
+    has_duplicates: bool = False
 
     @classmethod
     def of(cls, rows: Sequence[Row], key_position: int, asked: Collection[int]) -> PagesRead:
@@ -255,7 +257,8 @@ class PagesRead:
             page[key] = row
         row_bytes = estimate_row_bytes(rows[0]) if rows else 0
         ahead = [(number, page) for number, page in found.items() if number not in asked]
-        return cls(found, row_bytes, {number: packed(page_bytes(page, row_bytes), page) for number, page in ahead})
+        ready = {number: packed(page_bytes(page, row_bytes), page) for number, page in ahead}
+        return cls(found, row_bytes, ready, sum(map(len, found.values())) < len(rows))
 
 
 class Load(Protocol):

@@ -52,7 +52,7 @@ def selected(table: Table) -> str | None:
 
 def blocks_of(table: Table, found: pa.Table, block_keys: int) -> BlocksRead | None:
     """`found`: rows of `table` with :func:`selected` columns, in any order. None when there are dates among them that
-    no calendar has. Needs no event loop."""
+    no calendar has, or several with one key. Needs no event loop."""
     for position, column in enumerate(table.columns):
         if duckdb_type(column.type) == "INTERVAL":
             found = found.set_column(position, column.name, found.column(position).cast(pa.duration("us")))
@@ -62,6 +62,8 @@ def blocks_of(table: Table, found: pa.Table, block_keys: int) -> BlocksRead | No
     if len(keys) > 1 and not (keys[1:] > keys[:-1]).all():
         order = np.argsort(keys)
         found, keys = found.take(order), keys[order]
+        if (keys[1:] == keys[:-1]).any():
+            return None
     empty = pa.record_batch([pa.array([], field.type) for field in found.schema], schema=found.schema)
     rows = found.combine_chunks().to_batches()[0] if len(keys) else empty
     numbers = keys // block_keys

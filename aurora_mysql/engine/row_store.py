@@ -74,6 +74,10 @@ class TableRows:
     clean: dict[Key, Version] = field(default_factory=dict)
     dirty_unique: dict[str, dict[Key, Key]] = field(default_factory=dict)
     reading: dict[Key, PointRead] = field(default_factory=dict)
+    #: Keys for which DuckDB was found to have several rows (see duplicate_rows.py). Memory never holds those.
+    duplicates: dict[Key, list[Row]] = field(default_factory=dict)
+    #: The writer has searched the whole table for such keys, or found it too large for that.
+    duplicates_searched: bool = False
     clean_bytes: int = 0
     bulk_lsn: int = 0
     recent: RecentChanges = field(default_factory=lambda: RecentChanges(0))
@@ -261,6 +265,8 @@ class RowStore:
         self.use.bytes -= table.clean_bytes
         table.clean_bytes = 0
         table.clean.clear()
+        if table.duplicates:
+            table.duplicates, table.duplicates_searched = {}, False
         for read in table.reading.values():
             read.valid = False
         table.reading.clear()
@@ -332,6 +338,8 @@ class RowStore:
         if key not in table.dirty:
             self.dirty_rows += 1
         table.dirty[key] = version
+        if table.duplicates:
+            table.duplicates.pop(key, None)
         if key in table.clean:
             self._drop_clean(table, key)
         if table.reading:
@@ -390,7 +398,7 @@ class RowStore:
         assert pages is not None
         if self._tables.get(keys.table.id) is not table or load.overtaken:
             read = None
-        if read is None:
+        if read is None or (isinstance(read, PagesRead) and read.has_duplicates):
             pages.end_in_vain(load)
             return
         low, high = load.low, load.high
@@ -549,7 +557,7 @@ class RowStore:
         read.readers -= 1
         if not read.readers and table.reading.get(key) is read:
             del table.reading[key]
-        kept = row is not None and table.leaves is None
+        kept = row is not None and table.leaves is None and key not in table.duplicates
         if kept and read.valid and key not in table.dirty and self._tables.get(table.keys.table.id) is table:
             self._put_clean(table, key, Version(lsn, row))
 

@@ -200,6 +200,8 @@ class TransactionBulk(TransactionUnique):
             return None
         self._check_writer(table, "X")
         await self.use_table(table)
+        if await self.find_duplicated_keys(table):
+            return None
         values = index_values(table, index, rows)
         own = self._buffer.tables.get(table.id)
         if values is None or values.num_rows < len(rows):

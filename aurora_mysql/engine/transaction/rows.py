@@ -85,7 +85,20 @@ class TransactionRows(TransactionView):
         images = snapshot.images(keys)
         if normal in images:
             return images[normal]
-        return await self._call(snapshot.cursor, lambda c: self._fetch_key(c, keys, normal))
+        return self._first_row(stored, normal, await self._call(snapshot.cursor, lambda c: _fetch_key(c, keys, normal)))
+
+    def duplicates_of(self, table: Table, key: KeyValues) -> Sequence[Row]:
+        """Return the rows with `key` if a look-up has found several (see duplicate_rows.py), else none."""
+        stored = self._engine.row_store.table(table.id)
+        if stored is None or not stored.duplicates:
+            return ()
+        return stored.duplicates.get(stored.keys.of_values(key), ())
+
+    @staticmethod
+    def _first_row(stored: TableRows | None, key: Key, rows: list[Row]) -> Row | None:
+        if len(rows) > 1 and stored is not None:
+            stored.duplicates[key] = rows
+        return rows[0] if rows else None
 
     async def rows_in(
         self, table: Table, ranges: Ranges, position: int | None = None, *, latest: bool = False
@@ -306,19 +319,17 @@ class TransactionRows(TransactionView):
         lsn = self._engine.applied_lsn
         row = None
         try:
-            row = await self._with_cursor(lambda cursor: self._fetch_key(cursor, keys, normal))
+            row = self._first_row(table, normal, await self._with_cursor(lambda c: _fetch_key(c, keys, normal)))
         finally:
             store.end_read(table, normal, read, lsn, row)
         # Someone may have committed this key while DuckDB was being asked.
         return row if read.valid else read.latest
 
-    @staticmethod
-    def _fetch_key(cursor: duckdb.DuckDBPyConnection, keys: TableKeys, normal: Key) -> Row | None:
-        table = keys.table
-        names = ", ".join(quote(c.name) for c in table.columns)
-        condition = " AND ".join(
-            f"{quote(key_column_name(table, c))} = ${i + 1}" for i, c in enumerate(table.key_columns)
-        )
-        sql = f"SELECT {names} FROM vol.main.{table.physical_name} WHERE {condition}"
-        rows: list[Row] = fetch_all(cursor.execute(parsed(cursor, sql), [bindable(v) for v in normal]))
-        return rows[0] if rows else None
+
+def _fetch_key(cursor: duckdb.DuckDBPyConnection, keys: TableKeys, normal: Key) -> list[Row]:
+    table = keys.table
+    names = ", ".join(quote(c.name) for c in table.columns)
+    condition = " AND ".join(f"{quote(key_column_name(table, c))} = ${i + 1}" for i, c in enumerate(table.key_columns))
+    sql = f"SELECT {names} FROM vol.main.{table.physical_name} WHERE {condition}"
+    rows: list[Row] = fetch_all(cursor.execute(parsed(cursor, sql), [bindable(v) for v in normal]))
+    return rows

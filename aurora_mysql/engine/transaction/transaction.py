@@ -12,6 +12,7 @@ from typing import Any
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.commit_log import ENCODE_ASIDE_ROWS, Done, is_large
 from aurora_mysql.engine.give_way import give_way
+from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.sought import IndexColumns, NotIndexedError
 from aurora_mysql.engine.temporary import FIRST_ID
 from aurora_mysql.engine.transaction.at_once import TransactionAtOnce
@@ -41,6 +42,7 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
 
     def update(self, table: Table, old: Row, new: Row) -> None:
         keys = self._engine.keys_of(table)
+        self._refuse_duplicated(keys, old)
         if keys.of_row(old) != keys.of_row(new):
             self._buffer.delete(keys, old)
             self._buffer.put(keys, new)
@@ -48,7 +50,14 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
             self._buffer.put(keys, new, old)
 
     def delete(self, table: Table, old: Row) -> None:
-        self._buffer.delete(self._engine.keys_of(table), old)
+        keys = self._engine.keys_of(table)
+        self._refuse_duplicated(keys, old)
+        self._buffer.delete(keys, old)
+
+    def _refuse_duplicated(self, keys: TableKeys, row: Row) -> None:
+        """Raise 1194 if other rows are known to have the key of `row`: the redo would remove all of them."""
+        if self.duplicates_of(keys.table, keys.values_of_row(row)):
+            raise mysql_error(1194, keys.table.name)
 
     def statement_mark(self) -> Mark:
         """Where a failing statement falls back to."""

@@ -6,6 +6,8 @@ import contextlib
 from collections.abc import Sequence
 from typing import Any
 
+import duckdb
+
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.catalog.physical import beginning, key_column_name, quote
 from aurora_mysql.engine.fetched import bindable, fetch_all
@@ -24,6 +26,9 @@ from aurora_mysql.redo.record import Row
 
 #: Locks of one transaction beyond which bulk inserts ask for the whole table (a lock takes several hundred bytes).
 ESCALATION_LOCKS = 200_000
+#: The first write to a table of up to this size waits for a search for duplicated keys.
+_MAX_SEARCHED_ROWS = 1_000_000
+_MAX_DUPLICATED_KEYS = 10_000
 
 
 class TransactionUnique(TransactionLocks):
@@ -100,6 +105,33 @@ class TransactionUnique(TransactionLocks):
                 position = table.position[name.lower()]
                 highest[name] = max([value or 0, *(row[position] or 0 for row in dirty)])
         numbering.raise_above_stored(table, highest)
+
+    async def find_duplicated_keys(self, table: Table, *, any_size: bool = False) -> bool:
+        """Return whether `table` is known to have several rows with one key (see duplicate_rows.py).
+
+        The first call searches the table, unless it is too large for a write to wait for; `any_size` always searches.
+        """
+        stored = self._engine.row_store.table(table.id)
+        if stored is None:
+            return False
+        if stored.keys.is_integer and (any_size or not stored.duplicates_searched):
+            await self._settled(table)
+            name, key = f"vol.main.{table.physical_name}", quote(table.key_columns[0])
+            columns = ", ".join(quote(column.name) for column in table.columns)
+            repeated = f"SELECT {key} FROM {name} GROUP BY ALL HAVING count(*) > 1 LIMIT {_MAX_DUPLICATED_KEYS}"
+
+            def search(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
+                ((count,),) = cursor.execute(f"SELECT count(*) FROM {name}").fetchall()
+                if count > _MAX_SEARCHED_ROWS and not any_size:
+                    return []
+                return fetch_all(cursor.execute(f"SELECT {columns} FROM {name} WHERE {key} IN ({repeated})"))
+
+            found: dict[Key, list[Row]] = {}
+            for row in await self._with_cursor(search):
+                found.setdefault(stored.keys.of_row(row), []).append(row)
+            stored.duplicates.update({value: rows for value, rows in found.items() if value not in stored.dirty})
+            stored.duplicates_searched = True
+        return bool(stored.duplicates)
 
     async def put_new(self, table: Table, rows: Sequence[Row], unique: Sequence[Index]) -> bool:
         """Lock and buffer many new rows at once, if none of their values in the `unique` indexes is taken.

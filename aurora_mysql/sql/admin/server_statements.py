@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 
-from aurora_mysql.catalog.model import Catalog, ColumnType
+from aurora_mysql.catalog.model import Catalog, ColumnType, Table
 from aurora_mysql.catalog.value_text import to_text
+from aurora_mysql.engine.duplicate_rows import describe_duplicates
 from aurora_mysql.engine.memory_check import differing_keys
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql import table_locks
@@ -178,9 +179,17 @@ def use_database(catalog: Catalog, ctx: SessionContext, name: str) -> None:
     ctx.database = name
 
 
+async def _check_rows(pc: PlanContext, ctx: SessionContext, table: Table) -> list[str]:
+    """Return the findings of CHECK TABLE ... EXTENDED."""
+    duplicates = await describe_duplicates(pc.engine, ctx, table)
+    differing = await differing_keys(pc.engine, ctx, table)
+    return [*duplicates, *(f"Memory and DuckDB differ at key {key}" for key in differing)]
+
+
 def plan_maintenance(verb: str, cur: TokenCursor, pc: PlanContext) -> Plan:
     """ANALYZE, OPTIMIZE, CHECK, REPAIR TABLE: the storage needs none of it; the open transaction is committed and the
-    tables are looked up, as in MySQL. CHECK ... EXTENDED compares rows in memory with those of DuckDB."""
+    tables are looked up, as in MySQL. CHECK ... EXTENDED looks for duplicates in unique keys, and compares rows in
+    memory with those of DuckDB."""
     cur.accept_any("LOCAL", "NO_WRITE_TO_BINLOG")
     if not cur.accept_any("TABLE", "TABLES"):
         raise cur.syntax_error()
@@ -218,8 +227,8 @@ def plan_maintenance(verb: str, cur: TokenCursor, pc: PlanContext) -> Plan:
             elif found.id in pc.engine.crashed:
                 rows.append((full, op, "Error", mysql_error(1194, table).message))
                 rows.append((full, op, "error", "Corrupt"))
-            elif compares and (keys := await differing_keys(pc.engine, ctx, found)):
-                rows += [(full, op, "Error", f"Memory and DuckDB differ at key {key}") for key in keys]
+            elif compares and (findings := await _check_rows(pc, ctx, found)):
+                rows += [(full, op, "Error", finding) for finding in findings]
                 rows.append((full, op, "error", "Corrupt"))
             elif verb == "REPAIR":
                 rows.append((full, op, "note", "The storage engine for the table doesn't support repair"))

@@ -42,7 +42,7 @@ class ColumnReach:
     async def delete(self, table: Table, rows: ColumnRows, depth: int = 0) -> bool:
         """Delete `rows`, which are locked, with all that hangs on them. `depth`: so many cascades led there."""
         self._reached.add(table.id)
-        if not await self._children(table, rows, None, (), depth):
+        if await self._tx.find_duplicated_keys(table) or not await self._children(table, rows, None, (), depth):
             return False
         self._tx.delete_columns(table, rows)
         return True
@@ -61,7 +61,7 @@ class ColumnReach:
         self._reached.add(table.id)
         tx, changing = self._tx, set(before.positions)
         old = ColumnRows(_with_columns(rows.table, before))
-        if not await self._are_free(table, rows, old, changing):
+        if await tx.find_duplicated_keys(table) or not await self._are_free(table, rows, old, changing):
             return False
         moved = await self._aside(_differing, rows, old, changing.intersection(table.key_positions))
         # (InnoDB looks at all parents when the key changes.)

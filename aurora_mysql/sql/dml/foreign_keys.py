@@ -180,10 +180,10 @@ async def parent_changes(
             wanted = (None,) * len(values) if action == "SET NULL" else _values(table, fk.ref_columns, new or old)
             for column, value in zip(fk.columns, wanted, strict=True):
                 changed[child.position[column.lower()]] = value
-            await _unique_in_child(tx, table, old, child, row, tuple(changed))
-            await need_parents(pc, ctx, tx, child, tuple(changed), row, cascading=fk)
-            await parent_changes(pc, ctx, tx, child, row, tuple(changed), path)
             image = await TableWriter(child, pc).generate(tuple(changed), ctx, tx)
+            await _unique_in_child(tx, table, old, child, row, image)
+            await need_parents(pc, ctx, tx, child, image, row, cascading=fk)
+            await parent_changes(pc, ctx, tx, child, row, image, path)
             await tx.enter_gap(child, image, row)
             tx.update(child, row, image)
 

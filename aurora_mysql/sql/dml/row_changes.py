@@ -19,6 +19,7 @@ async def delete_row(
     if triggers:
         await triggers.fire("BEFORE", "DELETE", old, None, ctx, tx)
     await foreign_keys.parent_changes(pc, ctx, tx, table, old, None)
+    await tx.find_duplicated_keys(table)
     tx.delete(table, old)
     if triggers:
         await triggers.fire("AFTER", "DELETE", old, None, ctx, tx)
@@ -60,6 +61,7 @@ async def _put(pc: PlanContext, writer: TableWriter, ctx: SessionContext, tx: Tr
         await writer.check(new, ctx, tx)
     await foreign_keys.need_parents(pc, ctx, tx, table, new, old)
     await foreign_keys.parent_changes(pc, ctx, tx, table, old, new)
+    await tx.find_duplicated_keys(table)
     await tx.enter_gap(table, new, old)
     tx.update(table, old, new)
     writer.move_counter(old, new)

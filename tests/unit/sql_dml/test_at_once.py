@@ -27,8 +27,10 @@ TABLES = (
 STATEMENTS = (
     ("INSERT INTO u VALUES (1, 10)", False),
     ("INSERT INTO u VALUES (2, 10)", False),
+    # The first insert into a table compares its counter with its rows.
+    ("INSERT INTO keyless VALUES (4)", False),
     ("INSERT INTO keyless VALUES (5)", True),
-    ("INSERT INTO t (id, n, s) VALUES (0, 1, 'a')", True),
+    ("INSERT INTO t (id, n, s) VALUES (0, 1, 'a')", False),
     ("INSERT INTO t (n, s) VALUES (2, 'b')", True),
     ("INSERT INTO t (id, n) VALUES (NULL, 3)", True),
     ("SELECT LAST_INSERT_ID()", False),

@@ -88,8 +88,9 @@ class PointSelect:
                 tx.unlock_absent(self.table, key)
             ctx.found_rows = 0
             return ResultSet(self.columns, [])
-        ctx.found_rows = 1
-        return ResultSet(self.columns, [tuple([row[at] for at in self.positions])])
+        rows = tx.duplicates_of(self.table, key) or (row,)
+        ctx.found_rows = len(rows)
+        return ResultSet(self.columns, [tuple([found[at] for at in self.positions]) for found in rows])
 
 
 def point_select(ast: exp.Expression, pc: PlanContext, lock: LockWish | None) -> PointSelect | None:

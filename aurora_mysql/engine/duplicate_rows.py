@@ -1,0 +1,59 @@
+"""Find rows that share a unique value. Earlier versions could store them when an AUTO_INCREMENT counter was too low.
+
+Memory holds no rows that share the row key, so reads of them go to DuckDB. The redo names a row by its key, so a write
+to one of them would remove the others, and is refused.
+"""
+
+from __future__ import annotations
+
+from aurora_mysql.catalog.model import HIDDEN_KEY, Index, IndexPart, Table
+from aurora_mysql.catalog.physical import beginning, key_column_name, quote
+from aurora_mysql.catalog.value_text import render_key
+from aurora_mysql.engine.client_session import ClientSession
+from aurora_mysql.engine.engine import Engine
+
+#: Rows that are reported for each key, at most.
+MAX_ROWS = 100
+_INTERNAL_KEY = Index("(internal row id)", (IndexPart(HIDDEN_KEY),), unique=True)
+
+
+async def describe_duplicates(engine: Engine, ctx: ClientSession, table: Table) -> list[str]:
+    """Return one message for each row of `table` that shares its value in a unique key with another row.
+
+    Raises:
+        MySQLError: as a SELECT would.
+    """
+    if table.temporary:
+        return []
+    indexes = [index for index in table.indexes if index.unique] + ([] if table.key_index else [_INTERNAL_KEY])
+    shown = [table.position[column.name.lower()] for column in table.user_columns]
+    messages = []
+    tx = engine.begin(ctx, isolation="REPEATABLE-READ")
+    try:
+        for index in indexes:
+            for row in (await tx.query(_duplicates_query(table, index), tables=[table])).rows:
+                entry = render_key(index.cut([row[table.position[name.lower()]] for name in index.columns]))
+                values = ", ".join(render_key([row[position]]) for position in shown)
+                messages.append(f"Duplicate entry '{entry}' for key '{table.name}.{index.name}' in row ({values})")
+        if messages:
+            await tx.find_duplicated_keys(table, any_size=True)  # so that writes leave these rows alone
+    finally:
+        await tx.rollback()
+    return messages
+
+
+def _duplicates_query(table: Table, index: Index) -> str:
+    keys = [
+        f"t.{quote(key_column_name(table, part.column))}"
+        if part.length is None
+        else beginning(table.columns[table.position[part.column.lower()]], part.length, "t")
+        for part in index.parts
+    ]
+    named = ", ".join(f"{key} AS k{number}" for number, key in enumerate(keys))
+    same = " AND ".join(f"{key} = d.k{number}" for number, key in enumerate(keys))
+    columns = ", ".join(f"t.{quote(column.name)}" for column in table.columns)
+    source = f"{table.physical_name} t"
+    return (
+        f"SELECT {columns} FROM {source} JOIN (SELECT {named} FROM {source} GROUP BY ALL HAVING count(*) > 1) d "
+        f"ON {same} ORDER BY {', '.join(keys)}, {columns} LIMIT {MAX_ROWS}"
+    )
