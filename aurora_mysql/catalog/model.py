@@ -70,6 +70,19 @@ class Column:
     generated_stored: bool = False
     invisible: bool = False
 
+    @property
+    def default_dropped(self) -> bool:
+        """Return whether DROP DEFAULT has left this nullable column without even NULL for a default.
+
+        This is stored in `generated_stored`, which an ordinary column has no other use for: instances of an earlier
+        version, which read the log during an upgrade, stop at a field that they don't know.
+        """
+        return self.generated_stored and self.generated is None and self.default is None
+
+    def with_default_dropped(self, dropped: bool) -> Column:
+        """Return this column, which is not a generated one, with :attr:`default_dropped` set."""
+        return dataclasses.replace(self, generated_stored=dropped and self.nullable)
+
 
 @dataclass(frozen=True, slots=True)
 class IndexPart:

@@ -8,25 +8,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-import duckdb
-
-from aurora_mysql.catalog.model import (
-    Catalog,
-    CatalogDelta,
-    ForeignKey,
-    Table,
-)
-from aurora_mysql.catalog.physical import (
-    drop_table_statements,
-    key_expression,
-    needs_collation_key,
-    quote,
-)
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, Table
+from aurora_mysql.catalog.physical import drop_table_statements
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.record import Row, RowsBefore, TableChange
-from aurora_mysql.sql.ddl.alter_definition import Altered, alter_definition
-from aurora_mysql.sql.ddl.build import refuse_zero_defaults
-from aurora_mysql.sql.ddl.foreign_keys import foreign_key_text
+from aurora_mysql.sql.ddl.alter_definition import Altered, alter_definition, apply_column_clauses
+from aurora_mysql.sql.ddl.build import finish_table, refuse_zero_defaults
+from aurora_mysql.sql.ddl.constraint_validation import checks_to_validate, refuse_orphans
 from aurora_mysql.sql.ddl.functional import is_functional, with_hidden_columns
 from aurora_mysql.sql.ddl.generated import (
     fill_generated,
@@ -82,16 +70,13 @@ async def alter_table(run: Run, spec: AlterSpec) -> Result:
             new, statements, changes = await _with_rows(run, table, altered, copies=spec.copies)
         if rebuild or altered.auto_increment is not None:
             new = await _with_counter(run, table, new, altered, changes[0].upserts if changes else None)
-        for name in altered.new_foreign_keys if run.foreign_key_checks else ():
-            fk = next(f for f in new.foreign_keys if f.name == name)
-            parent = table if (fk.ref_database, fk.ref_table) == (table.database, table.name) else catalog.table(
-                fk.ref_database, fk.ref_table
-            )  # fmt: skip
-            if parent is not None:
-                await on_data(run, partial(_refuse_orphans, table, altered, fk, parent))
-        if altered.new_checks:
-            rows = list(changes[0].upserts) if changes else await on_data(run, Rebuild(run, table, altered).fetch)
-            await refuse_violated_checks(run, new, altered, rows)
+        computed = changes[0].upserts if changes else None
+        if run.foreign_key_checks and altered.new_foreign_keys:
+            await refuse_orphans(run, table, altered, computed)
+        if checks := checks_to_validate(table, altered):
+            if computed is None:
+                computed = await fill_generated(run, new, await on_data(run, Rebuild(run, table, altered).fetch))
+            await refuse_violated(run, new, checks, computed)
         delta = _delta(run, table, new, altered)
         if rebuild:
             delta = replace(delta, next_table_id=new.id + 1)
@@ -129,22 +114,20 @@ def with_functional_actions(run: Run, table: Table, spec: AlterSpec) -> AlterSpe
     keys = [action for action in spec.actions if action.key is not None and is_functional(action.key)]
     if not keys:
         return spec
-    others = replace(spec, actions=[a for a in spec.actions if a.key is None and a.foreign_key is None])
-    over = alter_definition(table, others, Catalog(tables={(table.database, table.name): table}), fk_checked=False)
+    bare = apply_column_clauses(table, spec, Catalog()).table
+    taken = [index.name for index in bare.indexes] + [a.key.name for a in spec.actions if a.key is not None]
+    # The expressions need only the columns, and the keys may not be valid before all of them are added.
+    columns = tuple(replace(column, auto_increment=False) for column in bare.columns)
+    over = finish_table(replace(bare, columns=columns, indexes=(), foreign_keys=(), checks=()))
     done = replace(spec, actions=list(spec.actions))
     for action in keys:
         assert action.key is not None, "these were chosen by their keys"
-        (key,), added = with_hidden_columns(run, over.table, [action.key], [i.name for i in over.table.indexes])
+        (key,), added = with_hidden_columns(run, over, [action.key], taken)
+        taken.append(key.name)
         done.actions[done.actions.index(action)] = replace(action, key=key)
         for column in added:
             done.add("add column", column=column)
     return done
-
-
-async def refuse_violated_checks(run: Run, new: Table, altered: Altered, rows: list[Row]) -> None:
-    """3819 when one of `rows` (of `new`) violates a check that the statement adds or enforces."""
-    wanted = {name.lower() for name in altered.new_checks}
-    await refuse_violated(run, new, [c for c in new.checks if c.name.lower() in wanted], rows)
 
 
 def _delta(run: Run, table: Table, new: Table, altered: Altered) -> CatalogDelta:
@@ -154,14 +137,15 @@ def _delta(run: Run, table: Table, new: Table, altered: Altered) -> CatalogDelta
     renames = {old.lower(): name for name, old in _renames(altered).items()}
     if renames:
         for child, _ in catalog.referencing.get(key, []):
-            holder = new if child is table else child
+            if child is table:
+                continue  # its own keys have the new names already
             keys = tuple(
                 replace(f, ref_columns=tuple(renames.get(c.lower(), c) for c in f.ref_columns))
                 if (f.ref_database, f.ref_table) == key
                 else f
-                for f in holder.foreign_keys
+                for f in child.foreign_keys
             )
-            tables[child.database, child.name] = replace(holder, foreign_keys=keys)
+            tables[child.database, child.name] = replace(child, foreign_keys=keys)
     target = altered.target
     if target is None or target == key:
         return CatalogDelta(tables=tables)
@@ -186,28 +170,3 @@ async def _with_counter(run: Run, old: Table, new: Table, altered: Altered, rows
     """Return `new` with the next value of its AUTO_INCREMENT column, or else of its hidden key."""
     plan = Rebuild(run, old, altered)
     return replace(new, auto_increment=await on_data(run, partial(plan.next_number, rows=rows)))
-
-
-def _refuse_orphans(
-    table: Table, altered: Altered, fk: ForeignKey, parent: Table, cursor: duckdb.DuckDBPyConnection
-) -> None:
-    """1452 when a row of `table` has no parent under the new foreign key `fk`."""
-    pairs = []
-    present = []
-    for child_name, parent_name in zip(fk.columns, fk.ref_columns, strict=True):
-        origin = altered.origin.get(child_name.lower())
-        if origin is None:
-            return
-        child, referenced = table.column(origin), parent.column(parent_name)
-        assert child is not None and referenced is not None, "the foreign key was checked against both tables"
-        left, right = f"c.{quote(child.name)}", f"p.{quote(referenced.name)}"
-        present.append(f"{left} IS NOT NULL")
-        if needs_collation_key(child):
-            left, right = (key_expression(child, x) for x in (left, right))
-        pairs.append(f"{left} = {right}")
-    found = cursor.execute(
-        f"SELECT 1 FROM vol.main.{table.physical_name} c WHERE {' AND '.join(present)} AND NOT EXISTS "
-        f"(SELECT 1 FROM vol.main.{parent.physical_name} p WHERE {' AND '.join(pairs)}) LIMIT 1"
-    ).fetchall()
-    if found:
-        raise mysql_error(1452, foreign_key_text(table, fk))

@@ -1,14 +1,18 @@
-"""What ALTER TABLE makes of a definition: actions applied one by one, each with MySQL's checks."""
+"""Apply the clauses of an ALTER TABLE to a definition.
+
+As in MySQL, a clause names the columns and keys of the old definition, so the order of clauses does not matter and only
+the result is checked (alter_result.py). Beyond MySQL, a clause may also name what an earlier one has added or renamed.
+"""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from aurora_mysql.catalog.charsets import CHARSETS, resolve
-from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, HIDDEN_KEY, Catalog, Check, Column, Index, Table
+from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, Check, Column, Index, Table
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.ddl.alter_result import referring_keys, refuse_broken_expressions, refuse_lost_indexes
 from aurora_mysql.sql.ddl.build import (
     CHARACTER,
     build_column,
@@ -19,12 +23,15 @@ from aurora_mysql.sql.ddl.build import (
     with_default,
 )
 from aurora_mysql.sql.ddl.create import add_checks, checked_engine, kept_options
-from aurora_mysql.sql.ddl.expressions import referenced
-from aurora_mysql.sql.ddl.foreign_keys import add_foreign_keys, index_needed_by, without_superseded
+from aurora_mysql.sql.ddl.expressions import referenced, rename_columns
+from aurora_mysql.sql.ddl.foreign_keys import add_foreign_keys, without_superseded
 from aurora_mysql.sql.ddl.functional import hidden_columns_of
 from aurora_mysql.sql.ddl.parse_alter import AlterAction, AlterSpec
 from aurora_mysql.sql.ddl.partition_rules import refuse_partitions
-from aurora_mysql.sql.ddl.spec import CheckSpec, ColumnSpec, KeySpec
+from aurora_mysql.sql.ddl.spec import CheckSpec, KeySpec
+
+_DEFAULT_CHARSET = ("utf8mb4", "utf8mb4_0900_ai_ci")
+_ADDED_LAST = ("add key", "add foreign key", "add check")
 
 
 @dataclass
@@ -39,32 +46,49 @@ class Altered:
     auto_increment: int | None = None
     new_foreign_keys: list[str] = field(default_factory=list)
     new_checks: list[str] = field(default_factory=list)
+    #: Lower-case old names of the columns whose default or expression the statement sets.
+    redefined: set[str] = field(default_factory=set)
 
 
 def alter_definition(table: Table, spec: AlterSpec, catalog: Catalog, *, fk_checked: bool) -> Altered:
     """`table` after all actions of `spec`."""
-    columns = tuple(c for c in table.columns if c.name != HIDDEN_KEY)
-    work = Altered(replace(table, columns=columns), {c.name.lower(): c.name for c in columns})
-    _options(work, spec)
-    later: list[AlterAction] = []
-    for action in _untangled(sorted(spec.actions, key=_rank)):
-        if action.kind in ("add key", "add foreign key", "add check"):
-            later.append(action)
-        else:
-            _ACTIONS[action.kind](work, action, catalog)
+    work = apply_column_clauses(table, spec, catalog)
+    later = [action for action in spec.actions if action.kind in _ADDED_LAST]
     for action in later:
-        if action.kind == "add key":
-            assert action.key is not None
+        if action.key is not None:
             _add_key(work, action.key)
-    if not work.table.columns:
-        raise mysql_error(1090)
     work.table = finish_table(work.table)
     _add_checks(work, [action.check for action in later if action.check is not None], catalog)
     for action in later:
         if action.foreign_key is not None:
             work.table = add_foreign_keys(work.table, [action.foreign_key], catalog, checked=fk_checked)
             work.new_foreign_keys.append(work.table.foreign_keys[-1].name)
+    refuse_lost_indexes(table, work.table, work.origin, work.new_foreign_keys, catalog)
     refuse_partitions(work.table)
+    return work
+
+
+def apply_column_clauses(table: Table, spec: AlterSpec, catalog: Catalog) -> Altered:
+    """Return `table` after all clauses but those that add a key or constraint. The result is not checked as a whole."""
+    columns = tuple(c for c in table.columns if c.name != HIDDEN_KEY)
+    work = Altered(replace(table, columns=columns), {c.name.lower(): c.name for c in columns})
+    _options(work, spec)
+    for kind, drop in _DROPS.items():
+        for action in spec.actions:
+            if action.kind == kind:
+                drop(work, action, catalog)
+    for action in spec.actions:
+        if action.kind == "drop column":
+            _drop_column(work, action, spec, catalog)
+    rest = _alter_old_keys(work, [action for action in spec.actions if action.kind in _ACTIONS], catalog)
+    for action in _alter_old_columns(work, rest, catalog):
+        _ACTIONS[action.kind](work, action, catalog)
+    for action in spec.actions:
+        if action.kind == "convert":
+            _convert(work, action)
+    if not work.table.columns:
+        raise mysql_error(1090)
+    refuse_broken_expressions(table, work.table, work.origin, work.redefined)
     return work
 
 
@@ -74,37 +98,53 @@ def _add_checks(work: Altered, specs: Sequence[CheckSpec], catalog: Catalog) -> 
     work.new_checks += [check.name for check in work.table.checks[before:]]
 
 
-def _rank(action: AlterAction) -> int:
-    """Drops come first, so that DROP PRIMARY KEY, ADD PRIMARY KEY works in any order, as in MySQL."""
-    return 0 if action.kind.startswith("drop foreign") else 1 if action.kind.startswith("drop") else 2
+def _alter_old_keys(work: Altered, actions: Sequence[AlterAction], catalog: Catalog) -> list[AlterAction]:
+    """Apply the clauses that name an old key, with all renames at once. Return the other clauses."""
+    renames: dict[str, AlterAction] = {}
+    rest = []
+    for action in actions:
+        is_old = action.name.lower() not in renames and _index(work, action.name) is not None
+        if action.kind == "rename key" and is_old:
+            renames[action.name.lower()] = action
+        elif action.kind == "key visibility" and is_old:
+            _key_visibility(work, action, catalog)
+        else:
+            rest.append(action)
+    _rename_keys(work, list(renames.values()))
+    return rest
 
 
-def _untangled(actions: list[AlterAction]) -> Iterator[AlterAction]:
-    """`actions`, with columns out of the way whose name another takes before they have their new one: names can be
-    swapped."""
-    rest = deque(actions)
-    while rest:
-        action = rest.popleft()
-        wanted = _renamed(action)
-        for at, other in enumerate(rest) if wanted else ():
-            if _renamed(other) and other.name.lower() == wanted:
-                aside = f"#renamed{len(rest)}"
-                yield replace(other, kind="rename column", new_name=aside, column=None)
-                rest[at] = replace(other, name=aside)
-        yield action
+def _alter_old_columns(work: Altered, actions: Sequence[AlterAction], catalog: Catalog) -> list[AlterAction]:
+    """Apply the clauses that name an old column, with all changes and renames at once.
 
-
-def _renamed(action: AlterAction) -> str:
-    """The new name (lower case) that an action gives a column; '' when it gives none."""
-    name = action.column.name if action.kind == "change column" and action.column is not None else action.new_name
-    is_new = action.kind in ("change column", "rename column") and name.lower() != action.name.lower()
-    return name.lower() if is_new else ""
+    Return what is left to do in order: the other clauses, and the positions and keys that changed columns come with.
+    """
+    changes: dict[str, AlterAction] = {}
+    taken: set[str] = set()
+    rest = []
+    for action in actions:
+        name = action.name.lower()
+        is_old = name in work.origin and name not in changes
+        if action.kind in ("change column", "rename column") and is_old:
+            changes[name] = action
+            taken.add((action.new_name if action.column is None else action.column.name).lower())
+            if action.column is not None:
+                rest.append(replace(action, kind="finish column"))
+        elif action.kind in ("column default", "column visibility") and is_old and name not in taken:
+            _ACTIONS[action.kind](work, action, catalog)
+        else:
+            rest.append(action)
+    _change_columns(work, list(changes.values()), catalog)
+    return rest
 
 
 def _options(work: Altered, spec: AlterSpec) -> None:
     options = spec.options
     table = work.table
     charset = resolve(options.get("CHARSET"), options.get("COLLATE"), (table.charset, table.collation))
+    for action in spec.actions:
+        if action.kind == "convert":
+            charset = resolve(action.charset, action.collation, _DEFAULT_CHARSET)
     work.table = replace(
         table,
         charset=charset[0],
@@ -124,23 +164,29 @@ def _existing(work: Altered, name: str, errno: int = 1054) -> Column:
     return column
 
 
-def _inline(work: Altered, spec: ColumnSpec) -> None:
+def _finish_column(work: Altered, action: AlterAction, catalog: Catalog) -> None:
+    """Move an added or changed column to its position, and add the keys and checks that are written with it."""
+    spec = action.column
+    assert spec is not None
+    if spec.first or spec.after is not None:
+        column = _existing(work, spec.name)
+        columns = [c for c in work.table.columns if c is not column]
+        columns.insert(0 if spec.after is None else _position_after(work, columns, spec.after), column)
+        work.table = replace(work.table, columns=tuple(columns))
     if spec.primary:
         _add_key(work, KeySpec("PRIMARY", "", [(spec.name, None, False)]))
     if spec.unique:
         _add_key(work, KeySpec("UNIQUE", "", [(spec.name, None, False)]))
+    _add_checks(work, spec.checks, catalog)
 
 
-def _place(columns: list[Column], column: Column, spec: ColumnSpec, table: str, default: int) -> None:
-    position = default
-    if spec.first:
-        position = 0
-    elif spec.after is not None:
-        names = [c.name.lower() for c in columns]
-        if spec.after.lower() not in names:
-            raise mysql_error(1054, spec.after, table)
-        position = names.index(spec.after.lower()) + 1
-    columns.insert(position, column)
+def _position_after(work: Altered, columns: Sequence[Column], name: str) -> int:
+    """Return the position behind the column that has `name`, or else had it before the statement."""
+    names = [column.name.lower() for column in columns]
+    for candidates in (names, [(work.origin[new] or "").lower() for new in names]):
+        if name.lower() in candidates:
+            return candidates.index(name.lower()) + 1
+    raise mysql_error(1054, name, work.table.name)
 
 
 def _add_column(work: Altered, action: AlterAction, catalog: Catalog) -> None:
@@ -149,42 +195,61 @@ def _add_column(work: Altered, action: AlterAction, catalog: Catalog) -> None:
     table = work.table
     if table.column(spec.name) is not None:
         raise mysql_error(1060, spec.name)
-    column = build_column(spec, (table.charset, table.collation))
-    columns = list(table.columns)
-    _place(columns, column, spec, table.name, len(columns))
-    work.table = replace(table, columns=tuple(columns))
+    # Keys can name it already, if it takes the place of a dropped column.
+    column = build_column(spec, (table.charset, table.collation), primary=_is_primary(table, spec.name))
+    indexes = tuple(refitted(index, column) for index in table.indexes)
+    work.table = replace(table, columns=(*table.columns, column), indexes=indexes)
     work.origin[column.name.lower()] = None
-    _inline(work, spec)
-    _add_checks(work, spec.checks, catalog)
+    _finish_column(work, action, catalog)
+
+
+def _is_primary(table: Table, name: str) -> bool:
+    return table.primary is not None and name.lower() in {c.lower() for c in table.primary.columns}
 
 
 def _change_column(work: Altered, action: AlterAction, catalog: Catalog) -> None:
-    spec = action.column
-    assert spec is not None
+    _change_columns(work, [action], catalog)
+    if action.column is not None:
+        _finish_column(work, action, catalog)
+
+
+def _change_columns(work: Altered, actions: Sequence[AlterAction], catalog: Catalog) -> None:
+    """Apply CHANGE, MODIFY and RENAME COLUMN clauses of different columns at once, so that names can be swapped."""
+    changed = {action.name.lower(): _changed_column(work, action, catalog) for action in actions}
     table = work.table
-    old = _existing(work, action.name)
-    primary = table.primary is not None and old.name.lower() in {c.lower() for c in table.primary.columns}
-    column = build_column(spec, (table.charset, table.collation), primary=primary)
-    if column.name.lower() != old.name.lower() and table.column(column.name) is not None:
-        raise mysql_error(1060, column.name)
+    columns = tuple(changed.get(column.name.lower(), column) for column in table.columns)
+    origin: dict[str, str | None] = {}
+    for old, new in zip(table.columns, columns, strict=True):
+        if new.name.lower() in origin:
+            raise mysql_error(1060, new.name)
+        origin[new.name.lower()] = work.origin[old.name.lower()]
+    work.origin = origin
+    work.table = _with_renamed(replace(table, columns=columns), {old: new.name for old, new in changed.items()})
+    for old, new in zip(table.columns, columns, strict=True):
+        if new.type != old.type:
+            work.table = replace(work.table, indexes=tuple(refitted(index, new) for index in work.table.indexes))
+
+
+def _changed_column(work: Altered, action: AlterAction, catalog: Catalog) -> Column:
+    table, old = work.table, _existing(work, action.name)
+    if action.column is None:
+        return replace(old, name=check_identifier(action.new_name, 1166))
+    column = build_column(action.column, (table.charset, table.collation), primary=_is_primary(table, old.name))
     _refuse_foreign_key_change(work, old, column, catalog)
-    if (old.generated is None) != (column.generated is None) and not (old.generated_stored or column.generated_stored):
+    if _is_virtual(old) != _is_virtual(column):
         raise mysql_error(3106, "Changing the STORED status")
-    if old.generated is not None and column.generated is not None and old.generated_stored != column.generated_stored:
-        raise mysql_error(3106, "Changing the STORED status")
-    if column.name != old.name:
-        _refuse_generated_from(table, old, 3108)
-    columns = list(table.columns)
-    position = columns.index(old)
-    columns.remove(old)
-    _place(columns, column, spec, table.name, position)
-    source = work.origin.pop(old.name.lower())
-    work.origin[column.name.lower()] = source
-    work.table = _with_renamed(replace(table, columns=tuple(columns)), old.name, column.name)
-    if column.type != old.type:
-        work.table = replace(work.table, indexes=tuple(refitted(index, column) for index in work.table.indexes))
-    _inline(work, spec)
-    _add_checks(work, spec.checks, catalog)
+    _note_redefined(work, old)
+    return column
+
+
+def _is_virtual(column: Column) -> bool:
+    return column.generated is not None and not column.generated_stored
+
+
+def _note_redefined(work: Altered, column: Column) -> None:
+    source = work.origin[column.name.lower()]
+    if source is not None:
+        work.redefined.add(source.lower())
 
 
 def _refuse_foreign_key_change(work: Altered, old: Column, new: Column, catalog: Catalog) -> None:
@@ -200,66 +265,60 @@ def _refuse_foreign_key_change(work: Altered, old: Column, new: Column, catalog:
                 raise mysql_error(1832, old.name, fk.name)
             if old.nullable and not new.nullable and "SET NULL" in (fk.on_delete, fk.on_update):
                 raise mysql_error(1830, new.name, fk.name)
-    for child, fk in catalog.referencing.get((table.database, table.name), []):
+    for child, fk in referring_keys(table, catalog):
         if old.name in fk.ref_columns and not same:
             raise mysql_error(1833, old.name, fk.name, f"{child.database}.{child.name}")
 
 
-def _with_renamed(table: Table, old: str, new: str) -> Table:
-    """`table` whose keys, own foreign keys and checks speak of `new` instead of `old`."""
-    if old == new:
-        return table
+def _with_renamed(table: Table, names: Mapping[str, str]) -> Table:
+    """Return `table` with new column `names` (by lower-case old name) in its keys, foreign keys and checks."""
 
-    def index(i: Index) -> Index:
-        return replace(
-            i, parts=tuple(replace(p, column=new) if p.column.lower() == old.lower() else p for p in i.parts)
-        )
+    def rename(columns: Sequence[str]) -> tuple[str, ...]:
+        return tuple(names.get(column.lower(), column) for column in columns)
 
+    own = (table.database, table.name)
     return replace(
         table,
-        indexes=tuple(index(i) for i in table.indexes),
+        indexes=tuple(
+            replace(i, parts=tuple(replace(p, column=names.get(p.column.lower(), p.column)) for p in i.parts))
+            for i in table.indexes
+        ),
         foreign_keys=tuple(
-            replace(f, columns=tuple(new if c.lower() == old.lower() else c for c in f.columns))
+            replace(
+                f,
+                columns=rename(f.columns),
+                ref_columns=rename(f.ref_columns) if (f.ref_database, f.ref_table) == own else f.ref_columns,
+            )
             for f in table.foreign_keys
         ),
-        checks=tuple(replace(c, expression=c.expression.replace(f"`{old}`", f"`{new}`")) for c in table.checks),
+        checks=tuple(replace(c, expression=rename_columns(c.expression, names)) for c in table.checks),
     )
 
 
-def _rename_column(work: Altered, action: AlterAction, catalog: Catalog) -> None:
-    old = _existing(work, action.name)
-    new = check_identifier(action.new_name, 1166)
-    table = work.table
-    _refuse_generated_from(table, old, 3108)
-    if new.lower() != old.name.lower() and table.column(new) is not None:
-        raise mysql_error(1060, new)
-    columns = tuple(replace(c, name=new) if c is old else c for c in table.columns)
-    work.origin[new.lower()] = work.origin.pop(old.name.lower())
-    work.table = _with_renamed(replace(table, columns=columns), old.name, new)
-
-
-def _drop_column(work: Altered, action: AlterAction, catalog: Catalog) -> None:
+def _drop_column(work: Altered, action: AlterAction, spec: AlterSpec, catalog: Catalog) -> None:
     old = _existing(work, action.name, 1091)
-    table = work.table
+    table, name = work.table, old.name.lower()
     for fk in table.foreign_keys:
         if old.name in fk.columns:
             raise mysql_error(1828, old.name, fk.name)
-    for child, fk in catalog.referencing.get((table.database, table.name), []):
+    for child, fk in referring_keys(table, catalog):
         if old.name in fk.ref_columns:
             raise mysql_error(1829, old.name, fk.name, f"{child.database}.{child.name}")
-    _refuse_generated_from(table, old, 3108)
     checks: list[Check] = []
     for check in table.checks:
-        if f"`{old.name}`" not in check.expression:
+        named = referenced(check.expression)
+        if name not in named:
             checks.append(check)
-        elif check.expression.count("`") > 2 * check.expression.count(f"`{old.name}`"):
+        elif len(named) > 1:
             raise mysql_error(3959, check.name, old.name)
     indexes = []
     for index in table.indexes:
-        parts = tuple(p for p in index.parts if p.column.lower() != old.name.lower())
-        if parts:
+        parts = tuple(p for p in index.parts if p.column.lower() != name)
+        if len(parts) < len(index.parts) and _takes_over(spec, name, index):
+            indexes.append(index)
+        elif parts:
             indexes.append(replace(index, parts=parts))
-    work.origin.pop(old.name.lower())
+    work.origin.pop(name)
     work.table = replace(
         table,
         columns=tuple(c for c in table.columns if c is not old),
@@ -268,10 +327,16 @@ def _drop_column(work: Altered, action: AlterAction, catalog: Catalog) -> None:
     )
 
 
-def _refuse_generated_from(table: Table, column: Column, errno: int) -> None:
-    for other in table.columns:
-        if other.generated is not None and column.name.lower() in referenced(other.generated):
-            raise mysql_error(3837 if other.name.startswith(FUNCTIONAL_PREFIX) else errno, column.name)
+def _takes_over(spec: AlterSpec, name: str, index: Index) -> bool:
+    """Return whether `spec` adds a column `name` that takes the place of the dropped one in `index`, as in MySQL.
+
+    It does not where the statement also adds a key of that name, which MySQL would refuse.
+    """
+    added = [a.column for a in spec.actions if a.kind == "add column" and a.column is not None]
+    keys = {(a.key.name if a.key.kind != "PRIMARY" else "PRIMARY").lower() for a in spec.actions if a.key is not None}
+    if any(a.column is not None and a.column.primary for a in spec.actions):
+        keys.add("primary")
+    return any(column.name.lower() == name for column in added) and index.name.lower() not in keys
 
 
 def _add_key(work: Altered, key: KeySpec) -> None:
@@ -297,9 +362,6 @@ def _drop_key(work: Altered, action: AlterAction, catalog: Catalog) -> None:
     index = _index(work, action.name)
     if index is None:
         raise mysql_error(1091, action.name)
-    needed = index_needed_by(work.table, index, catalog)
-    if needed is not None:
-        raise mysql_error(1553, index.name)
     hidden = hidden_columns_of(work.table.columns, index.columns)
     for name in hidden:
         work.origin.pop(name)
@@ -311,13 +373,24 @@ def _drop_key(work: Altered, action: AlterAction, catalog: Catalog) -> None:
 
 
 def _rename_key(work: Altered, action: AlterAction, catalog: Catalog) -> None:
-    index = _index(work, action.name)
-    if index is None or index.name == "PRIMARY":
-        raise mysql_error(1176, action.name, work.table.name)
-    if _index(work, action.new_name) not in (None, index):
-        raise mysql_error(1061, action.new_name)
-    renamed = replace(index, name=action.new_name)
-    work.table = replace(work.table, indexes=tuple(renamed if i is index else i for i in work.table.indexes))
+    _rename_keys(work, [action])
+
+
+def _rename_keys(work: Altered, actions: Sequence[AlterAction]) -> None:
+    """Rename different keys at once, so that names can be swapped."""
+    names = {}
+    for action in actions:
+        index = _index(work, action.name)
+        if index is None or index.name == "PRIMARY":
+            raise mysql_error(1176, action.name, work.table.name)
+        if action.new_name.upper() == "PRIMARY":
+            raise mysql_error(1280, action.new_name)
+        names[index.name] = action.new_name
+    indexes = tuple(replace(index, name=names.get(index.name, index.name)) for index in work.table.indexes)
+    for name in names.values():
+        if sum(index.name.lower() == name.lower() for index in indexes) > 1:
+            raise mysql_error(1061, name)
+    work.table = replace(work.table, indexes=indexes)
 
 
 def _key_visibility(work: Altered, action: AlterAction, catalog: Catalog) -> None:
@@ -372,7 +445,11 @@ def _replace_column(work: Altered, old: Column, new: Column) -> None:
 
 def _column_default(work: Altered, action: AlterAction, catalog: Catalog) -> None:
     column = _existing(work, action.name)
-    _replace_column(work, column, with_default(column, action.default_kind, action.default))
+    changed = with_default(column, action.default_kind, action.default)
+    if column.generated is None:
+        changed = changed.with_default_dropped(not action.default_kind)
+        _note_redefined(work, column)
+    _replace_column(work, column, changed)
 
 
 def _column_visibility(work: Altered, action: AlterAction, catalog: Catalog) -> None:
@@ -380,8 +457,8 @@ def _column_visibility(work: Altered, action: AlterAction, catalog: Catalog) -> 
     _replace_column(work, column, replace(column, invisible=not action.flag))
 
 
-def _convert(work: Altered, action: AlterAction, catalog: Catalog) -> None:
-    charset, collation = resolve(action.charset, action.collation, ("utf8mb4", "utf8mb4_0900_ai_ci"))
+def _convert(work: Altered, action: AlterAction) -> None:
+    charset, collation = resolve(action.charset, action.collation, _DEFAULT_CHARSET)
     columns = []
     for column in work.table.columns:
         if column.type.name in CHARACTER:
@@ -397,20 +474,25 @@ def _rename_table(work: Altered, action: AlterAction, catalog: Catalog) -> None:
     work.target = (action.target[0] or work.table.database, check_identifier(action.target[1]))
 
 
-_ACTIONS: dict[str, Callable[[Altered, AlterAction, Catalog], None]] = {
-    "add column": _add_column,
-    "change column": _change_column,
-    "rename column": _rename_column,
-    "drop column": _drop_column,
-    "drop key": _drop_key,
-    "rename key": _rename_key,
-    "key visibility": _key_visibility,
+_Clause = Callable[[Altered, AlterAction, Catalog], None]
+
+#: These come before columns are dropped, which would take keys and checks along.
+_DROPS: dict[str, _Clause] = {
     "drop foreign key": _drop_foreign_key,
     "drop check": _drop_check,
+    "drop key": _drop_key,
     "drop constraint": _drop_constraint,
+}
+
+_ACTIONS: dict[str, _Clause] = {
+    "add column": _add_column,
+    "change column": _change_column,
+    "rename column": _change_column,
+    "finish column": _finish_column,
+    "rename key": _rename_key,
+    "key visibility": _key_visibility,
     "check enforcement": _check_enforcement,
     "column default": _column_default,
     "column visibility": _column_visibility,
-    "convert": _convert,
     "rename table": _rename_table,
 }

@@ -24,7 +24,9 @@ from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.ddl.expressions import (
     canonical,
     check_generated,
+    is_current_timestamp,
     names_of,
+    refuse_nondeterministic,
     refuse_stored,
     unqualified,
 )
@@ -77,6 +79,7 @@ def build_column(spec: ColumnSpec, table_charset: tuple[str, str], *, primary: b
         ):
             if given:
                 raise mysql_error(1221, clause, "generated column")
+        refuse_nondeterministic(spec.generated, name)
         if spec.primary and not spec.generated_stored:
             raise mysql_error(3106, "Defining a virtual generated column as primary key")
     column = Column(
@@ -98,12 +101,17 @@ def with_default(column: Column, kind: str, text: str) -> Column:
     name = column.name
     if kind == "":
         return replace(column, default=None, default_is_expr=False)
+    if kind == "dropped":
+        return column.with_default_dropped(True)
     if kind == "null":
         if not column.nullable:
             raise mysql_error(1067, name)
         return replace(column, default=None, default_is_expr=False)
     if column.auto_increment:
         raise mysql_error(1067, name)
+    if kind == "expression" and is_current_timestamp(text):
+        # In parentheses it is an expression like any other, which columns of every type may have.
+        text = "now" + (text[len("CURRENT_TIMESTAMP") :].strip() or "()")
     if kind in ("now", "expression"):
         return replace(column, default=text, default_is_expr=True)
     if column.type.name in _BLOBS or column.type.name == "json":
@@ -239,7 +247,7 @@ def _part(column: Column, length: int | None, descending: bool) -> tuple[IndexPa
     width = CHARSETS[column.type.charset].max_bytes if column.type.charset in CHARSETS else 1
     if kind == "json":
         raise mysql_error(3152, column.name)
-    if length is not None:
+    if length is not None and length != _fixed_key_bytes(column.type):
         if kind not in _STRINGS or length == 0:
             raise mysql_error(1089)
         declared = column.type.length if kind not in _BLOBS else None
@@ -255,6 +263,20 @@ def _part(column: Column, length: int | None, descending: bool) -> tuple[IndexPa
     if kind in ("char", "varchar", "binary", "varbinary"):
         return IndexPart(column.name, None, descending), (column.type.length or 1) * width
     return IndexPart(column.name, None, descending), storage_bytes(column)
+
+
+def _fixed_key_bytes(column_type: ColumnType) -> int | None:
+    """Return the size in MySQL of a number or a temporal value: a key may name it as a prefix, which is then none."""
+    kind, scale = column_type.name, column_type.scale or 0
+    if kind == "decimal":
+        # Each side of the point takes four bytes for nine digits, and one byte for two further digits.
+        sides = ((column_type.length or 10) - scale, scale)
+        return sum(digits // 9 * 4 + (digits % 9 + 1) // 2 for digits in sides)
+    if kind == "bit":
+        return ((column_type.length or 1) + 7) // 8
+    if kind in ("time", "datetime", "timestamp"):
+        return _BYTES[kind] + (scale + 1) // 2
+    return None if kind in ("enum", "set") else _BYTES.get(kind)
 
 
 def refitted(index: Index, column: Column) -> Index:
@@ -327,7 +349,7 @@ def finish_generated(columns: Sequence[Column], table: Table) -> tuple[Column, .
     for column in columns:
         if column.generated is not None:
             column = replace(column, generated=canonical(unqualified(column.generated, table), names, unknown))
-        elif column.default_is_expr and not (column.default or "").upper().startswith("CURRENT_TIMESTAMP"):
+        elif column.default_is_expr and not is_current_timestamp(column.default):
             column = replace(
                 column,
                 default=canonical(

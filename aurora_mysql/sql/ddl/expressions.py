@@ -5,24 +5,73 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from aurora_mysql.catalog.model import Column, Table
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Column, Table
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.lexer import Token, tokenize
 
-#: What differs from one evaluation to the next has no place in a generated column.
-_DISALLOWED = re.compile(
-    r"(?i)\b(now|sysdate|current_timestamp|current_date|current_time|curdate|curtime|localtime|localtimestamp|utc_date|"
-    r"utc_time|utc_timestamp|rand|uuid|uuid_short|connection_id|user|current_user|session_user|system_user|database|"
-    r"schema|last_insert_id|row_count|found_rows|version|sleep|benchmark|get_lock|release_lock|load_file|values)\s*\("
-    r"|\b(current_timestamp|current_date|current_time|localtime|localtimestamp|utc_date|utc_time|utc_timestamp|"
-    r"current_user)\b|@|\bselect\b"
-)
+#: Functions that may be called without parentheses, with the name under which MySQL stores the call.
+_WITHOUT_PARENTHESES = {
+    "current_date": "curdate", "current_time": "curtime", "current_timestamp": "now", "localtime": "now",
+    "localtimestamp": "now", "utc_date": "utc_date", "utc_time": "utc_time", "utc_timestamp": "utc_timestamp",
+    "current_user": "current_user",
+}  # fmt: skip
+#: Functions whose result does not follow from their arguments, so that a generated column can't have them.
+_NONDETERMINISTIC = {
+    *_WITHOUT_PARENTHESES, "now", "sysdate", "curdate", "curtime", "rand", "uuid", "uuid_short", "connection_id",
+    "user", "session_user", "system_user", "database", "schema", "last_insert_id", "row_count", "found_rows", "version",
+    "sleep", "benchmark", "get_lock", "release_lock", "release_all_locks", "is_free_lock", "is_used_lock", "load_file",
+    "values", "current_role", "roles_graphml", "icu_version", "aurora_version",
+}  # fmt: skip
+_AGGREGATES = {
+    "avg", "bit_and", "bit_or", "bit_xor", "count", "group_concat", "grouping", "json_arrayagg", "json_objectagg",
+    "max", "min", "std", "stddev", "stddev_pop", "stddev_samp", "sum", "var_pop", "var_samp", "variance",
+}  # fmt: skip
+_CURRENT_TIMESTAMP = re.compile(r"(?i)CURRENT_TIMESTAMP\s*(\(\s*\d*\s*\))?")
 _COLUMN = re.compile(r"`((?:[^`]|``)+)`")
 
 
 def referenced(expression: str) -> set[str]:
     """Lower-case names of the columns in a canonical `expression`."""
     return {name.replace("``", "`").lower() for name in _COLUMN.findall(_without_strings(expression))}
+
+
+def rename_columns(expression: str, names: Mapping[str, str]) -> str:
+    """Return the canonical `expression` with new column `names`, which are given by lower-case old name."""
+    for token in reversed(tokenize(expression)):
+        if token.kind == "ident" and token.value.lower() in names:
+            quoted = "`" + names[token.value.lower()].replace("`", "``") + "`"
+            expression = expression[: token.start] + quoted + expression[token.end :]
+    return expression
+
+
+def is_current_timestamp(default: str | None) -> bool:
+    """Return whether the text of a default is CURRENT_TIMESTAMP and nothing else."""
+    return default is not None and _CURRENT_TIMESTAMP.fullmatch(default) is not None
+
+
+def refuse_nondeterministic(expression: str, column: str) -> None:
+    """Refuse an expression for the generated `column` whose value does not follow from its row.
+
+    Only the columns that a statement defines are checked, so that a table with such a column can still be altered.
+
+    Raises:
+        MySQLError: 1111, 3102, 3758, 3763.
+    """
+    tokens = tokenize(expression)
+    for position, token in enumerate(tokens):
+        name = token.text.lower()
+        following = [later.text for later in tokens[position + 1 : position + 3]]
+        is_call = token.kind == "word" and (following[:1] == ["("] or name in _WITHOUT_PARENTHESES)
+        if is_call and name in _AGGREGATES:
+            raise mysql_error(1111)
+        reads_clock = name == "unix_timestamp" and following == ["(", ")"]
+        reads_outside = name == "select" or name.startswith("@")
+        if reads_outside or (is_call and (reads_clock or name in _NONDETERMINISTIC)):
+            if column.startswith(FUNCTIONAL_PREFIX):
+                raise mysql_error(3758, column.removeprefix(FUNCTIONAL_PREFIX).rsplit("!", 2)[0])
+            if reads_outside:
+                raise mysql_error(3102, column)
+            raise mysql_error(3763, column, _WITHOUT_PARENTHESES.get(name, name))
 
 
 def _without_strings(expression: str) -> str:
@@ -33,7 +82,7 @@ def check_generated(columns: Sequence[Column]) -> None:
     """Refuse what MySQL refuses in generated columns and expression defaults.
 
     Raises:
-        MySQLError: 3102, 3107, 3109, 3763, 3767, 3768, 3770.
+        MySQLError: 3107, 3109, 3763, 3767, 3768, 3770.
     """
     later = {c.name.lower() for c in columns if c.generated is not None}
     automatic = {c.name.lower() for c in columns if c.auto_increment}
@@ -47,10 +96,6 @@ def check_generated(columns: Sequence[Column]) -> None:
             if column.default_is_expr:
                 refuse_stored(column.default or "", 3770, column.name)
             continue
-        disallowed = _DISALLOWED.search(_COLUMN.sub("x", _without_strings(column.generated)))
-        if disallowed is not None:
-            function = (disallowed[1] or disallowed[2] or "").lower()
-            raise mysql_error(3763, column.name, function) if function else mysql_error(3102, column.name)
         refuse_stored(column.generated, 3763, column.name)
         names = referenced(column.generated)
         if names & later:
@@ -88,6 +133,8 @@ def canonical(expression: str, names: Mapping[str, str], unknown: Callable[[str]
         text = token.text
         if token.kind == "ident" and position and tokens[position - 1].text.upper() == "COLLATE":
             text = token.value.lower()
+        elif token.kind == "word" and text.lower() in _WITHOUT_PARENTHESES and not called:
+            text = _WITHOUT_PARENTHESES[text.lower()] + "()"
         elif token.kind == "ident" or (token.kind == "word" and token.value.lower() in names and not called):
             if token.value.lower() not in names:
                 raise unknown(token.value)
@@ -154,7 +201,8 @@ _KEYWORD = re.compile(
     r"(?i)AND|OR|XOR|NOT|IN|IS|NULL|LIKE|BETWEEN|REGEXP|RLIKE|ESCAPE|TRUE|FALSE|UNKNOWN|CASE|WHEN|THEN|ELSE|END|DIV|MOD|"
     r"INTERVAL|DAY|MONTH|YEAR|HOUR|MINUTE|SECOND|WEEK|QUARTER|MICROSECOND|AS|SIGNED|UNSIGNED|CHAR|DECIMAL|DATE|"
     r"DATETIME|TIME|JSON|BINARY|COLLATE|TIMESTAMP|SOUNDS|CHARACTER|SET|_\w+|FROM|BOTH|LEADING|TRAILING|FOR|DOUBLE|FLOAT|"
-    r"INTEGER|USING|RETURNING|ON|EMPTY|ERROR|DEFAULT|MEMBER|OF|CHARSET"
+    r"INTEGER|USING|RETURNING|ON|EMPTY|ERROR|DEFAULT|MEMBER|OF|CHARSET|YEAR_MONTH|DAY_(HOUR|MINUTE|SECOND)|"
+    r"HOUR_(MINUTE|SECOND)|MINUTE_SECOND|(DAY|HOUR|MINUTE|SECOND)_MICROSECOND"
 )
 
 

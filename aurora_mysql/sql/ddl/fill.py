@@ -19,11 +19,13 @@ from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import RowsBefore, TableChange
 from aurora_mysql.sql.context import SessionContext
+from aurora_mysql.sql.ddl.expressions import is_current_timestamp
 from aurora_mysql.sql.ddl.plan import Run
 from aurora_mysql.sql.ddl.spec import ColumnSpec, TableSpec
 from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.query.output import OutputColumn
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
+from aurora_mysql.sql.result_types import NO_DEFAULT_VALUE
 from aurora_mysql.sql.rights import Needs
 
 #: No table of a database can have this name.
@@ -129,7 +131,8 @@ def _spec_of(output: OutputColumn, *, nullable: bool) -> ColumnSpec:
     if column is None or output.table is None:
         kind = output.stored_type
         spec = ColumnSpec(output.name, kind, charset=kind.charset, collation=kind.collation, nullable=nullable)
-        if not nullable and (output.t.numeric or kind.name in ("varchar", "varbinary")):
+        is_required = output.shown is not None and bool(output.shown.flags & NO_DEFAULT_VALUE)
+        if not nullable and not is_required and (output.t.numeric or kind.name in ("varchar", "varbinary")):
             spec.default, spec.default_kind = "0" if output.t.numeric else "''", "literal"
         return spec
     spec = ColumnSpec(
@@ -143,8 +146,10 @@ def _spec_of(output: OutputColumn, *, nullable: bool) -> ColumnSpec:
     )
     if column.default is not None:
         spec.default = column.default
-        moment = column.default.upper().startswith("CURRENT_TIMESTAMP")
+        moment = is_current_timestamp(column.default)
         spec.default_kind = "literal" if not column.default_is_expr else "now" if moment else "expression"
+    elif column.default_dropped:
+        spec.default_kind = "dropped"
     elif column.auto_increment:
         spec.default, spec.default_kind = "0", "literal"
     return spec

@@ -156,16 +156,9 @@ class ImplicitNames:
         return f"{self._begin}{self._last + 1}"
 
 
-def index_needed_by(table: Table, index: Index, catalog: Catalog) -> str | None:
-    """The name of a foreign key that loses its last index when `index` goes, None when none does."""
-    rest = [i for i in table.indexes if i is not index]
-    for fk in table.foreign_keys:
-        if _covers(index, fk.columns) and not any(_covers(i, fk.columns) for i in rest):
-            return fk.name
-    for _, fk in catalog.referencing.get((table.database, table.name), []):
-        if _covers(index, fk.ref_columns) and not any(_covers(i, fk.ref_columns) for i in rest):
-            return fk.name
-    return None
+def covering_index(table: Table, columns: Sequence[str]) -> Index | None:
+    """Return the first index of `table` that can serve a foreign key over `columns`."""
+    return next((index for index in table.indexes if _covers(index, columns)), None)
 
 
 def foreign_key_text(table: Table, fk: ForeignKey) -> str:

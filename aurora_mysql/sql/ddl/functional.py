@@ -25,7 +25,7 @@ def with_hidden_columns(
     name; `taken` are the key names in use.
 
     Raises:
-        MySQLError: 1054, 3756, 3757, 3758, and what the expression itself violates.
+        MySQLError: 1054, 3756, 3757, 3762, and what the expression itself violates.
     """
     done: list[KeySpec] = []
     added: list[ColumnSpec] = []
@@ -67,7 +67,7 @@ def _unknown(name: str) -> MySQLError:
 def _hidden_column(run: Run, table: Table, key: str, number: int, expression: str) -> ColumnSpec:
     text = canonical(unqualified(expression, table), names_of(table.columns), _unknown)
     if text.startswith("`") and text.endswith("`") and text.count("`") == 2:
-        raise mysql_error(3758)
+        raise mysql_error(3762)
     kind = expression_type(run, table, text)
     if kind.name in (
         "tinytext",

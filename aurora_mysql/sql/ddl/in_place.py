@@ -12,6 +12,7 @@ from dataclasses import replace
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, StoredIn, Table
 from aurora_mysql.catalog.physical import collation_key_columns, duckdb_collation, duckdb_type, quote, view_statement
 from aurora_mysql.sql.ddl.alter_definition import Altered
+from aurora_mysql.sql.ddl.expressions import is_current_timestamp
 from aurora_mysql.sql.ddl.rebuild import values_may_change
 
 #: DuckDB adds columns one by one, and the more a table has the longer each takes: beyond that a copy is faster.
@@ -28,7 +29,7 @@ def can_stay(old: Table, altered: Altered) -> bool:
     for column in new.columns:
         source = origin_of(column.name, old, altered)
         if source is None:
-            computed = column.default_is_expr and not (column.default or "").upper().startswith("CURRENT_TIMESTAMP")
+            computed = column.default_is_expr and not is_current_timestamp(column.default)
             if computed or column.generated is not None or column.auto_increment or column.name == HIDDEN_KEY:
                 return False
         elif (
@@ -42,11 +43,11 @@ def can_stay(old: Table, altered: Altered) -> bool:
         found = (origin_of(name, old, altered) for name in names)
         return tuple(None if column is None else column.name for column in found)
 
-    uniques = [i.columns for i in old.indexes if i.unique and all(p.length is None for p in i.parts)]
+    uniques = [(i.columns, [p.length for p in i.parts]) for i in old.indexes if i.unique]
     keyed = {column.name for column in collation_key_columns(old)}
     return (
         origins(new.key_columns) == old.key_columns
-        and all(origins(i.columns) in uniques for i in new.indexes if i.unique)
+        and all((origins(i.columns), [p.length for p in i.parts]) in uniques for i in new.indexes if i.unique)
         and all(name in keyed for name in origins(tuple(c.name for c in collation_key_columns(new))))
     )
 

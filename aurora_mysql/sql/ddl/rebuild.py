@@ -38,6 +38,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.ddl.alter_definition import Altered
 from aurora_mysql.sql.ddl.auto_increment import fill_numbers, first_number
 from aurora_mysql.sql.ddl.build import storage_bytes
+from aurora_mysql.sql.ddl.expressions import is_current_timestamp
 from aurora_mysql.sql.ddl.generated import (
     evaluate,
     generated_columns,
@@ -117,7 +118,8 @@ def copies_in_mysql(old: Table, altered: Altered, *, strict: bool, foreign_key_c
         if was is not None and was.nullable and not column.nullable and not strict:
             return True
         if was is None:
-            if column.generated is not None and column.generated_stored:
+            computed = column.default_is_expr and not is_current_timestamp(column.default)
+            if computed or (column.generated is not None and column.generated_stored):
                 return True
         elif values_may_change(replace(was, nullable=column.nullable), column) or was.generated != column.generated:
             return True
@@ -221,7 +223,7 @@ class Rebuild:
             for position, column in enumerate(self._altered.table.columns)
             if column.default_is_expr
             and self._source(column) is None
-            and not (column.default or "").upper().startswith("CURRENT_TIMESTAMP")
+            and not is_current_timestamp(column.default)
         ]
 
     def fetch(self, cursor: duckdb.DuckDBPyConnection) -> list[Row]:
@@ -331,11 +333,12 @@ class Rebuild:
         if found:
             raise mysql_error(1062, render_key(index.cut(found[0])), f"{new.name}.{index.name}")
 
-    def select(self) -> str:
-        """The rows of the old table as the new logical columns."""
+    def select(self, *, keeps_generated: bool = False) -> str:
+        """Return the query for the old rows as the new logical columns. Generated ones are NULL, or as they were."""
         items = []
         for column in self._altered.table.columns:
-            items.append(f"{self._item(column)} AS {quote(column.name)}")
+            source = self._source(column) if keeps_generated and column.generated is not None else None
+            items.append(f"{self._item(column) if source is None else quote(source.name)} AS {quote(column.name)}")
         return f"SELECT {', '.join(items)} FROM {self._from}"
 
     def _item(self, column: Column) -> str:
@@ -370,7 +373,7 @@ class Rebuild:
         if column.default is None:
             return None if column.nullable else implicit_default(column)
         if column.default_is_expr:
-            if not column.default.upper().startswith("CURRENT_TIMESTAMP"):
+            if not is_current_timestamp(column.default):
                 return None
             # What has passed of the second is cut off, not rounded.
             unit = 10 ** (6 - (column.type.scale or 0))

@@ -22,7 +22,7 @@ class CheckSpec:
 @dataclass
 class ColumnSpec:
     """`nullable` None: not said. `default` is source text, '' for none; `default_kind` is '', 'literal', 'null',
-    'now' or 'expression'. `position` is None, 'FIRST' or the column to come after."""
+    'now', 'expression' or 'dropped'. `first` and `after` give the position."""
 
     name: str
     type: ColumnType

@@ -12,10 +12,13 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.ddl.alter_definition import alter_definition
 from aurora_mysql.sql.ddl.build import keep_text_defaults, refuse_zero_defaults
+from aurora_mysql.sql.ddl.constraint_validation import checks_to_validate
 from aurora_mysql.sql.ddl.create import build_table, like_table
 from aurora_mysql.sql.ddl.fill import insert_selected, run_select, with_selected_columns
+from aurora_mysql.sql.ddl.generated import fill_generated, refuse_duplicates, refuse_violated
 from aurora_mysql.sql.ddl.parse_alter import AlterSpec
 from aurora_mysql.sql.ddl.plan import Run, note
+from aurora_mysql.sql.ddl.rebuild import Rebuild
 from aurora_mysql.sql.ddl.spec import TableSpec
 from aurora_mysql.sql.result import Ok, Result
 
@@ -93,9 +96,7 @@ async def truncate_temporary(run: Run, table: Table) -> Result:
 
 async def alter_temporary(run: Run, table: Table, spec: AlterSpec) -> Result:
     """ALTER TABLE, CREATE INDEX and DROP INDEX: the rows are copied into a new table in memory."""
-    from aurora_mysql.sql.ddl.alter import refuse_violated_checks, with_functional_actions
-    from aurora_mysql.sql.ddl.generated import fill_generated, refuse_duplicates
-    from aurora_mysql.sql.ddl.rebuild import Rebuild
+    from aurora_mysql.sql.ddl.alter import with_functional_actions
 
     key = (table.database, table.name)
     spec = with_functional_actions(run, table, spec)
@@ -124,7 +125,7 @@ async def alter_temporary(run: Run, table: Table, spec: AlterSpec) -> Result:
     )
     rows = await fill_generated(run, new, await plan.with_defaults(rows))
     refuse_duplicates(new, rows)
-    await refuse_violated_checks(run, new, altered, rows)
+    await refuse_violated(run, new, checks_to_validate(table, altered), rows)
     run.ctx.temporary.remove(key)
     _add(run, new)
     run.ctx.temporary.apply([TableChange(new.id, upserts=rows)])

@@ -237,6 +237,16 @@ class RowInserter:
         position, column = missing
         return self.writer.computes_default(column), position
 
+    def _default_row(self, column: Column, values: Sequence[Any]) -> Row:
+        """Return `values` as the default of `column` must see them: converted to the types of their columns."""
+        row = list(values)
+        for position in self.writer.default_inputs(column):
+            value = row[position]
+            # The conversion of the whole row gives the warnings.
+            is_null = value is None or value is DEFAULT
+            row[position] = None if is_null else self.converters[position](value, self.number, lambda *_: None)
+        return tuple(row)
+
     async def _made(self, given: Sequence[Value]) -> tuple[Row, bool]:
         """The row to store, and whether its AUTO_INCREMENT value was generated."""
         self.number += 1
@@ -253,8 +263,10 @@ class RowInserter:
         #: What a trigger may still give.
         owed = [(p, column) for p, column in left if before and writer.must_be_given(column)]
         for position, column in left:
-            missing = (position, column) in owed
-            values[position] = None if missing else await writer.default(column, tuple(values), ctx, tx, ignore)
+            if (position, column) in owed:
+                values[position] = None
+            else:
+                values[position] = await writer.default(column, self._default_row(column, values), ctx, tx, ignore)
         for position, column in self._documents:
             if is_long(column, values[position]):
                 values[position] = await read_aside(values[position])
@@ -271,7 +283,7 @@ class RowInserter:
             row = await writer.generate(row, ctx, tx, number=self.number, lenient=ignore, nulls=True)
             row = await writer.triggers.fire("BEFORE", "INSERT", None, row, ctx, tx)
             for position, column in owed:
-                if row[position] is None:
+                if row[position] is None and not column.nullable:
                     row = (*row[:position], await writer.default(column, row, ctx, tx, ignore), *row[position + 1 :])
             row = writer.without_nulls(row, ctx, lenient=self.nulls_lenient)
             fresh = fresh and auto is not None and not row[auto]

@@ -108,7 +108,11 @@ class TableWriter:
         return found
 
     async def default(self, column: Column, row: Row, ctx: SessionContext, tx: Transaction, lenient: bool) -> Value:
-        """The value of a column that is not given. Raises 1364 in strict mode when it has none."""
+        """Return the value of a column that is not given; `row` has storage values at :meth:`default_inputs`.
+
+        Raises:
+            MySQLError: 1364 in strict mode when the column has no default.
+        """
         expression = self._default_expressions.get(column.name)
         if expression is not None:
             return await expression.value(row, (), ctx, tx)
@@ -120,7 +124,12 @@ class TableWriter:
         if is_strict(ctx) and not lenient:
             raise error
         ctx.warn("Warning", 1364, error.message)
-        return implicit(column)
+        return None if column.nullable else implicit(column)
+
+    def default_inputs(self, column: Column) -> tuple[int, ...]:
+        """Return the positions of the columns that the default of `column` reads."""
+        expression = self._default_expressions.get(column.name)
+        return () if expression is None else expression.reads
 
     def computes_default(self, column: Column) -> bool:
         return column.name in self._default_expressions
@@ -129,7 +138,7 @@ class TableWriter:
         """Whether a row without a value for `column` is an error in strict mode."""
         has_default = column.name in self._defaults or column.name in self._default_expressions
         counts = column.auto_increment or column.generated is not None or column.type.name == "enum"
-        return not (has_default or column.nullable or counts)
+        return not (has_default or counts) and (column.default_dropped or not column.nullable)
 
     def constant_default(self, column: Column) -> list[Value] | None:
         """``[value]`` when a column that is not given always gets the same one; else None."""
@@ -137,7 +146,7 @@ class TableWriter:
             return None
         if column.name in self._defaults:
             return [self._defaults[column.name]]
-        return [None] if column.nullable else None
+        return [None] if column.nullable and not self.must_be_given(column) else None
 
     def same_default(self, column: Column, ctx: SessionContext) -> list[Value] | None:
         """As :meth:`constant_default`, within one statement: all its rows have the same CURRENT_TIMESTAMP."""

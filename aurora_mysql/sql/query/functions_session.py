@@ -206,7 +206,7 @@ def _default(tr: Any, arguments: list[exp.Expression], scope: Scope) -> Ex:
 
 def default_of(column: Column) -> exp.Expression:
     """What DEFAULT(column) means. Raises 1364 for a column that must be given."""
-    if column.default is None and not column.nullable and not column.auto_increment:
+    if column.default is None and (column.default_dropped or not column.nullable) and not column.auto_increment:
         raise mysql_error(1364, column.name)
     text = column.default or ("0" if column.auto_increment else "NULL")
     value: exp.Expression = parse_one_mysql(f"SELECT {text}", []).expressions[0]

@@ -7,7 +7,7 @@ import re
 from aurora_mysql.catalog.charsets import CHARSETS
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Check, Column, ColumnType, ForeignKey, Index, Table, View
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning
-from aurora_mysql.sql.ddl.expressions import referenced
+from aurora_mysql.sql.ddl.expressions import is_current_timestamp, referenced
 from aurora_mysql.sql.ddl.parse_column import quote_string
 
 
@@ -46,7 +46,7 @@ def expression_text(expression: str) -> str:
 def default_text(column: Column) -> str | None:
     """COLUMN_DEFAULT of information_schema: the value without quotes; expressions as they are."""
     text = column.default
-    if text is None or text.upper().startswith("CURRENT_TIMESTAMP"):
+    if text is None or is_current_timestamp(text):
         return text
     if column.default_is_expr:
         return expression_text(text)
@@ -110,11 +110,11 @@ def column_line(column: Column, table: Table) -> str:
         if not column.default_is_expr:
             quoted = column.default.startswith(("'", "b'", "0x"))
             text += f" DEFAULT {column.default if quoted else quote_string(column.default)}"
-        elif column.default.upper().startswith("CURRENT_TIMESTAMP"):
+        elif is_current_timestamp(column.default):
             text += f" DEFAULT {column.default}"
         else:
             text += f" DEFAULT ({expression_text(column.default)})"
-    elif column.nullable and t.name not in _NO_DEFAULT and column.generated is None:
+    elif column.nullable and t.name not in _NO_DEFAULT and column.generated is None and not column.default_dropped:
         text += " DEFAULT NULL"
     if column.on_update:
         text += f" ON UPDATE {column.on_update}"

@@ -134,7 +134,7 @@ SCRIPTS: dict[str, Script] = {
                 )
             ],
         ),
-        ("CREATE TABLE n (a INT, KEY ((a)))", "3758"),
+        ("CREATE TABLE n (a INT, KEY ((a)))", "3762"),
         ("CREATE TABLE n (a TEXT, PRIMARY KEY ((LENGTH(a))))", "3756"),
         ("CREATE TABLE n (a INT, FULLTEXT KEY (a))", "1283"),
     ],

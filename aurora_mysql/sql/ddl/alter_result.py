@@ -1,0 +1,58 @@
+"""Check the definition that all clauses of an ALTER TABLE produce together against the one before."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, ForeignKey, Table
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.ddl.expressions import referenced
+from aurora_mysql.sql.ddl.foreign_keys import covering_index
+
+
+def referring_keys(table: Table, catalog: Catalog) -> list[tuple[Table, ForeignKey]]:
+    """Return the foreign keys that refer to `table`. Its own come from `table`, which may be newer than `catalog`."""
+    name = (table.database, table.name)
+    others = [(child, fk) for child, fk in catalog.referencing.get(name, ()) if (child.database, child.name) != name]
+    return others + [(table, fk) for fk in table.foreign_keys if (fk.ref_database, fk.ref_table) == name]
+
+
+def refuse_broken_expressions(old: Table, new: Table, origin: Mapping[str, str | None], redefined: set[str]) -> None:
+    """Refuse to drop or rename a column that an unchanged generated column, functional key or default reads.
+
+    `origin` is that of :class:`Altered`; `redefined` has the lower-case old names of columns with a new expression.
+
+    Raises:
+        MySQLError: 3108, 3766, 3837.
+    """
+    for column in new.columns:
+        source = origin.get(column.name.lower())
+        expression = column.generated or (column.default if column.default_is_expr else None)
+        if source is None or expression is None or source.lower() in redefined:
+            continue
+        for name in sorted(referenced(expression)):
+            base = old.column(name)
+            if base is None or origin.get(name) == base.name:
+                continue
+            if column.generated is not None:
+                raise mysql_error(3837 if column.name.startswith(FUNCTIONAL_PREFIX) else 3108, base.name)
+            is_replaced = name in origin and base.name not in origin.values()
+            if not is_replaced:
+                raise mysql_error(3766, base.name, old.name)
+
+
+def refuse_lost_indexes(
+    old: Table, new: Table, origin: Mapping[str, str | None], added: Sequence[str], catalog: Catalog
+) -> None:
+    """Raise 1553 when a foreign key that stays, of this table or to it, had an index in `old` and has none in `new`.
+
+    `added` names the foreign keys that the statement adds.
+    """
+    new_names = {source.lower(): name for name, source in origin.items() if source is not None}
+    staying = {fk.name for fk in new.foreign_keys} - set(added)
+    needed = [fk.columns for fk in old.foreign_keys if fk.name in staying]
+    needed += [fk.ref_columns for child, fk in referring_keys(old, catalog) if child is not old or fk.name in staying]
+    for columns in needed:
+        index = covering_index(old, columns)
+        if index is not None and covering_index(new, [new_names.get(c.lower(), c) for c in columns]) is None:
+            raise mysql_error(1553, index.name)
