@@ -135,6 +135,20 @@ def datetime_from_text(text: str, rules: DateRules = REAL_DATE) -> tuple[Moment,
     return _build(rules, *parts, _micros(match["fraction"])), not (rest or match["rest"])  # type: ignore[call-arg]
 
 
+def local_datetime(moment: Moment, zone: dt.tzinfo | None) -> tuple[Moment, bool]:
+    """Return `moment` without an offset, and whether it is within DATETIME's range.
+
+    A value with an offset becomes the wall-clock time of `zone`, or the nearest DATETIME if that is out of range.
+    Without a `zone` the offset is dropped.
+    """
+    if isinstance(moment, ZeroDate) or moment.tzinfo is None:
+        return moment, True
+    try:
+        return (moment if zone is None else moment.astimezone(zone)).replace(tzinfo=None), True
+    except OverflowError:
+        return (dt.datetime.min if moment.year == dt.MINYEAR else dt.datetime.max.replace(microsecond=0)), False
+
+
 def _fields(digits: str, time: str | None) -> tuple[list[int], str]:
     """Year to second of a date without separators, as many as there are, and the digits behind them. The year has four
     digits or two, depending on how many there are in all; the last field may have one. All zeros have no century."""
@@ -181,12 +195,16 @@ def datetime_from_number(value: int | Decimal | float, rules: DateRules = REAL_D
     return datetime_from_text(digits + ("." + fraction if fraction and len(digits) >= 12 else ""), rules)[0]
 
 
-def time_from_text(text: str) -> tuple[dt.timedelta, bool]:
-    """(value, whole) of a TIME text; see :func:`datetime_from_text`. Not limited to TIME's range, but to 1000 hours."""
+def time_from_text(text: str, zone: dt.tzinfo | None = None) -> tuple[dt.timedelta, bool]:
+    """(value, whole) of a TIME text; see :func:`datetime_from_text`. Not limited to TIME's range, but to 1000 hours.
+
+    A datetime with an offset is converted to `zone` first.
+    """
     undated = text.lstrip().removeprefix("-")
     if is_dated_time(undated):
         moment, whole = datetime_from_text(undated, LOOSE_DATE)
-        return time_of_day(moment), whole
+        moment, fits = local_datetime(moment, zone)
+        return time_of_day(moment), whole and fits
     match = _TIME.match(text)
     if match is None or match["exponent"]:
         raise TemporalError()

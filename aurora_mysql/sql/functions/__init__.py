@@ -18,6 +18,7 @@ from aurora_mysql.sql.functions import (
     long_texts,
     numeric,
     regexps,
+    set_members,
     stored_calls,
     strings,
     temporal,
@@ -29,8 +30,8 @@ from aurora_mysql.sql.functions.registry import install
 
 __all__ = [
     "bootstrap", "charsets", "ciphers", "diagnostics", "json_functions", "json_objects", "json_table", "like",
-    "long_texts", "numeric", "regexps", "stored_calls", "strings", "temporal", "temporal_format", "temporal_made",
-    "wide_decimals",
+    "long_texts", "numeric", "regexps", "set_members", "stored_calls", "strings", "temporal", "temporal_format",
+    "temporal_made", "wide_decimals",
 ]  # fmt: skip
 
 

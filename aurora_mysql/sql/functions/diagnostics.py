@@ -6,6 +6,7 @@ DuckDB thread and knows nothing else of the session.
 
 from __future__ import annotations
 
+import datetime as dt
 import itertools
 from collections.abc import Callable
 from weakref import WeakValueDictionary
@@ -21,13 +22,19 @@ class Diagnostics:
     """One session's end. `strict`: the statement writes in strict mode, where such warnings are errors.
 
     `warn` takes level, number and text; it may be called from any thread and must be bounded. `is_killed`: the running
-    statement is to end; DuckDB itself looks for that between calls for some 2,000 rows only.
+    statement is to end; DuckDB itself looks for that between calls for some 2,000 rows only. `zone` returns the
+    session's current time zone.
     """
 
-    def __init__(self, warn: Callable[[str, int, str], None], is_killed: Callable[[], bool] = lambda: False) -> None:
+    def __init__(
+        self,
+        warn: Callable[[str, int, str], None],
+        is_killed: Callable[[], bool] = lambda: False,
+        zone: Callable[[], dt.tzinfo] = lambda: dt.UTC,
+    ) -> None:
         self.token = next(_tokens)
         self.strict = False
-        self.warn, self.is_killed = warn, is_killed
+        self.warn, self.is_killed, self.zone = warn, is_killed, zone
         _open[self.token] = self
 
 
@@ -39,6 +46,12 @@ def conversion_warning(token: int, errno: int, message: str) -> None:
     if session.strict:
         raise MySQLError(errno, ERRORS[errno][0], message)
     session.warn("Warning", errno, message)
+
+
+def zone_of(token: int) -> dt.tzinfo | None:
+    """Return the time zone of the session of `token`, or None if there is no such session."""
+    session = _open.get(token)
+    return None if session is None else session.zone()
 
 
 def end_if_killed(token: int) -> None:

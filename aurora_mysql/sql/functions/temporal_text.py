@@ -1,4 +1,8 @@
-"""Reading dates and times from text (or numbers) with MySQL's leniency, and printing them."""
+"""Reading dates and times from text (or numbers) with MySQL's leniency, and printing them.
+
+A text may end in an offset such as ``+02:00``. The readers convert it to their `zone`, the session's time zone; without
+one they drop the offset.
+"""
 
 from __future__ import annotations
 
@@ -7,14 +11,14 @@ import re
 
 from aurora_mysql.catalog.value_temporal import (
     MAX_TIME,
+    Moment,
     TemporalError,
     datetime_from_text,
     is_dated_time,
+    local_datetime,
     time_from_text,
 )
 from aurora_mysql.catalog.zero_date import REAL_DATE, DateRules, ZeroDate
-
-_ZERO_OFFSET = re.compile(r"([+-])(\d{2}):(\d{2})$")
 
 
 def fraction_digits(text: str) -> int:
@@ -23,9 +27,9 @@ def fraction_digits(text: str) -> int:
     return min(len(found[1] or found[2]), 6) if found else 0
 
 
-def parse_datetime(text: str) -> dt.datetime | None:
+def parse_datetime(text: str, zone: dt.tzinfo | None = None) -> dt.datetime | None:
     """A DATETIME from text, None when it is not one."""
-    return read_datetime(text)[0]
+    return read_datetime(text, zone)[0]
 
 
 def is_moment(text: str) -> bool:
@@ -33,33 +37,32 @@ def is_moment(text: str) -> bool:
     return is_dated_time(text) and parse_datetime(text) is not None
 
 
-def read_datetime(text: str) -> tuple[dt.datetime | None, bool]:
+def read_datetime(text: str, zone: dt.tzinfo | None = None) -> tuple[dt.datetime | None, bool]:
     """A DATETIME from text, None when it is not one; and whether nothing but spaces follows it."""
-    moment, whole = read_moment(text, REAL_DATE)
+    moment, whole = read_moment(text, REAL_DATE, zone)
     # A day of year 0 is one that MySQL can store, but not count with.
     return (None, False) if isinstance(moment, ZeroDate) else (moment, whole)
 
 
-def read_moment(text: str, rules: DateRules) -> tuple[dt.datetime | ZeroDate | None, bool]:
+def read_moment(text: str, rules: DateRules, zone: dt.tzinfo | None = None) -> tuple[Moment | None, bool]:
     """As :func:`read_datetime`; also a zero date, if `rules` allow it."""
     try:
         moment, whole = datetime_from_text(text, rules)
     except TemporalError:
         return None, False
-    if isinstance(moment, dt.datetime) and moment.tzinfo is not None:
-        return moment.replace(tzinfo=None), False
-    return moment, whole
+    moment, fits = local_datetime(moment, zone)
+    return moment, whole and fits
 
 
-def parse_time(text: str) -> dt.timedelta | None:
+def parse_time(text: str, zone: dt.tzinfo | None = None) -> dt.timedelta | None:
     """A TIME from text, clamped to ±838:59:59; None when it is not one."""
-    return read_time(text)[0]
+    return read_time(text, zone)[0]
 
 
-def read_time(text: str) -> tuple[dt.timedelta | None, bool]:
+def read_time(text: str, zone: dt.tzinfo | None = None) -> tuple[dt.timedelta | None, bool]:
     """A TIME, clamped to ±838:59:59, None when it is not one; and whether it was all of the text and fitted."""
     try:
-        value, whole = time_from_text(text)
+        value, whole = time_from_text(text, zone)
     except TemporalError:
         return None, False
     clamped = max(-MAX_TIME, min(value, MAX_TIME))

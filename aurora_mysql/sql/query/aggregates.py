@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -11,6 +12,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.query import calendar, native, types, wide_decimals
 from aurora_mysql.sql.query.collation_mix import check_mix, joined
 from aurora_mysql.sql.query.comparison_keys import collated, folding, group_key, is_ci, sort_key, text_order
+from aurora_mysql.sql.query.derived_order import aggregate_order
 from aurora_mysql.sql.query.expression import (
     WARN,
     Ex,
@@ -36,6 +38,7 @@ AGGREGATES = {"sum", "avg", "min", "max", "bit_and", "bit_or", "bit_xor", "std",
 AGGREGATES |= {"variance", "var_pop", "var_samp", "any_value", "json_arrayagg", "json_objectagg", "grouping", "count"}
 RANKING = {"row_number", "rank", "dense_rank", "percent_rank", "cume_dist", "ntile", "lag", "lead", "first_value"}
 RANKING |= {"last_value", "nth_value"}
+_FRAME_DISTANCE = re.compile(r"[+-]?([0-9]{1,65}(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]{1,2})?")
 
 
 def is_aggregate_name(name: str) -> bool:
@@ -184,15 +187,15 @@ def _aggregate(tr: Translator, name: str, node: exp.Expression, scope: Scope) ->
         case "any_value":
             return Ex(f"first({e.sql})", e.t, collated=False)
         case "json_arrayagg" | "json_objectagg":
-            return _json_aggregate(items, "")
+            return _json_aggregate(items, "", aggregate_order(scope))
     raise unsupported(name)
 
 
-def _json_aggregate(items: list[Ex], over: str) -> Ex:
-    """An array of one expression's values, or an object of two. `over`: a window."""
+def _json_aggregate(items: list[Ex], over: str, order: str = "") -> Ex:
+    """An array of one expression's values, or an object of two. `over`: a window; `order`: an array's ORDER BY."""
     value = f"COALESCE({document(items[-1])}, 'null')"
     if len(items) == 1:
-        return Ex(f"('[' || string_agg({value}, ', '){over} || ']')", types.JSON)
+        return Ex(f"('[' || string_agg({value}, ', '{order}){over} || ']')", types.JSON)
     key = text(items[0])
     member = f"{once(key, native.json_string)} || ': ' || {value}"
     made = f"my_json_objectagg(list({key}){over}, list({member}){over})"
@@ -259,7 +262,7 @@ def _group_concat(tr: Translator, node: exp.GroupConcat, scope: Scope) -> Ex:
         key = tr.expr(o.this, scope) if position is None else items[position]
         if key.t.kind != "null":
             keys.append(_direction(sort_key(key), o))
-    order = " ORDER BY " + ", ".join(keys) if keys else ""
+    order = " ORDER BY " + ", ".join(keys) if keys else "" if distinct else aggregate_order(scope)
     limit = int(tr.b.pc.ctx.variables.get("group_concat_max_len", 1024))
     if distinct and ordered:
         # DuckDB sorts a DISTINCT aggregate by nothing but its own value: the first of equal texts is kept here.
@@ -445,15 +448,23 @@ def _row(scope: Scope) -> list[str]:
     return found
 
 
+def _frame_distance(tr: Translator, node: exp.Expression, scope: Scope) -> str:
+    """Return the number before PRECEDING or FOLLOWING. Raises 1210 for any other value, which a parameter can be."""
+    distance = str(tr.constant(tr.expr(node, scope))).strip()
+    if _FRAME_DISTANCE.fullmatch(distance) is None:
+        raise mysql_error(1210, "window frame")
+    return distance
+
+
 def _frame(tr: Translator, frame: exp.Expression, scope: Scope) -> str:
     def bound(value: object, side: object) -> str:
         if isinstance(value, str):
             return f"{value} {side or ''}".strip()
         if isinstance(value, exp.Interval):
-            amount = int(tr.constant(tr.expr(value.this, scope)))
+            amount = int(float(_frame_distance(tr, value.this, scope)))
             return f"INTERVAL {amount} {value.args['unit'].name} {side}"
         assert isinstance(value, exp.Expression)
-        return f"{tr.constant(tr.expr(value, scope))} {side}"
+        return f"{_frame_distance(tr, value, scope)} {side}"
 
     kind = frame.args["kind"]
     start = bound(frame.args["start"], frame.args.get("start_side"))

@@ -10,7 +10,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.comparison_keys import is_ci
 from aurora_mysql.sql.query.failures import failing
-from aurora_mysql.sql.query.output import OutputColumn, Query, converted, merge
+from aurora_mysql.sql.query.output import OutputColumn, Query, converted
 from aurora_mysql.sql.query.scope import ANY_CHARS, CommonTable, Scope
 
 if TYPE_CHECKING:
@@ -32,10 +32,14 @@ def with_clause(selects: SelectTranslator, with_: exp.Expression, parent: Scope 
         if with_.args.get("recursive") and _names(body, name):
             query = _recursive(selects, body, name, listed, sql_name, scope)
         else:
-            merge(body)
-            query = selects.query(body, scope)
+            query = selects.derived_query(body, scope)
         scope.ctes[name.lower()] = CommonTable(
-            sql_name, _columns(query, listed), chars=[c.chars for c in query.columns]
+            sql_name,
+            _columns(query, listed),
+            chars=[c.chars for c in query.columns],
+            materialized=query.materialized,
+            order=query.order,
+            determined_outputs=query.determined_outputs,
         )
         texts.append(f"{sql_name} AS ({query.sql})")
     return scope, texts

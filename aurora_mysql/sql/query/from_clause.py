@@ -21,8 +21,7 @@ from aurora_mysql.sql.query.comparison_keys import is_common
 from aurora_mysql.sql.query.expression import Ex
 from aurora_mysql.sql.query.headings import Headings
 from aurora_mysql.sql.query.json_table import json_table
-from aurora_mysql.sql.query.output import merge
-from aurora_mysql.sql.query.scope import Relation, RelationColumn, Scope, note_read
+from aurora_mysql.sql.query.scope import JoinCondition, Relation, RelationColumn, Scope, note_read
 from aurora_mysql.sql.rights import actor_of, is_target, read_privilege
 from aurora_mysql.sql.show.virtual import VirtualRelation, virtual_relation
 
@@ -169,7 +168,8 @@ class FromClause:
                 ]
                 for column, chars in zip(columns, common.chars, strict=False):
                     column.chars = chars
-                relation = Relation(alias, "", sql_alias, columns)
+                relation = Relation(alias, "", sql_alias, columns, materialized=common.materialized, order=common.order)
+                relation.determined_outputs = common.determined_outputs
                 if common.level:
                     relation.level_sql = f"{sql_alias}.lvl"
                 return _tree(f"{common.sql_name} AS {sql_alias}", relation)
@@ -254,8 +254,7 @@ class FromClause:
         selects.views.append(view)
         selects.database, selects.headings = view.database, Headings(ast, view.definition)
         try:
-            merge(ast)
-            query = selects.query(ast, None)
+            query = selects.derived_query(ast, None)
         except MySQLError as error:
             if error.errno in (1054, 1146, 1049, 1356, 1305):
                 raise mysql_error(1356, view.database, view.name) from None
@@ -282,8 +281,7 @@ class FromClause:
         if lateral is not None:
             parent = Scope(parent=scope.parent, relations=lateral.relations, merged=lateral.merged)
         filled = node.meta.get("filled")
-        merge(node)
-        query = self.selects.query(node, parent)
+        query = self.selects.derived_query(node, parent)
         columns = alias.args.get("columns") or []
         names = [c.name for c in columns] if columns else [c.name for c in query.columns]
         if len(names) != len(query.columns):
@@ -296,6 +294,9 @@ class FromClause:
         sql_alias = self.b.alias()
         relation = query.relation(alias.name, sql_alias, names)
         relation.single = filled is not None and filled.single
+        if lateral is not None:
+            earlier = (column.sql for other in lateral.relations for column in other.columns)
+            relation.lateral_inputs = frozenset(sql for sql in earlier if sql in query.sql)
         return _tree(f"{'LATERAL ' if lateral is not None else ''}({query.sql}) AS {sql_alias}", relation)
 
     # --- joins -----------------------------------------------------------------------------------------------
@@ -317,7 +318,8 @@ class FromClause:
         on, using = node.args.get("on"), node.args.get("using")
         if side and on is None and not using and not natural:
             raise mysql_error(1064, "", 1)
-        for relation in right.relations if side == "LEFT" else left.relations if side == "RIGHT" else []:
+        optional = right.relations if side == "LEFT" else left.relations if side == "RIGHT" else []
+        for relation in optional:
             relation.nullable = True
         both = Scope(
             parent=self.scope.parent,
@@ -330,11 +332,14 @@ class FromClause:
             both.add(relation)
         out = Tree("", left.relations + right.relations, both.star, both.merged)
         conditions: list[str] = []
+        names: list[str] = []
         if natural or using:
             names = [i.name for i in using] if using else _common(left, right)
             conditions = self._merge(out, left, right, names, side, node)
         elif on is not None:
             conditions = [self.selects.tr.condition(on, both)]
+        pairs = [(_one(left, name), _one(right, name)) for name in names]
+        self.scope.joins.append(JoinCondition(both, on, pairs, optional))
         word = f"{side} JOIN" if side else "JOIN"
         if conditions:
             out.sql = f"({left.sql} {word} {right.sql} ON ({' AND '.join(conditions)}))"

@@ -345,6 +345,12 @@ def _elt(_: Any, a: list[Ex]) -> Ex:
 
 @function("find_in_set", low=2)
 def _find_in_set(_: Any, a: list[Ex]) -> Ex:
+    declared, origin = a[1].t.declared, a[1].origin
+    # MySQL counts within the definition only for a stored column. Through a merged view it sees the text.
+    is_stored = origin is not None and (origin.column is not None or origin.relation.materialized)
+    if is_stored and declared is not None and declared.name == "set":
+        definition = text_literal(",".join(declared.values))
+        return Ex(f"my_find_set_member({text(a[0])}, {text(a[1])}, {definition})", types.INT)
     return Ex(f"my_find_in_set({text(a[0])}, {text(a[1])}, {_sensitive(*a)})", types.INT)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from sqlglot import exp
@@ -12,6 +13,7 @@ from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.aggregates import contains_aggregate, position_of
 from aurora_mysql.sql.query.comparison_keys import by_bytes, collated, group_key, has_key
+from aurora_mysql.sql.query.dependences import Dependences
 from aurora_mysql.sql.query.expression import Ex, as_shown
 from aurora_mysql.sql.query.scope import Grouping, Scope, same_names
 
@@ -74,6 +76,14 @@ def group_by(tr: Translator, node: exp.Select, scope: Scope, items: list[Item]) 
     if not out.rollup:
         texts = _needed(tr, node, scope, out, texts)
     return out, texts, out.rollup
+
+
+def accept_dependent_columns(group: Grouping, dependences: Dependences) -> None:
+    """Let `group` accept the columns that its keys determine. As in MySQL, WITH ROLLUP determines none."""
+    if not group.rollup:
+        keys = (key.unnest() for key, _ in group.nodes)
+        columns = [key.name for key in keys if isinstance(key, exp.Column)]
+        group.dependent_columns = cache(partial(dependences.closure, columns))
 
 
 def as_column(known: Ex) -> Ex:

@@ -118,17 +118,17 @@ def true_false(tr: Translator, node: exp.Boolean, _: Scope) -> Ex:
     return Ex("TRUE" if node.this else "FALSE", types.BOOL)
 
 
-def typed_literal(kind: str, text: str) -> Ex:
-    """DATE'...', TIME'...' or TIMESTAMP'...'. Raises 1525 when it is none."""
+def typed_literal(kind: str, text: str, tz: dt.tzinfo) -> Ex:
+    """Translate DATE'...', TIME'...' or TIMESTAMP'...', converting an offset to `tz`. Raises 1525 when it is none."""
     if len(text) > _LONGEST_WRITTEN_BYTES:
         raise mysql_error(1525, kind, text[:128])
     digits = fraction_digits(text)
     if kind == "TIME":
-        value, whole = read_time(text)
+        value, whole = read_time(text, tz)
         if value is None or not whole:
             raise mysql_error(1525, "TIME", text)
         return Ex(f"to_microseconds({value // dt.timedelta(microseconds=1)})", types.time(digits))
-    moment, whole = read_datetime(text)
+    moment, whole = read_datetime(text, tz)
     if moment is None or not whole or (kind == "DATE" and moment.time() != dt.time(0)):
         raise mysql_error(1525, "DATE" if kind == "DATE" else "DATETIME", text)
     if kind == "DATE":

@@ -15,7 +15,7 @@ from aurora_mysql.sql.query.aggregates import contains_aggregate, contains_windo
 from aurora_mysql.sql.query.comparison_keys import collated, is_ci
 from aurora_mysql.sql.query.expression import Ex, as_shown, cast_to, number
 from aurora_mysql.sql.query.extent import column_type
-from aurora_mysql.sql.query.scope import Relation, RelationColumn, any_chars
+from aurora_mysql.sql.query.scope import DeterminedOutputs, Relation, RelationColumn, any_chars
 from aurora_mysql.sql.query.types import T
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import BINARY, NOT_NULL, from_type, table_column
@@ -82,6 +82,10 @@ class Query:
     columns: list[OutputColumn]
     level: bool = False
     row: Sequence[str] | None = None
+    #: These three are passed on to its :class:`Relation`.
+    materialized: bool = False
+    order: Sequence[str] = ()
+    determined_outputs: DeterminedOutputs | None = None
 
     def relation(self, alias: str, sql_alias: str, names: list[str] | None = None) -> Relation:
         """As a relation in a FROM clause, under `sql_alias` in the text."""
@@ -96,7 +100,9 @@ class Query:
             )
             for i, c in enumerate(self.columns)
         ]
-        return Relation(alias, "", sql_alias, columns)
+        relation = Relation(alias, "", sql_alias, columns, materialized=self.materialized, order=self.order)
+        relation.determined_outputs = self.determined_outputs
+        return relation
 
 
 #: What keeps a query a table of its own, by the names of the parser.

@@ -25,6 +25,11 @@ MOST_TABLES = 61
 ANY_CHARS = 2**32 - 1
 
 
+#: Takes positions of a query's output columns, and those of the columns known not to be NULL. Returns the positions
+#: that the former determine (see `dependences`).
+DeterminedOutputs = Callable[[frozenset[int], frozenset[int]], frozenset[int]]
+
+
 def any_chars() -> int:
     return ANY_CHARS
 
@@ -63,14 +68,32 @@ class Relation:
     nullable: bool = False
     level_sql: str = ""
     single: bool = False
+    #: MySQL would fill a temporary table from its SELECT instead of merging it into the outer query.
+    materialized: bool = False
+    #: ORDER BY terms over its output that restore the order of its rows (see `derived_order`).
+    order: Sequence[str] = ()
+    determined_outputs: DeterminedOutputs | None = None
+    #: The columns of earlier tables that a LATERAL table reads.
+    lateral_inputs: frozenset[str] = frozenset()
 
     def take_down(self) -> None:
         """Its columns refer to it."""
         self.columns = []
+        self.determined_outputs = None
 
     def find(self, name: str) -> RelationColumn | None:
         lowered = name.lower()
         return next((c for c in self.columns if c.name.lower() == lowered), None)
+
+
+@dataclass(frozen=True, slots=True)
+class JoinCondition:
+    """The condition of one join. `scope` resolves the names in `on`; `optional` is the side that may be all NULL."""
+
+    scope: Scope
+    on: exp.Expression | None
+    using: Sequence[tuple[RelationColumn, RelationColumn]]
+    optional: Sequence[Relation]
 
 
 @dataclass(slots=True)
@@ -97,6 +120,8 @@ class Grouping:
     rollup: bool = False
     #: What DuckDB groups by for each of `nodes`.
     keys: list[str] = field(default_factory=list)
+    #: Returns more determined columns, by rules that cost more than those of `determined` (see `dependences`).
+    dependent_columns: Callable[[], set[str]] = set
 
     def has(self, column: RelationColumn) -> bool:
         """Whether this column is grouped by."""
@@ -121,6 +146,9 @@ class CommonTable:
     columns: list[tuple[str, T, bool]]
     level: bool = False
     chars: Sequence[Callable[[], int]] = ()
+    materialized: bool = False
+    order: Sequence[str] = ()
+    determined_outputs: DeterminedOutputs | None = None
 
 
 @dataclass
@@ -147,6 +175,7 @@ class Scope:
     barrier: bool = False
     window_order: list[str] = field(default_factory=list)
     relevance: list[str] = field(default_factory=list)
+    joins: list[JoinCondition] = field(default_factory=list)
 
     def common_table(self, name: str) -> CommonTable | None:
         scope: Scope | None = self

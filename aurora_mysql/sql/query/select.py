@@ -18,14 +18,16 @@ from aurora_mysql.sql.query.aggregates import contains_aggregate
 from aurora_mysql.sql.query.builder import Builder, SessionCall, VirtualUse
 from aurora_mysql.sql.query.common_tables import with_clause
 from aurora_mysql.sql.query.comparison_keys import group_key, has_key
+from aurora_mysql.sql.query.dependences import Dependences
+from aurora_mysql.sql.query.derived_order import export_order, inherited_order
 from aurora_mysql.sql.query.expression import WARN, Ex, is_long
 from aurora_mysql.sql.query.extent import chars_of
 from aurora_mysql.sql.query.from_clause import FromClause
-from aurora_mysql.sql.query.grouping import Item, group_by, only_full_group_by
+from aurora_mysql.sql.query.grouping import Item, accept_dependent_columns, group_by, only_full_group_by
 from aurora_mysql.sql.query.headings import Headings, named_part
 from aurora_mysql.sql.query.listed import has_list
 from aurora_mysql.sql.query.order import MOST_SORTED, key_order, order_terms, sorted_first
-from aurora_mysql.sql.query.output import OutputColumn, Query, converted, item_of, unified
+from aurora_mysql.sql.query.output import OutputColumn, Query, converted, item_of, merge, unified
 from aurora_mysql.sql.query.own_group import OwnGroup, own_group
 from aurora_mysql.sql.query.parentheses import row_items, unwrap
 from aurora_mysql.sql.query.predicates import COMPARISONS
@@ -89,6 +91,8 @@ class SelectTranslator:
         self.top: exp.Expression | None = None
         #: How many aggregations consume all rows of the query that is being translated.
         self._consumers = 0
+        #: The innermost view, derived table or CTE that is being translated.
+        self._derived: exp.Expression | None = None
 
     def take_down(self) -> None:
         del self.tr
@@ -126,6 +130,15 @@ class SelectTranslator:
             query.sql, query.row = prefix + query.sql, None
         return query
 
+    def derived_query(self, node: exp.Expression, parent: Scope | None) -> Query:
+        """Translate the query of a view, derived table or CTE. Its text may select hidden sort keys as well."""
+        merge(node)
+        outer, self._derived = self._derived, unwrap(node)
+        try:
+            return self.query(node, parent)
+        finally:
+            self._derived = outer
+
     def select(self, node: exp.Select, parent: Scope | None) -> Query:
         for part in ("laterals", "cluster", "distribute", "sort", "connect", "prewhere", "qualify", "sample", "match"):
             if node.args.get(part):
@@ -162,6 +175,9 @@ class SelectTranslator:
             scope.group, groups, rollup = group_by(tr, node, scope, items)
         elif any(contains_aggregate(n) for n in [*node.expressions, *tail_nodes]):
             scope.group = Grouping([], implicit=True, strict=only_full_group_by(self.b.pc))
+        dependences = self.b.pc.for_now(Dependences(node, scope, entries))
+        if scope.group is not None:
+            accept_dependent_columns(scope.group, dependences)
         scope.aggregates_allowed = True
         texts, columns, exes = self._items(node, entries, scope)
         having_sql = ""
@@ -194,7 +210,8 @@ class SelectTranslator:
         if having_sql:
             rest += f" HAVING {having_sql}"
         sql = f"SELECT {word}{', '.join(texts)}{rest}"
-        query = Query(sql, columns, bool(level))
+        query = Query(sql, columns, bool(level), materialized=not node.meta.get("merged"))
+        query.determined_outputs = dependences.determined_outputs
         more = parent or rest or distinct or level or scope.group or node.args.get("limit") or scope.window_order
         if not more and not any(has_list(tr, item) for item in node.expressions):
             query.row = [text.removesuffix(f" AS c{number}") for number, text in enumerate(texts, 1)]
@@ -217,15 +234,24 @@ class SelectTranslator:
         elif scope.relevance and not distinct and scope.group is None:
             terms = scope.relevance
         elif scope.group is None and not distinct and (node is self.top or node.args.get("limit") is not None):
-            terms = key_order(tr, scope)
+            terms = key_order(tr, scope) or inherited_order(scope)
+        sort_keys = ""
+        if node is self._derived:
+            plain = scope.group is None and not distinct
+            # The table's key breaks ties, so that the outer query always sees the same order.
+            kept = [*terms, *key_order(tr, scope)] if terms and plain else inherited_order(scope) if plain else terms
+            sort_keys, query.order = export_order(list(dict.fromkeys(kept)))
         if hidden:
             # Rows are told apart by what is selected; each is sorted by the first one that it stands for.
             word = f"DISTINCT ON ({', '.join(group_key(e) for e, _ in exes)}) "
             shown = ", ".join(f"distinct_rows.c{i}" for i in range(1, len(columns) + 1))
-            query.sql = f"SELECT {shown} FROM (SELECT {word}{', '.join([*texts, *hidden])}{rest}) AS distinct_rows"
+            rows = f"SELECT {word}{', '.join([*texts, *hidden])}{rest}"
+            query.sql = f"SELECT {shown}{sort_keys} FROM ({rows}) AS distinct_rows"
             terms.append(shown)
         elif terms and distinct and (padded or not all(t.split(" ")[0].isdigit() for t in terms)):
-            query.sql = f"SELECT * FROM ({sql}) AS distinct_rows"
+            query.sql = f"SELECT *{sort_keys} FROM ({sql}) AS distinct_rows"
+        elif sort_keys:
+            query.sql = f"SELECT {word}{', '.join(texts)}{sort_keys}{rest}"
         elif terms and len(texts) > MOST_SORTED and node is self.top and not (joins or distinct or scope.group):
             first = sorted_first(texts, [e for e, _ in exes], rest, terms, scope.relations)
             if first is not None:
@@ -252,6 +278,7 @@ class SelectTranslator:
         alias = self.b.alias("w")
         texts: list[str] = []
         for relation in scope.relations:
+            relation.order = ()
             for offered in relation.columns:
                 texts.append(f"{offered.sql} AS c{len(texts) + 1}")
                 offered.sql = f"{alias}.c{len(texts)}"
@@ -375,10 +402,11 @@ class SelectTranslator:
             if column.table and column.find_ancestor(exp.Query) is node and parent is None:
                 raise mysql_error(1250, column.table, "global ORDER clause")
         terms = [] if order is None else order_terms(self.tr, order, scope, items)
-        sql = f"SELECT * FROM ({query.sql}) AS {alias}"
+        sort_keys, exported = export_order(terms if node is self._derived else ())
+        sql = f"SELECT *{sort_keys} FROM ({query.sql}) AS {alias}"
         if terms:
             sql += f" ORDER BY {', '.join(terms)}"
-        return Query(sql + limit, query.columns)
+        return Query(sql + limit, query.columns, order=exported)
 
     def values(self, node: exp.Values, parent: Scope | None) -> Query:
         scope = Scope(parent=parent, database=self.database)

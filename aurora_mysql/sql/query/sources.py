@@ -15,6 +15,7 @@ from aurora_mysql.engine.parsed import Later
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.functions.diagnostics import Diagnostics, conversion_warning
 from aurora_mysql.sql.functions.temporal import zone
+from aurora_mysql.sql.functions.temporal_text import parse_time, read_moment
 from aurora_mysql.sql.result import Value
 
 if TYPE_CHECKING:
@@ -59,7 +60,10 @@ def diagnostics(ctx: SessionContext) -> Diagnostics:
         def is_killed() -> bool:
             return (found := session()) is None or found.kill_query
 
-        ctx.diagnostics = Diagnostics(warn, is_killed)
+        def current_zone() -> dt.tzinfo:
+            return dt.UTC if (found := session()) is None else session_tzinfo(found)
+
+        ctx.diagnostics = Diagnostics(warn, is_killed, current_zone)
     return ctx.diagnostics
 
 
@@ -77,6 +81,11 @@ def session_zone(ctx: SessionContext) -> str:
     return "UTC" if name.upper() in ("SYSTEM", "UTC", "+00:00") else name
 
 
+def session_tzinfo(ctx: SessionContext) -> dt.tzinfo:
+    """Return the session's time zone."""
+    return zone(session_zone(ctx)) or dt.UTC
+
+
 def pads_char(ctx: SessionContext) -> bool:
     """PAD_CHAR_TO_FULL_LENGTH: CHAR values are shown with the spaces that are not stored."""
     return "PAD_CHAR_TO_FULL_LENGTH" in str(ctx.variables.get("sql_mode", ""))
@@ -92,7 +101,7 @@ def statement_time(ctx: SessionContext) -> dt.datetime:
 
 def local(moment: dt.datetime, ctx: SessionContext) -> dt.datetime:
     """`moment` (aware) as naive wall-clock time of the session."""
-    return moment.astimezone(zone(session_zone(ctx)) or dt.UTC).replace(tzinfo=None)
+    return moment.astimezone(session_tzinfo(ctx)).replace(tzinfo=None)
 
 
 def bind_sources(
@@ -162,20 +171,22 @@ def number_complaint(value: Value) -> str:
     return f"Truncated incorrect DOUBLE value: '{value[:128]}'"
 
 
-def literal_datetime(value: Value, rules: DateRules = REAL_DATE) -> Value:
-    """A literal compared with a DATETIME. Raises 1525 when it is no date that `rules` allow."""
-    from aurora_mysql.sql.functions.temporal_text import read_moment
+def literal_datetime(value: Value, rules: DateRules = REAL_DATE, tz: dt.tzinfo | None = None) -> Value:
+    """Read a literal that is compared with a DATETIME, converting an offset to `tz`.
 
-    moment, _ = read_moment(str(value), rules)
+    Raises 1525 when it is no date that `rules` allow.
+    """
+    moment, _ = read_moment(str(value), rules, tz)
     if moment is None:
         raise mysql_error(1525, "DATETIME", value)
     return moment
 
 
 def literal_date(value: Value, rules: DateRules = REAL_DATE) -> Value:
-    """A literal compared with a DATE: a datetime, so that a time of day counts. Raises 1525."""
-    from aurora_mysql.sql.functions.temporal_text import read_moment
+    """Read a literal that is compared with a DATE. Its time of day counts; as in MySQL, its offset does not.
 
+    Raises 1525 when it is no date that `rules` allow.
+    """
     moment, _ = read_moment(str(value), rules)
     if moment is None:
         raise mysql_error(1525, "DATE", value)
@@ -184,11 +195,9 @@ def literal_date(value: Value, rules: DateRules = REAL_DATE) -> Value:
     return moment.date() if moment.time() == dt.time(0) else moment
 
 
-def literal_time(value: Value) -> Value:
-    """A literal compared with a TIME. Raises 1525."""
-    from aurora_mysql.sql.functions.temporal_text import parse_time
-
-    found = parse_time(str(value))
+def literal_time(value: Value, tz: dt.tzinfo | None = None) -> Value:
+    """Read a literal that is compared with a TIME, converting an offset to `tz`. Raises 1525."""
+    found = parse_time(str(value), tz)
     if found is None:
         raise mysql_error(1525, "TIME", value)
     return found

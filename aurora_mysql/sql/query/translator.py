@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -38,7 +39,7 @@ from aurora_mysql.sql.query.parentheses import unwrap
 from aurora_mysql.sql.query.scope import RelationColumn, Scope, display_name, note_read
 from aurora_mysql.sql.query.shared_values import SharedValues, takes_marks
 from aurora_mysql.sql.query.short_circuit import short_circuited
-from aurora_mysql.sql.query.sources import pads_char, session_zone
+from aurora_mysql.sql.query.sources import pads_char, session_tzinfo, session_zone
 from aurora_mysql.sql.query.stored_functions import stored_call
 from aurora_mysql.sql.query.types import T
 
@@ -59,6 +60,10 @@ def _as_compared_by_case(subject: Ex, value: Ex) -> tuple[Ex, Ex]:
 
 
 _LEAST_BIGINT = "CAST(-9223372036854775808 AS BIGINT)"
+
+
+#: Placeholders in DuckDB text are replaced without regard to quotes, so a column's name must not contain one.
+_PLACEHOLDER = re.compile("\x01(\\d+|[WDS])\x01|\x02\\d+\x02")
 
 
 class Translator:
@@ -197,6 +202,8 @@ class Translator:
         return None
 
     def column_ex(self, column: RelationColumn, _: str = "") -> Ex:
+        if _PLACEHOLDER.search(column.sql):
+            raise mysql_error(1166, column.name)
         e = Ex(
             column.sql,
             column.t,
@@ -235,7 +242,8 @@ class Translator:
             return as_column(known)
         if e.sql in group.spared:
             return Ex(f"first({e.sql})", e.t, collated=e.collated, name=e.name, origin=e.origin)
-        if e.sql in group.determined or not group.strict:
+        is_accepted = e.sql in group.determined or not group.strict
+        if is_accepted or (e.origin is not None and e.origin.sql in group.dependent_columns()):
             return Ex(f"any_value({e.sql})", e.t, name=e.name, collated=False)
         full = e.name
         if e.origin is not None and e.origin.relation is not None:
@@ -375,7 +383,7 @@ class Translator:
         kind = str(target.this.value if hasattr(target.this, "value") else target.this)
         if node.meta.get(TYPED_LITERAL):
             self.b.bake(inner)
-            return literals.typed_literal(kind, str(inner.this))
+            return literals.typed_literal(kind, str(inner.this), session_tzinfo(self.b.pc.ctx))
         self.b.bake(target)
         return cast(self, self.expr(inner, scope), target)
 
