@@ -115,7 +115,9 @@ def column_conversion(
     :func:`conversion_spec`. `dates`: the zero dates that sql_mode allows."""
     tz = zone_named(zone)
     # Zero dates that are there stay, whatever sql_mode says of new ones.
-    convert = converter(new, strict=strict, zone=tz, dates=ANY_DATE if old.name in _DATED else dates)
+    allowed = ANY_DATE if old.name in _DATED else dates
+    # Logged schema changes were applied without converting offsets for DATE and TIME, and must replay the same.
+    convert = converter(new, strict=strict, zone=tz, dates=allowed, drop_offset=True)
     midnight = dt.datetime.combine(today, dt.time()) if today is not None and new.type.name in _DATED else None
     numeric = new.type.name in _NUMERIC
     textual = new.type.name in ("char", "varchar", "tinytext", "text", "mediumtext", "longtext", "enum", "set")

@@ -21,6 +21,7 @@ from aurora_mysql.catalog.value_temporal import (
     datetime_from_number,
     datetime_from_text,
     is_dated_time,
+    local_datetime,
     round_datetime,
     round_time,
     time_from_number,
@@ -60,7 +61,10 @@ def _no_date(problems: Problems, kind: str, value: Any, row: int, warn: Warn, *,
     return ZERO_DATE if kind == "date" else ZERO_DATETIME
 
 
-def date_converter(column: Column, strict: bool, zone: dt.tzinfo | None, dates: DateRules) -> Converter:
+def date_converter(
+    column: Column, strict: bool, zone: dt.tzinfo | None, dates: DateRules, offset_zone: dt.tzinfo | None
+) -> Converter:
+    """Return the converter for DATE. A text with an offset is converted to `offset_zone`; None drops the offset."""
     problems = Problems(column, strict)
 
     def convert(value: Any, row: int, warn: Warn) -> Any:
@@ -70,7 +74,8 @@ def date_converter(column: Column, strict: bool, zone: dt.tzinfo | None, dates: 
             moment, whole = _moment(value, dates, zone)
         except TemporalError as error:
             return _no_date(problems, "date", value, row, warn, out_of_range=error.zero)
-        if not whole:
+        moment, fits = local_datetime(moment, offset_zone)
+        if not (whole and fits):
             if strict:
                 raise problems.incorrect_temporal("date", value, row)
             problems.truncated(row, warn)
@@ -133,7 +138,8 @@ def _instant(
     return convert
 
 
-def time_converter(column: Column, strict: bool) -> Converter:
+def time_converter(column: Column, strict: bool, offset_zone: dt.tzinfo | None) -> Converter:
+    """Return the converter for TIME. A text with an offset is converted to `offset_zone`; None drops the offset."""
     scale = column.type.scale or 0
     problems = Problems(column, strict)
 
@@ -160,7 +166,7 @@ def time_converter(column: Column, strict: bool) -> Converter:
                 span = time_from_number(value)
             else:
                 text = to_text(value)
-                span, whole = time_from_text(text)
+                span, whole = time_from_text(text, offset_zone)
                 dated = is_dated_time(text)
         except TemporalError:
             report(value, row, warn)

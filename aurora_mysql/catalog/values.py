@@ -56,12 +56,19 @@ _ROUNDING = Context(prec=120, rounding=ROUND_HALF_UP)
 
 
 def converter(
-    column: Column, *, strict: bool, zone: dt.tzinfo | None = None, table: str = "", dates: DateRules = REAL_DATE
+    column: Column,
+    *,
+    strict: bool,
+    zone: dt.tzinfo | None = None,
+    table: str = "",
+    dates: DateRules = REAL_DATE,
+    drop_offset: bool = False,
 ) -> Converter:
     """The conversion into `column`. None stays None: NOT NULL is the caller's check.
 
     `zone` is the session time zone (None: UTC), from which a naive value of a TIMESTAMP column is converted; an aware
     datetime is an instant. `table` only serves the text of error 3140. `dates`: the zero dates that sql_mode allows.
+    With `drop_offset`, a DATE or TIME column ignores the offset of a text instead of converting to `zone`.
 
     The function raises MySQLError 1264, 1265, 1292, 1366, 1406 or 3140; without `strict` it stores the nearest
     value and warns instead.
@@ -69,6 +76,11 @@ def converter(
     name = column.type.name
     if name in _BITS:
         return _integer(column, strict)
+    offset_zone = None if drop_offset else zone or dt.UTC
+    if name == "date":
+        return date_converter(column, strict, zone, dates, offset_zone)
+    if name == "time":
+        return time_converter(column, strict, offset_zone)
     if name in _DATES:
         return _DATES[name](column, strict, zone, dates)
     if name == "json":
@@ -267,11 +279,9 @@ _MAKERS: dict[str, Callable[[Column, bool], Converter]] = {
     **dict.fromkeys(("binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob"), bytes_converter),
     "enum": enum_converter,
     "set": set_converter,
-    "time": time_converter,
 }
 
 _DATES: dict[str, Callable[[Column, bool, dt.tzinfo | None, DateRules], Converter]] = {
-    "date": date_converter,
     "datetime": datetime_converter,
     "timestamp": timestamp_converter,
 }

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 import duckdb
 import numpy as np
 
+from aurora_mysql.catalog.convert_text import zone_named
 from aurora_mysql.catalog.model import User
 from aurora_mysql.control.connections import ConnectionServer
 from aurora_mysql.engine.transaction import ProjectedStream
@@ -82,7 +83,9 @@ class ReadServer(ConnectionServer):
     async def _answer(self, request: ReadRequest, ctx: SessionContext, writer: asyncio.StreamWriter) -> None:
         engine = self._engine
         warnings: list[list[Any]] = []
-        diagnostics = Diagnostics(lambda level, errno, text: warnings.append([level, errno, text]))
+        diagnostics = Diagnostics(
+            lambda level, errno, text: warnings.append([level, errno, text]), zone=lambda: zone_named(request.time_zone)
+        )
         params = [diagnostics.token if n in request.tokens else p for n, p in enumerate(request.params)]
         try:
             async with asyncio.timeout(_CATCH_UP_S):

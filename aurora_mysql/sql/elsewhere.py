@@ -35,6 +35,7 @@ class ReadRequest:
     columns: Sequence[ResultColumn]
     binary: bool
     assumed: Sequence[tuple[int, int, bool]] = ()
+    time_zone: str = "UTC"
 
     @property
     def travels(self) -> bool:
@@ -42,7 +43,11 @@ class ReadRequest:
         return all(type(p) in _PLAIN and (type(p) is not int or p in _INT64) for p in self.params)
 
     def document(self) -> dict[str, Any]:
-        return dataclasses.asdict(self)
+        document = dataclasses.asdict(self)
+        if self.time_zone == "UTC":
+            # During an upgrade, an older reader refuses a request with this field, and the writer runs the query.
+            del document["time_zone"]
+        return document
 
     @classmethod
     def of(cls, document: dict[str, Any]) -> ReadRequest:

@@ -130,12 +130,12 @@ async def _value(run: Run, source: str) -> Value:
 async def _moment_us(run: Run, source: str, clause: str) -> int:
     """Unix microseconds of a moment in the session's time zone. Raises 1525, 1543."""
     value = await _value(run, source)
-    moment = parse_datetime(str(value)) if value is not None else None
+    at = zone(session_zone(run.ctx)) or dt.UTC
+    moment = parse_datetime(str(value), at) if value is not None else None
     if moment is None:
         if clause == "ENDS":
             raise mysql_error(1543)
         raise mysql_error(1525, clause, "NULL" if value is None else value)
-    at = zone(session_zone(run.ctx)) or dt.UTC
     return int(moment.replace(tzinfo=at).timestamp()) * 1_000_000
 
 

@@ -12,6 +12,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.memo import remembered
 from aurora_mysql.sql.functions.json_functions import dumps, find, loads
 from aurora_mysql.sql.functions.registry import udf
+from aurora_mysql.sql.functions.temporal import zone
 from aurora_mysql.sql.functions.temporal_text import datetime_text, read_datetime, read_time, time_text
 
 _RANGES = {"int": (-(2**63), 2**63 - 1), "uint": (0, 2**64 - 1)}
@@ -36,6 +37,8 @@ class TableColumn:
     on_empty: Any = "null"
     on_error: Any = "null"
     columns: tuple[TableColumn, ...] = field(default=())
+    #: The session's time zone, to which a datetime with an offset is converted.
+    time_zone: str = "UTC"
 
     def width(self) -> int:
         """How many columns of the result it stands for."""
@@ -135,12 +138,12 @@ def _converted(value: Any, column: TableColumn) -> str | None:
     text = {True: "true", False: "false"}[value] if isinstance(value, bool) else value
     text = text if isinstance(text, str) else dumps(text)
     if column.kind in ("date", "datetime"):
-        moment, _ = read_datetime(text)
+        moment, _ = read_datetime(text, zone(column.time_zone))
         if moment is None:
             raise _Unfit
         return moment.date().isoformat() if column.kind == "date" else datetime_text(moment, 6)
     if column.kind == "time":
-        time, _ = read_time(text)
+        time, _ = read_time(text, zone(column.time_zone))
         if time is None:
             raise _Unfit
         return time_text(time, 6)

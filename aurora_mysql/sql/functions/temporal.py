@@ -12,7 +12,7 @@ from functools import lru_cache
 
 from aurora_mysql.catalog.value_temporal import MAX_TIME, has_clock
 from aurora_mysql.catalog.zero_date import DateRules, ZeroDate, as_duckdb, of_fetched
-from aurora_mysql.sql.functions.diagnostics import conversion_warning
+from aurora_mysql.sql.functions.diagnostics import conversion_warning, zone_of
 from aurora_mysql.sql.functions.numeric import double_text, leading_integer
 from aurora_mysql.sql.functions.registry import udf
 from aurora_mysql.sql.functions.temporal_text import (
@@ -30,7 +30,7 @@ _MICRO = dt.timedelta(microseconds=1)
 
 @udf("my_datetime", ["VARCHAR", "BIGINT"], "TIMESTAMP")
 def to_datetime(text: str, warn: int) -> dt.datetime | None:
-    moment, whole = read_datetime(text)
+    moment, whole = read_datetime(text, zone_of(warn))
     if moment is None:
         conversion_warning(warn, 1292, f"Incorrect datetime value: '{text}'")
     elif not whole:
@@ -41,7 +41,7 @@ def to_datetime(text: str, warn: int) -> dt.datetime | None:
 @udf("my_moment", ["VARCHAR", "BIGINT", "BIGINT"], "TIMESTAMP")
 def to_moment(text: str, rules: int, warn: int) -> dt.datetime | str | None:
     """As :func:`to_datetime`; also a zero date, if `rules` (bits) allow it."""
-    moment, whole = read_moment(text, DateRules.of_bits(rules))
+    moment, whole = read_moment(text, DateRules.of_bits(rules), zone_of(warn))
     if moment is None:
         conversion_warning(warn, 1292, f"Incorrect datetime value: '{text}'")
     elif not whole:
@@ -58,7 +58,7 @@ def moment_part(moment: dt.datetime | str, name: str) -> int:
 
 @udf("my_time", ["VARCHAR", "BIGINT"], "INTERVAL")
 def to_time(text: str, warn: int) -> dt.timedelta | None:
-    value, whole = read_time(text)
+    value, whole = read_time(text, zone_of(warn))
     if not whole:
         conversion_warning(warn, 1292, f"Truncated incorrect time value: '{text}'")
     return value
@@ -376,7 +376,7 @@ def extract_time(value: dt.timedelta, unit: str) -> int:
 @udf("my_extract_text", ["VARCHAR", "VARCHAR", "BIGINT"], "BIGINT")
 def extract_text(text: str, unit: str, warn: int) -> int | None:
     """EXTRACT() of a unit with a time part from a text: of a whole datetime, or else of a time."""
-    moment, _ = read_datetime(text)
+    moment, _ = read_datetime(text, zone_of(warn))
     if moment is not None and len(text.strip()) >= 12:
         return extract(moment, unit)
     value = to_time(text, warn)

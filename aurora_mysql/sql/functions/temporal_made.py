@@ -6,6 +6,7 @@ import datetime as dt
 from typing import Any
 
 from aurora_mysql.catalog.value_temporal import has_clock
+from aurora_mysql.sql.functions.diagnostics import zone_of
 from aurora_mysql.sql.functions.numeric import string_number
 from aurora_mysql.sql.functions.registry import udf
 from aurora_mysql.sql.functions.temporal import (
@@ -36,7 +37,7 @@ def _is_time(made: str) -> bool:
 @udf("my_text_plus_time", ["VARCHAR", "INTERVAL", "BOOLEAN", "BIGINT"], "VARCHAR")
 def text_plus_time(text: str, time: dt.timedelta, dated: bool, warn: int) -> str | None:
     """ADDTIME() of a text: a moment if the text is one or was made of a date (`dated`), else a time."""
-    moment = parse_datetime(text) if is_moment(text) or (dated and not _is_time(text)) else None
+    moment = parse_datetime(text, zone_of(warn)) if is_moment(text) or (dated and not _is_time(text)) else None
     if moment is not None:
         try:
             moment += time
@@ -69,7 +70,7 @@ def _read(text: str, dated: bool, warn: int) -> tuple[str, Any]:
     """What a text is where a time or a moment may be: date, moment or time; and its value, None if it is no such."""
     if dated:
         return "moment" if has_clock(text) else "date", to_datetime(text, warn)
-    return ("moment", parse_datetime(text)) if is_moment(text) else ("time", to_time(text, warn))
+    return ("moment", parse_datetime(text, zone_of(warn))) if is_moment(text) else ("time", to_time(text, warn))
 
 
 @udf("my_number_made", ["DOUBLE", "BIGINT"], "VARCHAR")

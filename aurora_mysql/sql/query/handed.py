@@ -12,7 +12,7 @@ from aurora_mysql.engine.transaction import ProjectedStream, Transaction
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.elsewhere import ReadRequest
 from aurora_mysql.sql.query.select import SelectSql
-from aurora_mysql.sql.query.sources import bind_sources, warning_token
+from aurora_mysql.sql.query.sources import bind_sources, session_zone, warning_token
 from aurora_mysql.sql.result import PackedRows, ResultColumn, Value
 
 if TYPE_CHECKING:
@@ -59,6 +59,7 @@ async def handed_over(
         columns,
         ctx.takes_packed == "binary",
         list(select.assumed),
+        session_zone(ctx),
     )
     began_s = time.monotonic()
     stream = await elsewhere.read(ctx, request)

@@ -14,6 +14,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.query import types
 from aurora_mysql.sql.query.expression import WARN, text, text_literal
 from aurora_mysql.sql.query.scope import Relation, RelationColumn, Scope
+from aurora_mysql.sql.query.sources import session_zone
 from aurora_mysql.sql.query.types import T
 
 if TYPE_CHECKING:
@@ -36,7 +37,7 @@ def json_table(selects: SelectTranslator, node: exp.JSONTable, alias: str, scope
     b.bake(node.args["path"])
     b.bake(node.args["schema"])
     columns: list[tuple[str, T]] = []
-    specification = [node.args["path"].name, _columns(node.args["schema"], columns)]
+    specification = [node.args["path"].name, _columns(node.args["schema"], columns, session_zone(b.pc.ctx))]
     seen: set[str] = set()
     for name, _ in columns:
         if name.lower() in seen:
@@ -52,14 +53,15 @@ def json_table(selects: SelectTranslator, node: exp.JSONTable, alias: str, scope
     return sql, Relation(alias, "", sql_alias, found)
 
 
-def _columns(schema: exp.Expression, out: list[tuple[str, T]]) -> list[dict[str, Any]]:
+def _columns(schema: exp.Expression, out: list[tuple[str, T]], time_zone: str) -> list[dict[str, Any]]:
     """The specification for the function that makes the rows; `out` gets the visible columns in order."""
     items: list[dict[str, Any]] = []
     for column in schema.expressions:
         nested = column.args.get("nested_schema")
         path = column.args.get("path")
         if nested:
-            items.append({"name": "", "kind": "nested", "path": path.name, "columns": _columns(nested, out)})
+            inner = _columns(nested, out, time_zone)
+            items.append({"name": "", "kind": "nested", "path": path.name, "columns": inner})
             continue
         name = column.this.name
         if column.args.get("ordinality"):
@@ -70,6 +72,8 @@ def _columns(schema: exp.Expression, out: list[tuple[str, T]]) -> list[dict[str,
         if t.kind == "string":
             t = T("string", collation=_collation(column))
         item |= {"name": name, "path": path.name}
+        if t.temporal and time_zone != "UTC":
+            item["time_zone"] = time_zone
         if column.args.get("exists"):
             item["kind"] = "exists"
         for key in ("on_empty", "on_error"):

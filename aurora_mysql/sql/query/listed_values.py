@@ -15,7 +15,14 @@ from aurora_mysql.sql.query import operators, types
 from aurora_mysql.sql.query.builder import Builder, date_rules
 from aurora_mysql.sql.query.expression import Ex, blob, double, number
 from aurora_mysql.sql.query.memory.computed import EXACT
-from aurora_mysql.sql.query.sources import literal_date, literal_datetime, literal_number, number_complaint, warning
+from aurora_mysql.sql.query.sources import (
+    literal_date,
+    literal_datetime,
+    literal_number,
+    number_complaint,
+    session_tzinfo,
+    warning,
+)
 from aurora_mysql.sql.result import Value
 
 if TYPE_CHECKING:
@@ -54,6 +61,7 @@ class _Sorts:
 
     def __init__(self, b: Builder, e: Ex) -> None:
         self._b, self._e, self._rules = b, e, date_rules(b)
+        self._tz = session_tzinfo(b.pc.ctx)
         self._number = number(e) if e.t.numeric else None
         #: Beside a number it is a DOUBLE, not a member's place or a number's bytes.
         self._is_text = not e.is_literal and (e.t.declared is None or e.t.declared.name not in ("enum", "set"))
@@ -104,8 +112,12 @@ class _Sorts:
             self._found.setdefault("exact", []).append(str(whole))
 
     def _add_moment(self, value: Value) -> None:
-        read = literal_date if self._e.t.kind == "date" else literal_datetime
-        moment = read(value, self._rules) if isinstance(value, str) else None
+        if not isinstance(value, str):
+            raise _UnusualError
+        if self._e.t.kind == "date":
+            moment = literal_date(value, self._rules)
+        else:
+            moment = literal_datetime(value, self._rules, self._tz)
         if type(moment) not in (dt.date, dt.datetime):
             raise _UnusualError
         self._found.setdefault("moment", []).append(str(moment))

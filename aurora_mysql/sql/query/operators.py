@@ -42,6 +42,7 @@ from aurora_mysql.sql.query.sources import (
     literal_number,
     literal_time,
     number_complaint,
+    session_tzinfo,
 )
 from aurora_mysql.sql.query.types import T
 
@@ -233,9 +234,10 @@ def _temporal_side(b: Builder, e: Ex, other: Ex) -> str | None:
         if kind == "date":
             duck = "" if e.lit is not None and not b.baking else "TIMESTAMP"
             return converted_literal(b, e, partial(literal_date, rules=date_rules(b)), duck)
+        tz = session_tzinfo(b.pc.ctx)
         if kind == "datetime":
-            return converted_literal(b, e, partial(literal_datetime, rules=date_rules(b)), "TIMESTAMP")
-        return converted_literal(b, e, literal_time, "INTERVAL")
+            return converted_literal(b, e, partial(literal_datetime, rules=date_rules(b), tz=tz), "TIMESTAMP")
+        return converted_literal(b, e, partial(literal_time, tz=tz), "INTERVAL")
     if e.t.numeric:
         return f"my_int_datetime({double(e)}, {WARN})" if kind != "time" and _date_literal(b, e) else number(e).sql
     if kind == "time":

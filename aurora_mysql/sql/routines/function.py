@@ -8,9 +8,8 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from aurora_mysql.catalog.model import Catalog, Column, Routine
-from aurora_mysql.catalog.values import converter
-from aurora_mysql.catalog.zero_date import DateRules, ZeroDate, as_duckdb
+from aurora_mysql.catalog.model import Catalog, Routine
+from aurora_mysql.catalog.zero_date import ZeroDate, as_duckdb
 from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
 from aurora_mysql.sql.context import SessionContext
@@ -18,7 +17,7 @@ from aurora_mysql.sql.lexer import Token, tokenize
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.interpreter import Interpreter, Returned
 from aurora_mysql.sql.routines.program import entered, program_of
-from aurora_mysql.sql.routines.variables import is_strict, variable_of
+from aurora_mysql.sql.routines.variables import value_converter, variable_of
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.instance_services import InstanceServices
@@ -84,8 +83,7 @@ def _converted(routine: Routine, text: str, value: Value, ctx: SessionContext) -
     assert returns is not None
     if value is None:
         return None
-    dates = DateRules.of_mode(ctx.variables.get("sql_mode"))
-    done = converter(Column(text, returns.type), strict=is_strict(ctx), dates=dates)(value, 1, ctx.warn)
+    done = value_converter(text, returns.type, ctx)(value, 1, ctx.warn)
     if isinstance(done, Decimal):
         return format(done, "f")
     if isinstance(done, ZeroDate):

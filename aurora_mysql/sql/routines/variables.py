@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import datetime as dt
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Protocol
+from typing import Any, Protocol
 
 from aurora_mysql.catalog.model import Column, ColumnType
-from aurora_mysql.catalog.values import Converter, converter
+from aurora_mysql.catalog.values import Converter, Warn, converter
 from aurora_mysql.catalog.zero_date import DateRules
 from aurora_mysql.engine.transaction import Transaction
 from aurora_mysql.errors import mysql_error
@@ -18,9 +19,11 @@ from aurora_mysql.memo import remembered
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.dml.selected_values import adapted, adapting, is_shown_otherwise
 from aurora_mysql.sql.functions.numeric import leading_number
+from aurora_mysql.sql.functions.temporal_text import read_datetime
 from aurora_mysql.sql.instance_services import RunInner
 from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.query.memory.row_expression import Doubt
+from aurora_mysql.sql.query.sources import session_tzinfo
 from aurora_mysql.sql.query.types import of_column
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 from aurora_mysql.sql.routines.local_values import Name, local_function, names_in
@@ -76,14 +79,30 @@ def is_strict(ctx: SessionContext) -> bool:
 
 
 def variable_of(name: str, kind: ColumnType, ctx: SessionContext) -> Variable:
-    return Variable(
-        None, _converter(name, kind, is_strict(ctx), DateRules.of_mode(ctx.variables.get("sql_mode"))), kind
-    )
+    return Variable(None, value_converter(name, kind, ctx), kind)
+
+
+def value_converter(name: str, kind: ColumnType, ctx: SessionContext) -> Converter:
+    """Return the converter for a variable, parameter or function result of type `kind`."""
+    dates = DateRules.of_mode(ctx.variables.get("sql_mode"))
+    return _converter(name, kind, is_strict(ctx), dates, session_tzinfo(ctx))
 
 
 @lru_cache(maxsize=4096)
-def _converter(name: str, kind: ColumnType, strict: bool, dates: DateRules) -> Converter:
-    return converter(Column(name, kind), strict=strict, dates=dates)
+def _converter(name: str, kind: ColumnType, strict: bool, dates: DateRules, zone: dt.tzinfo) -> Converter:
+    column = Column(name, kind)
+    if kind.name != "timestamp":
+        return converter(column, strict=strict, zone=zone, dates=dates)
+    # A TIMESTAMP variable holds local time, unlike a column, so only a text with an offset is converted.
+    check = converter(column, strict=strict, dates=dates)
+
+    def convert(value: Any, row: int, warn: Warn) -> Any:
+        if isinstance(value, str):
+            moment, whole = read_datetime(value, zone)
+            value = moment if whole else value
+        return check(value, row, warn)
+
+    return convert
 
 
 class Variables:

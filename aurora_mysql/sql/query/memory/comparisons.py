@@ -31,7 +31,7 @@ from aurora_mysql.sql.query.memory.computed import (
     text_of,
     with_value,
 )
-from aurora_mysql.sql.query.sources import literal_date, literal_datetime, literal_time
+from aurora_mysql.sql.query.sources import literal_date, literal_datetime, literal_time, session_tzinfo
 from aurora_mysql.sql.result import Value
 
 if TYPE_CHECKING:
@@ -151,10 +151,11 @@ def as_compared(c: RowCompiler, part: Part, other: Part) -> Part:
     """A side of a comparison of dates, datetimes or times. Raises Beyond."""
     kind = part.t.kind
     if kind == "string" and part.literal:
+        tz = session_tzinfo(c.pc.ctx)
         read: Callable[[Any], Any] = {
             "date": lambda text: as_moment(literal_date(text, c.date_rules)),
-            "datetime": lambda text: literal_datetime(text, c.date_rules),
-            "time": literal_time,
+            "datetime": lambda text: literal_datetime(text, c.date_rules, tz),
+            "time": lambda text: literal_time(text, tz),
         }[other.t.kind]
         return c.once(changed(part, other.t.plain(), read))
     if kind == "time":
