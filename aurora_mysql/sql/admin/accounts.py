@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 
 from aurora_mysql.catalog.model import Catalog, User
+from aurora_mysql.sql.functions.like import matches_exactly
 
 
 def find_account(catalog: Catalog, user: str, host: str) -> User | None:
@@ -23,7 +24,7 @@ def host_matches(pattern: str, host: str) -> bool:
             return ipaddress.ip_address(host) in ipaddress.ip_network(pattern, strict=False)
         except ValueError:
             return False
-    return like(pattern.lower(), host.lower())
+    return matches_exactly(pattern.lower(), host.lower())
 
 
 def _specificity(pattern: str) -> tuple[int, int]:
@@ -31,22 +32,3 @@ def _specificity(pattern: str) -> tuple[int, int]:
     if wildcard < 0:
         return (1, 0) if "/" in pattern else (0, 0)
     return (2, -wildcard) if pattern != "%" else (3, 0)
-
-
-def like(pattern: str, text: str) -> bool:
-    """SQL LIKE with backslash escapes, without a regular expression's cost."""
-    p = t = 0
-    star, mark = -1, 0
-    while t < len(text):
-        if p < len(pattern) and pattern[p] == "%":
-            star, mark, p = p, t, p + 1
-        elif p < len(pattern) and pattern[p] == "\\" and p + 1 < len(pattern) and pattern[p + 1] == text[t]:
-            p, t = p + 2, t + 1
-        elif p < len(pattern) and pattern[p] != "\\" and (pattern[p] == "_" or pattern[p] == text[t]):
-            p, t = p + 1, t + 1
-        elif star >= 0:
-            mark += 1
-            p, t = star + 1, mark
-        else:
-            return False
-    return pattern[p:].strip("%") == ""

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 
 from aurora_mysql.catalog.model import Catalog, Grant, routine_of_level
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.admin.accounts import like
 from aurora_mysql.sql.admin.privileges import (
     ALL,
     DYNAMIC_PRIVILEGES,
@@ -21,6 +20,7 @@ from aurora_mysql.sql.admin.privileges import (
     privileges_of,
 )
 from aurora_mysql.sql.context import SessionContext
+from aurora_mysql.sql.functions.like import LikePattern, matches_exactly
 from aurora_mysql.sql.plan import PlanContext, Privilege
 
 SYSTEM_USER = "SYSTEM_USER"
@@ -84,9 +84,7 @@ def mind_definers(catalog: Catalog, ctx: SessionContext, operation: str, account
 def _contains(pattern: str, other: str) -> bool:
     """Whether every database that the pattern `other` means is one that `pattern` means."""
     target = re.sub(r"\\(.)|%", lambda found: found[1] or _ANY, other)
-    parts = re.findall(r"\\.|.", pattern, re.DOTALL)
-    wild = {"%": ".*", "_": f"[^{_ANY}]"}
-    return re.fullmatch("".join(wild.get(p) or re.escape(p[-1]) for p in parts), target, re.DOTALL) is not None
+    return LikePattern(pattern, "\\", reserved=_ANY).matches(target)
 
 
 def _applies(grant: Grant, database: str, table: str) -> bool:
@@ -95,7 +93,7 @@ def _applies(grant: Grant, database: str, table: str) -> bool:
         return True
     if grant.table or not database:
         return False
-    return like(grant.database, database) if table else _contains(grant.database, database)
+    return matches_exactly(grant.database, database) if table else _contains(grant.database, database)
 
 
 def _is_lost(catalog: Catalog, dynamic: frozenset[str]) -> bool:

@@ -7,8 +7,8 @@ from contextlib import contextmanager
 
 from aurora_mysql.catalog.model import Catalog, Grant, routine_of_level
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.admin.accounts import like
 from aurora_mysql.sql.context import SessionContext
+from aurora_mysql.sql.functions.like import matches_exactly
 from aurora_mysql.sql.rights import SESSION, STARRED, ActorNeeds, Needs, Privilege
 
 ALL = "ALL PRIVILEGES"
@@ -128,7 +128,7 @@ def _covers(grant: Grant, database: str, table: str) -> bool:
         return True
     if grant.table:
         return grant.database == database and grant.table == table and table != ""
-    return database != "" and (grant.database == database or like(grant.database, database))
+    return database != "" and (grant.database == database or matches_exactly(grant.database, database))
 
 
 def has_privilege(catalog: Catalog, accounts: frozenset[Account], privilege: str, database: str, table: str) -> bool:

@@ -6,7 +6,6 @@ from collections.abc import Callable
 
 from aurora_mysql.catalog.model import Catalog, Grant, Routine, View, routine_level
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.admin.accounts import like
 from aurora_mysql.sql.admin.privileges import (
     DATABASE_PRIVILEGES,
     TABLE_PRIVILEGES,
@@ -16,6 +15,7 @@ from aurora_mysql.sql.admin.privileges import (
     privileges_of,
 )
 from aurora_mysql.sql.context import SessionContext
+from aurora_mysql.sql.functions.like import matches_exactly
 
 #: Everybody sees them; they show each account what it may see.
 _OPEN = ("information_schema", "performance_schema")
@@ -46,7 +46,7 @@ class Visibility:
         """The session's privileges on all of a database, or of a table or a routine (see :func:`routine_level`)."""
         found = self._within.get(database)
         if found is None:
-            matching = (held for name, held in self._patterns if name == database or like(name, database))
+            matching = (held for name, held in self._patterns if name == database or matches_exactly(name, database))
             found = self._within[database] = self._global.union(*matching)
         grants = self._objects.get((database, table)) if table else None
         return found if grants is None else found.union(*map(privileges_of, grants))

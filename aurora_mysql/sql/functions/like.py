@@ -19,12 +19,13 @@ class _Part:
 
     __slots__ = ("_expression", "_letters", "width")
 
-    def __init__(self, letters: list[str | None]) -> None:
+    def __init__(self, letters: list[str | None], reserved: str) -> None:
         self.width = len(letters)
         self._letters = "".join(letter or "" for letter in letters)
         self._expression: regex.Pattern[str] | None = None
         if None in letters:
-            written = ["." if letter is None else regex.escape(letter) for letter in letters]
+            any_letter = f"[^{regex.escape(reserved)}]" if reserved else "."
+            written = [any_letter if letter is None else regex.escape(letter) for letter in letters]
             self._expression = regex.compile("".join(written), regex.DOTALL, cache_pattern=False)
 
     def is_at(self, text: str, place: int) -> bool:
@@ -41,11 +42,14 @@ class _Part:
 
 
 class LikePattern:
-    """A pattern of LIKE; `escape` is the letter that makes one of the next, '' for none."""
+    """A pattern of LIKE; `escape` is the letter that makes one of the next, '' for none.
 
-    __slots__ = ("_parts",)
+    `_` does not match the character `reserved`, if one is given.
+    """
 
-    def __init__(self, pattern: str, escape: str) -> None:
+    __slots__ = ("_min_chars", "_parts")
+
+    def __init__(self, pattern: str, escape: str, reserved: str = "") -> None:
         parts: list[list[str | None]] = [[]]
         letters = iter(pattern)
         for letter in letters:
@@ -56,10 +60,13 @@ class LikePattern:
             else:
                 parts[-1].append(None if letter == "_" else letter)
         middle = [part for part in parts[1:-1] if part]
-        self._parts = [_Part(part) for part in (parts[0], *middle, *parts[1:][-1:])]
+        self._parts = [_Part(part, reserved) for part in (parts[0], *middle, *parts[1:][-1:])]
+        self._min_chars = sum(part.width for part in self._parts)
 
     def matches(self, text: str) -> bool:
         """Whether it is like the whole `text`. The first place where a part fits leaves most room for the others."""
+        if len(text) < self._min_chars:
+            return False
         first, *others = self._parts
         if not others:
             return len(text) == first.width and first.is_at(text, 0)
@@ -78,6 +85,11 @@ class LikePattern:
 @remembered(calls=1024, items=1_000_000)
 def _pattern(pattern: str, escape: str, sensitive: bool) -> LikePattern:
     return LikePattern(pattern if sensitive else collation_key(pattern, _ANY_CASE), escape)
+
+
+def matches_exactly(pattern: str, text: str) -> bool:
+    """Return whether `text` is LIKE `pattern`, comparing characters exactly, with backslash as the escape."""
+    return _pattern(pattern, "\\", True).matches(text)
 
 
 @udf("my_like", ["VARCHAR", "VARCHAR", "VARCHAR", "BOOLEAN"], "BOOLEAN")

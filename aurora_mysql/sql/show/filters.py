@@ -9,26 +9,22 @@ from typing import Any
 
 from aurora_mysql.catalog.collation import collation_key
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.functions.like import LikePattern
+from aurora_mysql.sql.functions.regexps import regexp
 from aurora_mysql.sql.lexer import TokenCursor
 
 Row = Sequence[Any]
 Getter = Callable[[Row], Any]
 Filter = Callable[[Row], bool]
 
+#: The limit for one search: the default of regexp_time_limit.
+_REGEXP_TIME_LIMIT = 32
 
-def like_pattern(pattern: str) -> re.Pattern[str]:
-    """MySQL LIKE, case-insensitive, backslash escapes."""
-    out = []
-    i = 0
-    while i < len(pattern):
-        c = pattern[i]
-        if c == "\\" and i + 1 < len(pattern):
-            i += 1
-            out.append(re.escape(pattern[i]))
-        else:
-            out.append(".*" if c == "%" else "." if c == "_" else re.escape(c))
-        i += 1
-    return re.compile("".join(out), re.IGNORECASE | re.DOTALL)
+
+def like_matcher(pattern: str) -> Callable[[str], bool]:
+    """Return a test for LIKE `pattern` that ignores case and takes backslash as the escape."""
+    compiled = LikePattern(pattern.lower(), "\\")
+    return lambda text: compiled.matches(text.lower())
 
 
 def parse_where(cur: TokenCursor, names: Sequence[str]) -> Filter:
@@ -79,11 +75,11 @@ def _predicate(cur: TokenCursor, names: dict[str, int]) -> Getter:
         return lambda row: (left(row) is None) != negative
     negative = cur.accept_word("NOT")
     if cur.accept_word("LIKE"):
-        pattern = like_pattern(cur.expect_string())
-        return lambda row: (pattern.fullmatch(str(left(row) or "")) is not None) != negative
+        matches = like_matcher(cur.expect_string())
+        return lambda row: matches(str(left(row) or "")) != negative
     if cur.accept_any("REGEXP", "RLIKE"):
-        found = re.compile(cur.expect_string(), re.IGNORECASE)
-        return lambda row: (found.search(str(left(row) or "")) is not None) != negative
+        pattern = cur.expect_string()
+        return lambda row: regexp(str(left(row) or ""), pattern, "i", _REGEXP_TIME_LIMIT, 0) != negative
     if cur.accept_word("IN"):
         cur.expect_op("(")
         options = [_operand(cur, names)]

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Sequence
 from typing import Any
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.engine.transaction import Transaction
+from aurora_mysql.engine.waiting import in_task
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.instance_services import InstanceServices
 from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
-from aurora_mysql.sql.show.filters import Filter, like_pattern, parse_where
+from aurora_mysql.sql.show.filters import Filter, like_matcher, parse_where
 from aurora_mysql.sql.show.virtual import text
 
 Row = tuple[Any, ...]
@@ -38,28 +40,35 @@ class ShowPlan:
     ) -> None:
         self.cacheable = cacheable
         self._services, self._rows, self._keep = services, rows, keep
+        self._filters_slowly = False
         self.names = [c if isinstance(c, str) else c[0] for c in columns]
         self.columns: list[ResultColumn] | None = [
             from_type(c, text(256)) if isinstance(c, str) else from_type(*c) for c in columns
         ]
 
-    def filtered(self, keep: Filter) -> ShowPlan:
-        self._keep = keep
+    def filtered(self, keep: Filter, *, slow: bool = False) -> ShowPlan:
+        """Keep only the rows that pass `keep`. A `slow` filter runs on a thread, so that it stalls no other client."""
+        self._keep, self._filters_slowly = keep, slow
         return self
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> ResultSet:
         rows = self._rows(ctx, self._services)
         keep = self._keep
         assert self.columns is not None
+        if keep is not None and self._filters_slowly:
+            await in_task()
+            return ResultSet(self.columns, await asyncio.to_thread(list, filter(keep, list(rows))))
         return ResultSet(self.columns, list(rows) if keep is None else [r for r in rows if keep(r)])
 
 
 def filtered(cur: TokenCursor, plan: ShowPlan, column: int = 0) -> ShowPlan:
     """`plan` with the LIKE or WHERE that may follow; LIKE looks at `column`."""
     if cur.accept_word("LIKE"):
-        pattern = like_pattern(cur.expect_string())
-        plan.filtered(lambda row: pattern.fullmatch(str(row[column])) is not None)
+        matches = like_matcher(cur.expect_string())
+        plan.filtered(lambda row: matches(str(row[column])))
     elif cur.accept_word("WHERE"):
-        plan.filtered(parse_where(cur, plan.names))
+        start = cur.position
+        keep = parse_where(cur, plan.names)
+        plan.filtered(keep, slow=any(token.upper in ("REGEXP", "RLIKE") for token in cur.tokens[start : cur.position]))
     cur.expect_end()
     return plan

@@ -16,7 +16,7 @@ from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.plan import Plan, PlanContext
 from aurora_mysql.sql.show import programs, tables
 from aurora_mysql.sql.show.events import plan_show_events
-from aurora_mysql.sql.show.filters import like_pattern
+from aurora_mysql.sql.show.filters import like_matcher
 from aurora_mysql.sql.show.information_schema.instance import ENGINES, process_rows
 from aurora_mysql.sql.show.information_schema.objects import database_names
 from aurora_mysql.sql.show.information_schema.system import status_rows, variable_rows
@@ -87,8 +87,8 @@ def _describe(cur: TokenCursor, pc: PlanContext) -> Plan:
     cur.expect_end()
     plan = tables.columns_plan(pc, name, full=False)
     if wanted is not None:
-        pattern = like_pattern(wanted)
-        plan.filtered(lambda row: pattern.fullmatch(str(row[0])) is not None)
+        matches = like_matcher(wanted)
+        plan.filtered(lambda row: matches(str(row[0])))
     return plan
 
 

@@ -12,7 +12,6 @@ from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.instance_services import InstanceServices
 from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.plan import Plan, PlanContext
-from aurora_mysql.sql.show.filters import like_pattern, parse_where
 from aurora_mysql.sql.show.information_schema.objects import (
     ALL_PRIVILEGES,
     VIRTUAL_DATABASES,
@@ -21,7 +20,7 @@ from aurora_mysql.sql.show.information_schema.objects import (
     statistics_rows,
     table_size,
 )
-from aurora_mysql.sql.show.plan import Row, ShowPlan
+from aurora_mysql.sql.show.plan import Row, ShowPlan, filtered
 from aurora_mysql.sql.show.programs import plan_show_create_program
 from aurora_mysql.sql.show.type_text import (
     backtick,
@@ -53,16 +52,6 @@ def account_name(cur: TokenCursor) -> tuple[str, str]:
     if cur.accept_op("@"):
         return user, cur.accept_string() or cur.expect_ident()
     return user, "%"
-
-
-def _finish(cur: TokenCursor, plan: ShowPlan) -> ShowPlan:
-    if cur.accept_word("LIKE"):
-        pattern = like_pattern(cur.expect_string())
-        plan.filtered(lambda row: pattern.fullmatch(str(row[0])) is not None)
-    elif cur.accept_word("WHERE"):
-        plan.filtered(parse_where(cur, plan.names))
-    cur.expect_end()
-    return plan
 
 
 def database_named(pc: PlanContext, name: str, may: Callable[[str], bool]) -> str:
@@ -107,7 +96,7 @@ def plan_show_tables(cur: TokenCursor, pc: PlanContext, *, full: bool) -> Plan:
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         return [row if full else row[:1] for row in _names(pc, database)]
 
-    return _finish(cur, ShowPlan(pc.services, columns, rows))
+    return filtered(cur, ShowPlan(pc.services, columns, rows))
 
 
 def plan_table_status(cur: TokenCursor, pc: PlanContext) -> Plan:
@@ -136,7 +125,7 @@ def plan_table_status(cur: TokenCursor, pc: PlanContext) -> Plan:
         ("Auto_increment", big()), ("Create_time", moment()), ("Update_time", moment()), ("Check_time", moment()),
         "Collation", ("Checksum", big(False)), ("Create_options", text(256)), ("Comment", text(2048)),
     ]  # fmt: skip
-    return _finish(cur, ShowPlan(pc.services, columns, rows))
+    return filtered(cur, ShowPlan(pc.services, columns, rows))
 
 
 def resolve(pc: PlanContext, name: tuple[str, str], *, whole_as: str = "") -> Table | View | list[Column]:
@@ -188,7 +177,7 @@ def _target(cur: TokenCursor) -> tuple[str, str]:
 
 
 def plan_columns(cur: TokenCursor, pc: PlanContext, *, full: bool) -> Plan:
-    return _finish(cur, columns_plan(pc, _target(cur), full=full))
+    return filtered(cur, columns_plan(pc, _target(cur), full=full))
 
 
 def _everything(column: str) -> str:
@@ -256,7 +245,7 @@ def plan_index(cur: TokenCursor, pc: PlanContext) -> Plan:
         ("Cardinality", big(False)), ("Sub_part", big(False)), "Packed", "Null", "Index_type", "Comment",
         ("Index_comment", text(1024)), "Visible", ("Expression", longtext()),
     ]  # fmt: skip
-    return _finish(cur, ShowPlan(pc.services, columns, rows))
+    return filtered(cur, ShowPlan(pc.services, columns, rows))
 
 
 def mariadb_dump(ctx: SessionContext) -> bool:
