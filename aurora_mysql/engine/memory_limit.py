@@ -7,17 +7,16 @@ this a greedy query, or one transaction of large rows, would end every instance,
 from __future__ import annotations
 
 import logging
-import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 import duckdb
 
 from aurora_mysql.engine.parsed import parsed
+from aurora_mysql.system_memory import memory_bytes
 
 log = logging.getLogger(__name__)
 
-_MACHINE_BYTES = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
 #: What queries may take that begin while a COMMIT lasts.
 _OVERTAKING_BYTES = 512 << 20
 
@@ -27,6 +26,7 @@ class MemoryLimit:
 
     def __init__(self, connection: duckdb.DuckDBPyConnection, usual_bytes: int) -> None:
         self._connection, self._usual_bytes = connection, usual_bytes
+        self._system_bytes = memory_bytes()
         self._set(usual_bytes)
 
     def is_ample(self, needed_bytes: int) -> bool:
@@ -40,9 +40,9 @@ class MemoryLimit:
 
     def widen_for(self, error: Exception) -> bool:
         """Whether what failed with `error` lacked memory, and has twice as much until :meth:`lifted` ends."""
-        if not isinstance(error, duckdb.OutOfMemoryException) or self._limit_bytes >= _MACHINE_BYTES:
+        if not isinstance(error, duckdb.OutOfMemoryException) or self._limit_bytes >= self._system_bytes:
             return False
-        self._set(self._limit_bytes * 2)
+        self._set(min(self._limit_bytes * 2, self._system_bytes))
         log.warning("committed rows need more than memory_limit_bytes: %d MiB for now", self._limit_bytes >> 20)
         return True
 
@@ -50,7 +50,7 @@ class MemoryLimit:
     def lifted(self) -> Iterator[None]:
         """For what can't be tried again: a COMMIT or CHECKPOINT that lacks memory leaves DuckDB useless. No transaction
         may be open at its end."""
-        self._set(max(self._limit_bytes, _MACHINE_BYTES // 2))
+        self._set(max(self._limit_bytes, self._system_bytes // 2))
         try:
             yield
         finally:

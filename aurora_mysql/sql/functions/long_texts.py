@@ -7,7 +7,6 @@ statement that makes one long text after another.
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -17,6 +16,7 @@ import pyarrow.compute as pc
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.functions.diagnostics import conversion_warning, end_if_killed
 from aurora_mysql.sql.functions.registry import vector_udf
+from aurora_mysql.system_memory import available_bytes
 
 #: Bytes of the longest text that a function makes of shorter ones: max_allowed_packet's default.
 LONGEST_TEXT = 64 << 20
@@ -80,21 +80,12 @@ def replace_fits(
 def room(sizes: pa.ChunkedArray, tokens: pa.ChunkedArray) -> pa.Array:
     """True for each. Raises 1317 when the statement is to end, 1041 where the machine is short of so many bytes."""
     end_if_killed(tokens[0].as_py())
-    if pc.sum(sizes, min_count=0).as_py() > _available_bytes() // _LARGEST_PART:
+    if pc.sum(sizes, min_count=0).as_py() > available_bytes() // _LARGEST_PART:
         raise mysql_error(1041)
     return pa.array(np.ones(len(sizes), dtype=bool))
 
 
 def _find_room(size: int) -> None:
     """Raises 1041 if there is none."""
-    if size > min(_MOST_TOGETHER, _available_bytes() // _LARGEST_PART):
+    if size > min(_MOST_TOGETHER, available_bytes() // _LARGEST_PART):
         raise mysql_error(1041)
-
-
-def _available_bytes() -> int:
-    """How much memory processes can still have."""
-    try:
-        text = Path("/proc/meminfo").read_text()
-    except OSError:  # not Linux
-        return _MOST_TOGETHER * _LARGEST_PART
-    return int(text.partition("MemAvailable:")[2].split()[0]) * 1024

@@ -130,7 +130,7 @@ def test_texts_made_of_texts_need_room(tmp_path: Path, monkeypatch: pytest.Monke
     async def work(schema: SchemaSession) -> None:
         q = QuerySession(schema)
         assert set(await q.select(sql.format(5000))) == {(1,), (None,)}
-        monkeypatch.setattr(long_texts, "_available_bytes", lambda: 100_000)
+        monkeypatch.setattr(long_texts, "available_bytes", lambda: 100_000)
         assert set(await q.select(sql.format(50))) == {(1,), (None,)}
         with pytest.raises(MySQLError) as caught:
             await q.select(sql.format(5000))
