@@ -10,6 +10,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
+from aurora_mysql.addresses import format_endpoint
 from aurora_mysql.backup.source import Past, backup_document
 from aurora_mysql.cluster.config import MAX_READERS
 from aurora_mysql.cluster.control import ControlError
@@ -173,7 +174,7 @@ class Requests:
         self._supervisor.state.members.append(spec)
         self._supervisor.directory.save(self._supervisor.state)
         self._supervisor.add(spec)
-        return {"id": spec.id, "endpoint": f"{spec.host}:{spec.port}"}
+        return {"id": spec.id, "endpoint": format_endpoint(spec.host, spec.port)}
 
     async def _remove_reader(self, instance_id: str | None) -> dict[str, Any]:
         readers = [m for m in self._supervisor.members.values() if not m.is_writer]

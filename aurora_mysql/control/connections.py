@@ -7,6 +7,8 @@ import logging
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
+from aurora_mysql.addresses import listen_arguments
+
 log = logging.getLogger(__name__)
 
 #: Longest line that a connection may bring.
@@ -37,7 +39,8 @@ class ConnectionServer:
         Raises:
             OSError: the address can't be had.
         """
-        self._server = await asyncio.start_server(self._accept, host, port, limit=LINE_BYTES, **options)
+        address = listen_arguments(host, port, reuse_port=options.pop("reuse_port", False))
+        self._server = await asyncio.start_server(self._accept, limit=LINE_BYTES, **address, **options)
         actual: int = self._server.sockets[0].getsockname()[1]
         return actual
 

@@ -21,6 +21,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from aurora_mysql import MYSQL_VERSION
+from aurora_mysql.addresses import unmapped_host
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.network.site import is_from_here
 from aurora_mysql.redo.direct_write import write_through
@@ -101,6 +102,7 @@ class Connection(asyncio.Protocol):
         self.peer_host = peer[0] if isinstance(peer, tuple) and peer else ""
         if self._passed is not None:
             self.peer_host = self._passed.peer_host
+        self.peer_host = unmapped_host(self.peer_host)  # Accounts name an IPv4 client by its IPv4 address.
         sock = transport.get_extra_info("socket")
         if sock is not None:
             self._descriptor = sock.fileno()

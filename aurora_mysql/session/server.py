@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+import ssl
 import time
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from aurora_mysql.addresses import format_endpoint, listen_arguments
 from aurora_mysql.catalog.model import User
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.auth import Authenticator
@@ -20,8 +22,9 @@ from aurora_mysql.session.executor_api import ExecutorLike
 from aurora_mysql.session.login import apply_charset
 from aurora_mysql.session.pace import Pace
 from aurora_mysql.session.results import ColumnsPlanCache
+from aurora_mysql.session.server_certificate import ServerCertificate
 from aurora_mysql.session.settings import SessionSettings
-from aurora_mysql.session.tls import Handshakes, LoginKey, server_context
+from aurora_mysql.session.tls import Handshakes, LoginKey
 from aurora_mysql.sql.admin import descriptors
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.instance_services import InstanceServices
@@ -58,12 +61,12 @@ class SqlServer:
         self.services = services
         self.settings = settings
         self.loop = asyncio.get_running_loop()
-        self.tls_context = server_context(settings)
         self.handshakes = Handshakes()
         self.pace = Pace(self.loop)
         self.column_plans = ColumnsPlanCache()
         self.prepared_count = 0
         self._pool = ThreadPool(2, "login")
+        self._certificate = services.certificate = ServerCertificate(settings, self._pool)
         #: A command that comes later (by time.monotonic) may have been slept through: `on_waking` is called before it.
         self.awake_until_s = math.inf
         self.on_waking: Callable[[], None] = lambda: None
@@ -90,6 +93,11 @@ class SqlServer:
         self.carries = False
         self._sweeper: asyncio.TimerHandle | None = None
 
+    @property
+    def tls_context(self) -> ssl.SSLContext | None:
+        """Return the TLS context for new connections, or None when TLS is off."""
+        return self._certificate.context
+
     # --- listeners ---
 
     async def add_listener(self, host: str, port: int, *, reuse_port: bool = False) -> int:
@@ -99,15 +107,14 @@ class SqlServer:
             OSError: the address is in use or not ours.
         """
         self._most_sessions()
-        server = await self.loop.create_server(
-            lambda: Connection(self), host, port, backlog=BACKLOG, reuse_port=reuse_port or None
-        )
+        address = listen_arguments(host, port, reuse_port=reuse_port)
+        server: asyncio.Server = await self.loop.create_server(lambda: Connection(self), backlog=BACKLOG, **address)
         actual: int = server.sockets[0].getsockname()[1]
         self._listeners[host, actual] = server
         self._draining = False
         if self._sweeper is None:
             self._sweeper = self.loop.call_later(self.settings.sweep_s, self._sweep)
-        log.info("listening on %s:%d", host, actual)
+        log.info("listening on %s", format_endpoint(host, actual))
         return actual
 
     async def remove_listener(self, host: str, port: int) -> None:
@@ -117,7 +124,7 @@ class SqlServer:
             # Not wait_closed(): it would wait for the connections too.
             server.close()
             await asyncio.sleep(0)
-            log.info("stopped listening on %s:%d", host, port)
+            log.info("stopped listening on %s", format_endpoint(host, port))
 
     def _most_sessions(self) -> int:
         """max_connections as it is now. A new value gets the file descriptors that it needs."""
@@ -214,6 +221,7 @@ class SqlServer:
 
     def _sweep(self) -> None:
         self._sweeper = self.loop.call_later(self.settings.sweep_s, self._sweep)
+        self._certificate.check_expiry()
         now_s = self.loop.time()
         for connection in list(self._half_open):
             if now_s - connection.opened_s < self.settings.connect_timeout_s:

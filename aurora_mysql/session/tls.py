@@ -9,7 +9,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import datetime
+import fcntl
 import ipaddress
+import logging
 import os
 import secrets
 import socket
@@ -26,7 +28,11 @@ from cryptography.x509.oid import NameOID
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.session.settings import SessionSettings
 
+log = logging.getLogger(__name__)
+
+#: The generated private key and certificate; and the certificate alone, which is what clients get.
 CERTIFICATE_FILE = "server.pem"
+PUBLIC_CERTIFICATE_FILE = "server-cert.pem"
 LOGIN_KEY_FILE = "login-key.pem"
 _VALIDITY = datetime.timedelta(days=3650)
 _READ_BYTES = 256 * 1024
@@ -44,7 +50,7 @@ def server_context(settings: SessionSettings) -> ssl.SSLContext | None:
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_alpn_protocols([])
     password = settings.secrets_key if settings.tls_cert is None else None
-    certificate = settings.tls_cert or kept_secret(settings.data_dir / CERTIFICATE_FILE, lambda: _self_signed(password))
+    certificate = settings.tls_cert or _generated_certificate(settings.data_dir, password)
     try:
         context.load_cert_chain(certificate, settings.tls_key, password)
         if settings.tls_ca is not None:
@@ -53,6 +59,43 @@ def server_context(settings: SessionSettings) -> ssl.SSLContext | None:
     except (OSError, ssl.SSLError) as exc:
         raise ConfigError(f"TLS certificate or key can't be used ({certificate}): {exc}") from exc
     return context
+
+
+def _generated_certificate(data_dir: Path, password: bytes | None) -> Path:
+    """Return the file of the generated key and certificate, after creating it or replacing it if it has expired.
+
+    It is not replaced earlier, because clients that trust it would reject its successor.
+    """
+    path = kept_secret(data_dir / CERTIFICATE_FILE, lambda: _self_signed(password))
+    try:
+        with path.open("rb") as lock:
+            # The instances share the file. One that waited for the lock reads the new file through the path.
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            certificate = x509.load_pem_x509_certificate(path.read_bytes())
+            if certificate.not_valid_after_utc <= datetime.datetime.now(datetime.UTC):
+                renewed = _self_signed(password)
+                _replace_file(path, renewed, 0o600)
+                certificate = x509.load_pem_x509_certificate(renewed)
+                log.warning("renewed the expired TLS certificate: give clients the new %s", PUBLIC_CERTIFICATE_FILE)
+            public, content = data_dir / PUBLIC_CERTIFICATE_FILE, certificate.public_bytes(serialization.Encoding.PEM)
+            if not public.is_file() or public.read_bytes() != content:
+                _replace_file(public, content, 0o644)
+    except (OSError, ValueError) as error:
+        # A full disk must not stop the instance. If the file is unusable, loading it reports that.
+        log.warning("cannot renew or export the TLS certificate %s: %s", path, error)
+    return path
+
+
+def _replace_file(path: Path, content: bytes, mode: int) -> None:
+    temporary = path.with_name(f"{path.name}.{secrets.token_hex(6)}")
+    try:
+        with os.fdopen(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
+            file.write(content)
+            file.flush()
+            os.fsync(file.fileno())
+        temporary.replace(path)
+    finally:
+        temporary.unlink(missing_ok=True)
 
 
 def kept_secret(path: Path, make: Callable[[], bytes]) -> Path:

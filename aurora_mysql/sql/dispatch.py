@@ -129,7 +129,7 @@ def plan_text(statement: Statement, pc: PlanContext) -> Plan:
             return plan_routine(text, pc)
         if not kind:
             raise syntax_error(text, len(text) - len(text[len(verb) :].lstrip()))
-        if kind not in ("USER", "ROLE"):
+        if kind not in ("USER", "ROLE") and words[:2] != ["ALTER", "INSTANCE"]:
             raise unsupported(" ".join(words[:2]))
     if words[:2] == ["LOAD", "INDEX"]:
         raise unsupported("LOAD INDEX")

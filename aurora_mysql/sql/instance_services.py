@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import datetime as dt
+import ssl
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
@@ -36,6 +38,17 @@ class RunInner(Protocol):
         ...
 
 
+class Certificate(Protocol):
+    """The instance's TLS certificate. `context` is None when TLS is off; `validity` is (not before, not after)."""
+
+    context: ssl.SSLContext | None
+    validity: tuple[dt.datetime, dt.datetime] | None
+
+    async def reload(self) -> None:
+        """Read the certificate's files again. Raises ConfigError if they cannot be used."""
+        ...
+
+
 class StatusCounters(dict[str, int]):
     """Status variables that only count. As quick to add to as a dict, which :class:`collections.Counter` is not: every
     statement adds to several."""
@@ -59,3 +72,4 @@ class InstanceServices:
     run_inner: RunInner | None = None
     elsewhere: Elsewhere | None = None
     event_runs: dict[tuple[str, str], int] = field(default_factory=dict)
+    certificate: Certificate | None = None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.admin import grants, roles, server_statements, users
+from aurora_mysql.sql.admin.alter_instance import plan_alter_instance
 from aurora_mysql.sql.admin.checksum import plan_checksum
 from aurora_mysql.sql.admin.set_statement import plan_reset_persist, plan_set
 from aurora_mysql.sql.lexer import TokenCursor, tokenize
@@ -52,6 +53,8 @@ def plan_admin(text: str, pc: PlanContext) -> Plan:
         if cur.accept_word("RESOURCE"):
             raise unsupported("resource groups")
         return plan_set(cur, pc)
+    if verb == "ALTER" and cur.accept_word("INSTANCE"):
+        return plan_alter_instance(cur, pc)
     if verb in _ROLE_VERBS and cur.accept_word("ROLE"):
         return _ROLE_VERBS[verb](cur, pc)
     if verb in _ACCOUNT_VERBS:

@@ -25,7 +25,7 @@ def test_instances_share_what_was_generated_first(tmp_path: Path) -> None:
     server_context(SessionSettings(tmp_path))
     assert (tmp_path / "server.pem").read_bytes() == first
     assert LoginKey(tmp_path).public_pem == LoginKey(tmp_path).public_pem
-    assert sorted(p.name for p in tmp_path.iterdir()) == ["login-key.pem", "server.pem"]
+    assert sorted(p.name for p in tmp_path.iterdir()) == ["login-key.pem", "server-cert.pem", "server.pem"]
 
 
 def test_the_slower_of_two_writers_keeps_the_first_file(tmp_path: Path) -> None:

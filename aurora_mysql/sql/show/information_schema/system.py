@@ -55,6 +55,9 @@ def status_rows(scope: str) -> Rows:
         values.setdefault("Queries", values["Questions"])
         values.setdefault("Ssl_cipher", "TLS_AES_256_GCM_SHA384" if ctx.tls else "")
         values.setdefault("Ssl_version", "TLSv1.3" if ctx.tls else "")
+        validity = None if services.certificate is None else services.certificate.validity
+        dates = ("", "") if validity is None else [f"{day:%b} {day.day:2} {day:%H:%M:%S %Y} GMT" for day in validity]
+        values["Ssl_server_not_before"], values["Ssl_server_not_after"] = dates
         if scope == "SESSION":
             values.update(ctx.status)
         return sorted((name, str(value)) for name, value in values.items())

@@ -1,0 +1,42 @@
+"""Listen on, print and normalize TCP addresses of both IP families."""
+
+from __future__ import annotations
+
+import ipaddress
+import socket
+from typing import Any
+
+
+def format_endpoint(host: str, port: int) -> str:
+    """Return ``host:port``, with an IPv6 address in brackets."""
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def listen_arguments(host: str, port: int, *, reuse_port: bool = False) -> dict[str, Any]:
+    """Return the arguments with which asyncio's ``create_server`` or ``start_server`` listens on `host` and `port`.
+
+    Like MySQL's bind_address, ``::`` accepts IPv4 clients too. That takes a socket of our own, because asyncio sets
+    IPV6_V6ONLY on those that it creates.
+
+    Raises:
+        OSError: ``::`` cannot be bound.
+    """
+    if host != "::":
+        return {"host": host, "port": port, "reuse_port": reuse_port or None}
+    listener = socket.socket(socket.AF_INET6, socket.SOCK_STREAM, socket.IPPROTO_TCP)
+    try:
+        listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, False)
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, True)
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, reuse_port)
+        listener.bind((host, port))
+    except OSError:
+        listener.close()
+        raise
+    return {"sock": listener}
+
+
+def unmapped_host(host: str) -> str:
+    """Return the IPv4 address in an IPv4-mapped one such as ``::ffff:10.0.0.1``, and any other host unchanged."""
+    if not host.startswith("::ffff:"):
+        return host
+    return str(ipaddress.IPv6Address(host).ipv4_mapped or host)

@@ -1,0 +1,90 @@
+"""Keep the certificate that an instance shows to clients: reload it on request, and watch its expiry."""
+
+from __future__ import annotations
+
+import asyncio
+import datetime as dt
+import logging
+import ssl
+from concurrent.futures import Executor
+
+from cryptography import x509
+
+from aurora_mysql.engine.waiting import in_task
+from aurora_mysql.errors import ConfigError
+from aurora_mysql.session.settings import SessionSettings
+from aurora_mysql.session.tls import CERTIFICATE_FILE, server_context
+
+log = logging.getLogger(__name__)
+
+_WARNING_PERIOD = dt.timedelta(days=30)
+_CHECK_INTERVAL = dt.timedelta(days=1)
+
+
+def _now() -> dt.datetime:
+    return dt.datetime.now(dt.UTC)
+
+
+class ServerCertificate:
+    """The TLS context for new connections, and the validity period of its certificate.
+
+    `context` is None when TLS is off. The constructor raises ConfigError if the files cannot be used. Later reads of
+    the files run on `pool`.
+    """
+
+    def __init__(self, settings: SessionSettings, pool: Executor) -> None:
+        self._settings, self._pool = settings, pool
+        self._path = settings.tls_cert or settings.data_dir / CERTIFICATE_FILE
+        self._renewal: asyncio.Task[None] | None = None
+        self.context, self.validity = self._load()
+        self._next_check = self._warn_of_expiry()
+
+    async def reload(self) -> None:
+        """Read the files again. Open connections keep their TLS sessions.
+
+        Raises:
+            ConfigError: the files cannot be used; the previous certificate stays in use.
+        """
+        await in_task()
+        self.context, self.validity = await asyncio.get_running_loop().run_in_executor(self._pool, self._load)
+        log.info("reloaded the TLS certificate %s", self._path)
+        self._next_check = self._warn_of_expiry()
+
+    def check_expiry(self) -> None:
+        """Warn once a day of an expiry, and renew the generated certificate when it expires. Call this regularly."""
+        if self.validity is None or _now() < self._next_check:
+            return
+        self._next_check = self._warn_of_expiry()
+        if self._settings.tls_cert is None and self.validity[1] <= _now():
+            self._renewal = asyncio.create_task(self._renew())
+
+    async def _renew(self) -> None:
+        try:
+            await self.reload()
+        except ConfigError as error:
+            log.error("the generated TLS certificate was not renewed: %s", error)
+
+    def _load(self) -> tuple[ssl.SSLContext | None, tuple[dt.datetime, dt.datetime] | None]:
+        context = server_context(self._settings)
+        if context is None:
+            return None, None
+        try:
+            certificate = x509.load_pem_x509_certificate(self._path.read_bytes())
+        except (OSError, ValueError) as error:
+            # OpenSSL has accepted the file, and it reads more formats than this parser does.
+            log.warning("cannot read the expiry date of the TLS certificate %s: %s", self._path, error)
+            return context, None
+        return context, (certificate.not_valid_before_utc, certificate.not_valid_after_utc)
+
+    def _warn_of_expiry(self) -> dt.datetime:
+        """Log a warning if the certificate has expired or will soon. Return the time of the next check."""
+        now = _now()
+        if self.validity is None:
+            return now + _CHECK_INTERVAL
+        not_after = self.validity[1]
+        if not_after <= now:
+            log.warning("the TLS certificate %s expired on %s: clients that verify it fail", self._path, not_after)
+            return now + _CHECK_INTERVAL
+        if not_after - now < _WARNING_PERIOD:
+            log.warning("the TLS certificate %s expires on %s", self._path, not_after)
+        return min(now + _CHECK_INTERVAL, not_after)

@@ -1,0 +1,134 @@
+"""The certificate for clients: the file without the key, expiry, renewal and ALTER INSTANCE RELOAD TLS."""
+
+from __future__ import annotations
+
+import asyncio
+import datetime as dt
+import ssl
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pymysql
+import pytest
+from cryptography import x509
+
+from aurora_mysql.session import server_certificate, tls
+from aurora_mysql.session.server_certificate import ServerCertificate
+from aurora_mysql.session.settings import SessionSettings
+from tests.support.accounts import Accounts
+from tests.support.cluster import wait_for
+from tests.support.fake_sql import FakeServer
+
+
+def write_certificate(path: Path, *, days_left: float, password: bytes | None = None) -> Path:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(tls, "_VALIDITY", dt.timedelta(days=days_left))
+        path.write_bytes(tls._self_signed(password))
+    path.chmod(0o600)
+    return path
+
+
+def expiry_of(path: Path) -> dt.datetime:
+    return x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc
+
+
+def connect_verified(server: FakeServer, trusted: Path) -> pymysql.connections.Connection:
+    context = ssl.create_default_context(cafile=str(trusted))
+    return pymysql.connect(host="127.0.0.1", port=server.port, user="empty", password="", ssl=context)
+
+
+@pytest.mark.parametrize("password", [None, b"secret"])
+@pytest.mark.parametrize("days_left", [None, 5, -0.5], ids=["new", "existing", "expired"])
+def test_clients_get_a_valid_certificate_without_the_key(
+    tmp_path: Path, password: bytes | None, days_left: float | None
+) -> None:
+    private, public = tmp_path / "server.pem", tmp_path / "server-cert.pem"
+    before = days_left and write_certificate(private, days_left=days_left, password=password).read_bytes()
+    server = FakeServer(tmp_path, secrets_key=password)
+    try:
+        connect_verified(server, public).close()
+    finally:
+        server.close()
+    assert b"PRIVATE KEY" not in public.read_bytes()
+    assert (private.read_bytes() == before) == (days_left == 5)
+    assert (b"ENCRYPTED PRIVATE KEY" in private.read_bytes()) == (password is not None)
+    assert private.stat().st_mode & 0o777 == 0o600
+
+
+def test_instances_that_start_together_renew_once(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    write_certificate(tmp_path / "server.pem", days_left=-0.5)
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(tls.server_context, [SessionSettings(tmp_path)] * 4))
+    assert caplog.text.count("renewed") == 1
+
+
+@pytest.mark.parametrize(("days_left", "warning"), [(-0.5, "expired on"), (10, "expires on"), (100, None)])
+def test_expiry_is_logged_daily(
+    tmp_path: Path,
+    caplog: pytest.LogCaptureFixture,
+    monkeypatch: pytest.MonkeyPatch,
+    days_left: float,
+    warning: str | None,
+) -> None:
+    own = write_certificate(tmp_path / "own.pem", days_left=days_left)
+    before = own.read_bytes()
+    with ThreadPoolExecutor(1) as pool:
+        certificate = ServerCertificate(SessionSettings(tmp_path, tls_cert=own, tls_key=own), pool)
+        certificate.check_expiry()
+        monkeypatch.setattr(server_certificate, "_now", lambda: dt.datetime.now(dt.UTC) + dt.timedelta(hours=25))
+        certificate.check_expiry()
+    assert [str(warning) in message for message in caplog.messages] == ([True, True] if warning else [])
+    assert own.read_bytes() == before
+
+
+def test_a_running_server_renews_its_generated_certificate(tmp_path: Path) -> None:
+    first_expiry = expiry_of(write_certificate(tmp_path / "server.pem", days_left=2 / 86400))
+    server = FakeServer(tmp_path, sweep_s=0.05)
+    try:
+        wait_for(lambda: server.services.certificate.validity[1] > first_expiry, 30, "the renewal")
+        connect_verified(server, tmp_path / "server-cert.pem").close()
+    finally:
+        server.close()
+
+
+def test_a_reload_changes_only_new_connections(tmp_path: Path) -> None:
+    own = write_certificate(tmp_path / "own.pem", days_left=50)
+    server = FakeServer(tmp_path, tls_cert=own, tls_key=own)
+    try:
+        with connect_verified(server, own) as earlier:
+            write_certificate(own, days_left=90)
+            with pytest.raises(pymysql.OperationalError, match="CERTIFICATE_VERIFY_FAILED"):
+                connect_verified(server, own)
+            server.call(server.services.certificate.reload)
+            connect_verified(server, own).close()
+            earlier.ping(reconnect=False)
+    finally:
+        server.close()
+
+
+def test_alter_instance_reload_tls(tmp_path: Path) -> None:
+    own = write_certificate(tmp_path / "own.pem", days_left=50)
+
+    async def work(pool: ThreadPoolExecutor) -> None:
+        async with Accounts(tmp_path / "engine") as accounts:
+
+            async def shown_expiry() -> dt.datetime:
+                [(_, text)] = await accounts.answer("admin", "SHOW STATUS LIKE 'Ssl_server_not_after'")
+                return dt.datetime.fromtimestamp(ssl.cert_time_to_seconds(text), dt.UTC)
+
+            settings = SessionSettings(tmp_path, tls_cert=own, tls_key=own)
+            accounts.services.certificate = ServerCertificate(settings, pool)
+            first = expiry_of(own)
+            second = expiry_of(write_certificate(own, days_left=90))
+            assert await accounts.answer("admin", "CREATE USER ann") is None
+            assert await accounts.answer("ann", "ALTER INSTANCE RELOAD TLS") == 1227
+            assert await shown_expiry() == first
+            assert await accounts.answer("admin", "ALTER INSTANCE RELOAD TLS") is None
+            assert await shown_expiry() == second
+            own.write_text("no certificate")
+            assert await accounts.answer("admin", "ALTER INSTANCE RELOAD TLS FOR CHANNEL mysql_main") == 3888
+            assert await shown_expiry() == second
+            assert await accounts.answer("admin", "ALTER INSTANCE ROTATE INNODB MASTER KEY") == 1235
+
+    with ThreadPoolExecutor(1) as pool:
+        asyncio.run(work(pool))
