@@ -40,8 +40,8 @@ log = logging.getLogger(__name__)
 
 #: Between two looks at the room on the disk.
 _LOOK_S = 0.25
-#: Between two steps that bring copies to their machines, and after one that failed.
-_PLACE_S, _HELD_UP_S = 0.1, 1.0
+#: Between two steps that bring copies to their machines, after one that failed, and while all are in place.
+_PLACE_S, _HELD_UP_S, _PLACED_S = 0.1, 1.0, 0.5
 #: The machines have this many machine timeouts to attest a new writer.
 _ATTEST_TIMEOUTS, _MAX_ATTEST_S = 3, 15.0
 
@@ -144,7 +144,10 @@ class WriterTerm:
             await asyncio.sleep(_PLACE_S)
         self.tenure = tenure
         while True:
-            await asyncio.sleep(_PLACE_S if await asyncio.to_thread(self.placement.step) else _HELD_UP_S)
+            has_stepped = await asyncio.to_thread(self.placement.step)
+            roster = self._instance.reach.site.last_roster
+            is_placed = roster is not None and self.placement.placed == roster.moves
+            await asyncio.sleep(_HELD_UP_S if not has_stepped else _PLACED_S if is_placed else _PLACE_S)
 
     def report(self) -> dict[str, Any]:
         """What the supervisor of one of several machines needs to know."""

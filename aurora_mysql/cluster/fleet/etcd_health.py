@@ -87,12 +87,13 @@ class RebuildSchedule:
 
     def due_fault(self, view: View, health: EtcdHealth, now_s: float) -> str:
         """Return the fault for which etcd should be rebuilt now; empty if there is none."""
-        if health.summary == OK:
-            self._pause_s, self._not_before_s = self._MIN_PAUSE_S, 0.0
         faults = repairable_faults(view, health) if is_rebuild_safe(view, health) else {}
         self._since_s = {fault: self._since_s.get(fault, now_s) for fault in faults}
         due = (fault for fault, wait_s in faults.items() if now_s - self._since_s[fault] >= wait_s)
         return next(due, "") if now_s >= self._not_before_s else ""
+
+    def note_healthy(self) -> None:
+        self._since_s, self._pause_s, self._not_before_s = {}, self._MIN_PAUSE_S, 0.0
 
     def note_rebuild(self, now_s: float) -> None:
         self._since_s = {}

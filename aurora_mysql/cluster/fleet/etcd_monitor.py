@@ -22,7 +22,7 @@ from aurora_mysql.network.site import Site
 log = logging.getLogger(__name__)
 
 _LAUNCHER_MODULE = "aurora_mysql.cluster.fleet.etcd_main"
-_HEALTHY_INTERVAL_S, _UNHEALTHY_INTERVAL_S = 5.0, 1.0
+_HEALTHY_INTERVAL_S, _UNHEALTHY_INTERVAL_S = 10.0, 1.0
 #: How long a request waits for a new check before it takes the result of the last one.
 _FRESH_WAIT_S = 2.0
 #: A read involves no disk: a member that needs longer has no quorum.
@@ -93,7 +93,10 @@ class EtcdMonitor:
                 self._checking.cancel()
 
     def _seems_healthy(self) -> bool:
-        return self.health is not None and self.health.summary == OK and not self.helper.exits
+        health, reports = self.health, self._view().reports
+        if health is None or health.summary != OK or self.helper.exits:
+            return False
+        return all(name in reports and not reports[name].etcd_fault for name in health.members)
 
     async def fresh_health(self) -> EtcdHealth:
         """Check now and return the result, or the previous one if etcd is slow to answer."""

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-_TICK_S, _ROOM_EVERY_S = 0.1, 1.0
+_TICK_S, _ROOM_EVERY_S, _HEALTH_EVERY_S = 0.1, 1.0, 1.0
 #: Lag is measured around it; the times of commits, by which the past is found, are not.
 _MOST_CLOCK_OFFSET_S = 0.5
 _HELPER_MODULE = "aurora_mysql.cluster.fleet.helper_main"
@@ -83,6 +83,8 @@ class Fleet:
         self._told: set[str] = set()
         self.is_removed = False
         self._has_room = True
+        self._health: dict[str, Any] | None = None
+        self._health_due_s = 0.0
         self._looked_s = self._awake_since_s = time.monotonic()
         self.steward, self.duties = Steward(supervisor, self), Duties(supervisor, self)
         self.requests = FleetRequests(supervisor, self)
@@ -327,11 +329,13 @@ class Fleet:
     def assignment(self, routes: Routes) -> dict[str, Any]:
         """What every instance is told: who the others are, and where a writer that is elsewhere gives its redo."""
         writer, regions = None, self.regions()
+        if time.monotonic() >= self._health_due_s:
+            self._health, self._health_due_s = self._health_for_metrics(), time.monotonic() + _HEALTH_EVERY_S
         if routes.writer is not None:
             writer = dict(zip(("machine", "id", "epoch"), routes.writer, strict=True), stream_port=self.redo_port)
-        return {"writer": writer, "instances": list(regions), "regions": regions, "health": self._health()}
+        return {"writer": writer, "instances": list(regions), "regions": regions, "health": self._health}
 
-    def _health(self) -> dict[str, Any]:
+    def _health_for_metrics(self) -> dict[str, Any]:
         """Return the states that the instances export as metrics."""
         view, health = self.view(), self.etcd.health
         return {
@@ -352,6 +356,6 @@ class Fleet:
 
     def regions(self) -> dict[str, str]:
         """Of every instance of the cluster, as far as it was heard of."""
-        reports = {name: peer.last for name, peer in self.peers.items()} | {self.site.name: self.report()}
-        found = ((reports.get(machine.name), machine.region) for machine in self.site.roster.machines)
-        return {item["id"]: region for report, region in found if report is not None for item in report.instances}
+        ids = {name: [item["id"] for item in peer.last.instances] for name, peer in self.peers.items() if peer.last}
+        ids[self.site.name] = list(self._supervisor.members)
+        return {one: machine.region for machine in self.site.roster.machines for one in ids.get(machine.name, ())}

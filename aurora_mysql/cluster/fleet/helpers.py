@@ -21,6 +21,8 @@ log = logging.getLogger(__name__)
 STORAGE, GATEWAY, ETCD = HELPERS = ("machine.storage", "machine.gateway", "machine.etcd")
 #: So many looks in a row find a process stopped before it is replaced; a supervisor that was stopped, too, makes none.
 _STOPPED_LOOKS = 20
+#: A look reads the state of every thread, so a process that was running is looked at only this often.
+_RUNNING_LOOK_S = 0.5
 _END_S = 2.0
 
 
@@ -38,6 +40,7 @@ class Helper:
         self._command: list[str] = [] if found is None else found["command"]
         self._child: subprocess.Popen[bytes] | None = None
         self._backoff, self._not_before_s, self._stopped_looks = RestartBackoff(most_s=2.0), 0.0, 0
+        self._next_look_s = 0.0
         self.exits = 0
 
     @property
@@ -48,7 +51,9 @@ class Helper:
         """Have `command` running, or nothing; True when it was started just now."""
         process = self._process
         if process is not None:
-            self._stopped_looks = self._stopped_looks + 1 if process.activity().stopped else 0
+            if self._stopped_looks or time.monotonic() >= self._next_look_s:
+                self._stopped_looks = self._stopped_looks + 1 if process.activity().stopped else 0
+                self._next_look_s = time.monotonic() + _RUNNING_LOOK_S
             if process.exited.is_set() or self._stopped_looks > _STOPPED_LOOKS:
                 log.warning("%s (pid %d) has ended or stands still", self._name, process.pid)
                 self.exits += 1

@@ -51,7 +51,11 @@ class Report:
         return [item["id"] for item in self.instances if (item["role"], item["state"]) == ("reader", "available")]
 
     def to_json(self) -> dict[str, Any]:
-        return dataclasses.asdict(self)
+        """Return the fields without copying them deeply: every other machine asks ten times a second."""
+        values = {field.name: getattr(self, field.name) for field in dataclasses.fields(self)}
+        claim = {"term": self.claim.term, "machine": self.claim.machine}
+        candidates = [{"id": one.id, "lsn": one.lsn, "tier": one.tier} for one in self.candidates]
+        return {**values, "claim": claim, "candidates": candidates}
 
     @classmethod
     def from_json(cls, document: Mapping[str, Any]) -> Report:

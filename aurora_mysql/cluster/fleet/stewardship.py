@@ -13,7 +13,7 @@ from aurora_mysql.cluster.config import MAX_READERS
 from aurora_mysql.cluster.control import ControlError
 from aurora_mysql.cluster.fleet import admission, election, etcd, joining
 from aurora_mysql.cluster.fleet.election import View
-from aurora_mysql.cluster.fleet.etcd_health import RebuildSchedule, rebuilds_without_writer
+from aurora_mysql.cluster.fleet.etcd_health import OK, RebuildSchedule, rebuilds_without_writer
 from aurora_mysql.cluster.fleet.reports import Report
 from aurora_mysql.network.roster import ZONES, Roster
 
@@ -65,6 +65,8 @@ class Steward:
 
     def look(self) -> None:
         """Called all the time while the writer is here."""
+        if self._site.roster.is_settled:
+            return
         view = self._fleet.view()
         if self._is_known(view):
             following = next_roster(view, is_placed=self.is_placed(), writer=view.own)
@@ -79,6 +81,9 @@ class Steward:
         """
         health, now_s = self._fleet.etcd.health, time.monotonic()
         if health is None:
+            return
+        if health.summary == OK:
+            self._rebuilds.note_healthy()
             return
         view = self._fleet.view()
         fault = self._rebuilds.due_fault(view, health, now_s)

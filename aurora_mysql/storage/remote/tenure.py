@@ -108,24 +108,25 @@ class Tenure:
             found.setdefault(self._reach.machine_of(place), []).append((place.id, str(self._reach.where(place))))
         return found
 
-    def _ask_all(self) -> None:
+    def _ask_all(self) -> dict[str, list[tuple[int, str]]]:
+        """Start a thread for each machine that has none, and return the copies by machine."""
         with self._lock:
-            new = sorted(self._copies().keys() - self._asking)
+            copies = self._copies()
+            new = sorted(copies.keys() - self._asking)
             self._asking.update(new)
         for machine in new:
             self._runtime.spawn(partial(self._run, machine), f"tenure-{machine}")
+        return copies
 
     def _run(self, machine: str) -> None:
         link, fence = self._reach.link(machine), self._volume.fence
-        while not self._ended and (copies := self._copies().get(machine)):
+        while not self._ended and (copies := self._ask_all().get(machine)):
             asked_s = self._runtime.now_s()
             try:
                 self._told(machine, asked_s, *request_lease(link, fence, copies, self._lease_s))
             except (OSError, StorageError) as error:
                 log.debug("%s gives no lease: %s", machine, error)
             self._ending.wait(_ASK_EVERY_S)
-            if not self._ended:
-                self._ask_all()
         with self._lock:
             self._asking.discard(machine)
         if self._ended:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+import json
+from dataclasses import asdict, replace
 
 import pytest
 
@@ -18,6 +19,7 @@ from aurora_mysql.cluster.fleet.etcd_health import (
     RebuildSchedule,
     rebuilds_without_writer,
 )
+from aurora_mysql.cluster.fleet.reports import Report
 from aurora_mysql.network.roster import Roster
 from tests.unit.fleet.test_decisions import CLAIM, THREE, report
 
@@ -67,7 +69,7 @@ def test_rebuilds_that_do_not_help_become_rare() -> None:
             schedule.note_rebuild(now_s)
             times_s.append(now_s)
     assert times_s == [0, 30, 90, 210, 450]
-    assert not schedule.due_fault(view(), health(OK, OK, OK), 500)
+    schedule.note_healthy()
     assert schedule.due_fault(view(), health(FAILING, OK, OK), 501)
 
 
@@ -75,6 +77,14 @@ def test_without_a_writer_one_machine_decides_and_only_if_no_claim_is_possible()
     down = health(UNAVAILABLE, UNAVAILABLE, FAILING, error="no leader")
     assert [own for own in "bc" if rebuilds_without_writer(view("bc", own=own), down)] == ["b"]
     assert not rebuilds_without_writer(view(), health(OK, OK, FAILING))
+
+
+def test_a_report_carries_the_fault_and_one_of_an_earlier_release_has_none() -> None:
+    sent = report("a", etcd_fault=FAILING)
+    document = json.loads(json.dumps(sent.to_json()))
+    assert document == json.loads(json.dumps(asdict(sent))) and Report.from_json(document) == sent
+    del document["etcd_fault"]
+    assert Report.from_json(document) == report("a")
 
 
 def test_a_rebuild_changes_the_name_of_etcd_and_no_zone() -> None:
