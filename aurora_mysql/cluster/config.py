@@ -12,7 +12,7 @@ from typing import Any
 
 from aurora_mysql.cluster.config_text import amount, expanded, read_document
 from aurora_mysql.cluster.etcd_urls import parse_etcd_urls
-from aurora_mysql.cluster.machine import memory_bytes, row_store_share_bytes
+from aurora_mysql.cluster.machine import duckdb_share_bytes, memory_bytes, row_store_share_bytes
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.roster import PORTS
 from aurora_mysql.storage.medium import ChunkMedium
@@ -306,9 +306,11 @@ def load_config(path: Path | None, overrides: Mapping[str, Any] | None = None) -
         raise ConfigError("[encryption] enabled is false, but a key is named: take one of the two away")
     config = ClusterConfig(**values, said=said)
     check(config)
+    instances = len(config.instances) or config.readers + 1
     if "row_store_bytes" not in values:
-        share_bytes = row_store_share_bytes(memory_bytes(), len(config.instances) or config.readers + 1)
-        config = dataclasses.replace(config, row_store_bytes=share_bytes)
+        config = dataclasses.replace(config, row_store_bytes=row_store_share_bytes(memory_bytes(), instances))
+    if "memory_limit_bytes" not in values:
+        config = dataclasses.replace(config, memory_limit_bytes=duckdb_share_bytes(memory_bytes(), instances))
     return config
 
 
