@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from aurora_mysql import own_process
+from aurora_mysql.addresses import format_endpoint
 from aurora_mysql.cluster.cluster_key import keyrings_of, make_key, unlock_cluster
 from aurora_mysql.cluster.config import ClusterConfig
 from aurora_mysql.cluster.control import ControlError
@@ -108,10 +109,10 @@ async def start(
     ready = asyncio.create_task(supervisor.ready.wait())
     await asyncio.wait((running, ready), return_when=asyncio.FIRST_COMPLETED)
     if ready.done() and not stop.is_set():
-        say(f"cluster endpoint: {config.host}:{state.port}")
-        say(f"reader endpoint: {config.reader_host}:{state.reader_port}")
+        say(f"cluster endpoint: {format_endpoint(config.host, state.port)}")
+        say(f"reader endpoint: {format_endpoint(config.reader_host, state.reader_port)}")
         for spec in state.members:
-            say(f"instance {spec.id}: {spec.host}:{spec.port}")
+            say(f"instance {spec.id}: {format_endpoint(spec.host, spec.port)}")
         if founds and supervisor.fleet is not None:
             await _invite(supervisor.fleet, say)
         say("ready")
@@ -258,7 +259,7 @@ def _check_ports(config: ClusterConfig, directory: DataDir, state: ClusterState)
     for spec in state.members:
         other = used.setdefault((spec.host, spec.port), spec.id)
         if other != spec.id:
-            address = f"{spec.host}:{spec.port}"
+            address = format_endpoint(spec.host, spec.port)
             raise ConfigError(f"{other} and {spec.id} are both {address}: give each its own in an [[instance]] table")
     alive = [spec for spec in state.members if directory.announced(spec.id) is not None]
     if not alive and directory.announced(GATEWAY) is None:

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import Any
 
+from aurora_mysql.addresses import format_endpoint
 from aurora_mysql.cluster.config import ClusterConfig
 from aurora_mysql.cluster.control import ControlClient, ControlError
 from aurora_mysql.cluster.data_dir import ClusterState, DataDir
@@ -18,10 +19,10 @@ def endpoints_of(config: ClusterConfig, state: ClusterState, metrics_ports: Mapp
     that is silent or starts, the port that it was given stands: monitoring has to miss it."""
     ports = {spec.id: metrics_ports.get(spec.id, spec.metrics_port) for spec in state.members}
     return {
-        "cluster": f"{config.host}:{state.port}",
-        "reader": f"{config.reader_host}:{state.reader_port}",
-        "instances": {spec.id: f"{spec.host}:{spec.port}" for spec in state.members},
-        "metrics": {name: f"{config.metrics_host}:{port}" for name, port in ports.items() if port},
+        "cluster": format_endpoint(config.host, state.port),
+        "reader": format_endpoint(config.reader_host, state.reader_port),
+        "instances": {spec.id: format_endpoint(spec.host, spec.port) for spec in state.members},
+        "metrics": {name: format_endpoint(config.metrics_host, port) for name, port in ports.items() if port},
     }
 
 

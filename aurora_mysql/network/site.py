@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from aurora_mysql import path_checks
+from aurora_mysql.addresses import unmapped_host
 from aurora_mysql.durable_files import write_durably
 from aurora_mysql.errors import ConfigError, VolumeFormatError
 from aurora_mysql.network.pinned_certificates import PinnedCertificates
@@ -139,4 +140,4 @@ def tune(connection: Any, idle_s: int = 5) -> None:
 def is_from_here(transport: asyncio.BaseTransport) -> bool:
     """Whether both ends of a connection are this machine."""
     peer, own = (transport.get_extra_info(name) for name in ("peername", "sockname"))
-    return bool(peer and own) and (peer[0] == own[0] or ipaddress.ip_address(peer[0]).is_loopback)
+    return bool(peer and own) and (peer[0] == own[0] or ipaddress.ip_address(unmapped_host(peer[0])).is_loopback)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import aurora_mysql
 from aurora_mysql import own_process, path_checks
+from aurora_mysql.addresses import format_endpoint
 from aurora_mysql.cluster.control import ControlClient, ControlError, UnansweredError
 from aurora_mysql.cluster.fleet import election, etcd
 from aurora_mysql.cluster.fleet.agreement import Agreement, NoAgreementError
@@ -186,7 +187,7 @@ class Fleet:
             supervisor.epoch,
             writer.id if writer is not None and writer.epoch == supervisor.epoch else "",
             tuple(m.candidate() for m in members if m.available and m.listens and not m.is_writer),
-            tuple({**m.status(), "endpoint": f"{m.spec.host}:{m.spec.port}"} for m in members),
+            tuple({**m.status(), "endpoint": format_endpoint(m.spec.host, m.spec.port)} for m in members),
             () if writer is None else tuple(writer.beat.get("places", ())),
             -1 if writer is None else writer.beat.get("placed", -1),
             aurora_mysql.__version__,
