@@ -82,6 +82,8 @@ class InstanceMetrics:
         if services is not None:
             found += measurements.of_sessions(services.processes, services.status, services.variables.max_connections)
             found += measurements.of_statements(services.status, services.times)
+            if services.certificate is not None and services.certificate.validity is not None:
+                found += measurements.of_certificate(services.certificate.validity[1].timestamp())
         if engine is not None:
             found += measurements.of_engine(engine)
             if not engine.is_writer:

@@ -66,6 +66,11 @@ def of_sessions(processes: ProcessList, status: Mapping[str, int], max_connectio
     )
 
 
+def of_certificate(expiry_s: float) -> Sequence[Family]:
+    """Return the metrics of the certificate that clients see. `expiry_s` is a Unix time."""
+    return (gauge("tls_certificate_expiry_timestamp_seconds", expiry_s, "When the certificate for clients expires."),)
+
+
 def of_statements(status: Mapping[str, int], times: StatementTimes) -> Sequence[Family]:
     """Statements by what they do."""
     counts = Counter({kind: 0 for kind in KINDS})
