@@ -1,7 +1,8 @@
 """Collation keys: the byte-comparable form under which two strings are equal in a MySQL collation.
 
 Row identity, unique checks, lock names and the hidden DuckDB key columns all use these keys, so they must
-never change for data on disk (a change is a format change: :data:`KEYS_VERSION`).
+never change for data on disk (a change is a format change: :data:`KEYS_VERSION`). They follow Unicode 14.0,
+whichever version the interpreter has (:mod:`aurora_mysql.catalog.unicode14`).
 
 What a character counts as is said once, by :func:`letters`; the keys that texts are sorted by
 (:mod:`aurora_mysql.catalog.sort_keys`) are made of the same, so that equal texts also sort as equal.
@@ -12,6 +13,8 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Callable
 from functools import lru_cache
+
+from aurora_mysql.catalog import unicode14
 
 #: Collations whose comparison ignores trailing spaces (all but the 0900 family and binary).
 NO_PAD_PREFIX = "utf8mb4_0900"
@@ -55,6 +58,8 @@ def _unicode(others: dict[str, str], own: frozenset[str], *, astral: bool) -> Ca
     def count_as(character: str) -> str:
         if ord(character) > 0xFFFF and not astral:
             return _ASTRAL
+        if not unicode14.is_assigned(character):
+            return character
         if character.lower() in own:
             return character.lower()
         parts = unicodedata.normalize("NFKD", character).casefold()
@@ -77,6 +82,8 @@ def _general(character: str) -> str:
     """Letters of general_ci: one for each character, without its accents."""
     if ord(character) > 0xFFFF:
         return _ASTRAL
+    if not unicode14.is_assigned(character):
+        return character
     if character in _GENERAL_LETTERS:
         return _GENERAL_LETTERS[character]
     # Beyond the alphabets of Europe nothing is taken apart.
@@ -98,6 +105,8 @@ def _swedish(character: str) -> str:
 def _with_accents(character: str) -> str:
     if character in "ßẞ":
         return "ß"
+    if not unicode14.is_assigned(character):
+        return character
     return unicodedata.normalize("NFC", unicodedata.normalize("NFKD", character).casefold()).translate(_KANA)
 
 
@@ -193,5 +202,5 @@ def collation_key(text: str, collation: str | None) -> str:
         return text
     assert collation is not None
     if collation.endswith("_cs"):
-        return unicodedata.normalize("NFKC", text)
+        return unicode14.normalize("NFKC", text)
     return _folded_short(text, collation) if len(text) <= _SHORT else _folded(text, collation)

@@ -14,6 +14,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from aurora_mysql.catalog import unicode14
 from aurora_mysql.catalog.collation import Letters, letters, minds_accents, pads_space
 
 #: ASCII as the Unicode collation algorithm (DUCET) has it: white space, punctuation, symbols, then digits, letters.
@@ -46,7 +47,7 @@ def _by_code(letters: Letters) -> Callable[[str], str]:
     """One weight for each character: that of the capital."""
 
     def weigh(character: str) -> str:
-        upper = letters[ord(character)].upper()
+        upper = unicode14.upper(letters[ord(character)])
         return upper if len(upper) == 1 else letters[ord(character)]
 
     return weigh
@@ -94,12 +95,20 @@ def _sensitive(case: bool) -> Callable[[Any], Any]:
 
     def key(text: str) -> str:
         accented = f"{text.translate(weights)}\0{text.translate(_ACCENTS)}"
-        return f"{accented}\0{unicodedata.normalize('NFD', text).swapcase()}" if case else accented
+        return f"{accented}\0{unicode14.map_assigned(_swap_case, text)}" if case else accented
 
     def keys(texts: Any) -> Any:
         return _binary([None if text is None else key(text) for text in _flat(texts).to_pylist()])
 
     return keys
+
+
+def _swap_case(text: str) -> str:
+    decomposed = unicodedata.normalize("NFD", text)
+    swapped = decomposed.swapcase()
+    if text.isascii() or all(map(unicode14.is_assigned, set(swapped))):
+        return swapped
+    return "".join(unicode14.upper(letter) if letter.islower() else letter.lower() for letter in decomposed)
 
 
 def _flat(texts: Any) -> Any:
