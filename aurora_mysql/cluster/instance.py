@@ -20,6 +20,7 @@ from aurora_mysql.cluster.control import ControlError, ControlServer
 from aurora_mysql.cluster.data_dir import DataDir
 from aurora_mysql.cluster.endpoint_listeners import EndpointListeners
 from aurora_mysql.cluster.fleet.neighbourhood import Neighbourhood
+from aurora_mysql.cluster.full_disk import FullDiskRelief
 from aurora_mysql.cluster.garbage import GarbageCollector
 from aurora_mysql.cluster.handed_reads import HandedReads, ReadServer
 from aurora_mysql.cluster.heartbeat import HeartbeatSender
@@ -99,6 +100,7 @@ class Instance:
         self.lag = LagMeter()
         self.garbage = GarbageCollector()
         self.term: WriterTerm | None = None
+        self.full_disk: FullDiskRelief | None = None
         self.disk_faults = FaultBoard()
         self.receiver: Receiver | None = None
         self.cipher = redo_cipher(root, self.state.cluster_id)
@@ -396,6 +398,9 @@ class Instance:
         if self._engine is not None:
             self._engine.become_reader()
             self._engine.on_durable = None
+        relief, self.full_disk = self.full_disk, None
+        if relief is not None:
+            relief.stop()
         term, self.term = self.term, None
         if term is not None:
             await term.end()
@@ -415,7 +420,7 @@ class Instance:
             "epoch": volume.epoch if volume is not None else 0,
             "stream_port": 0 if self.term is None else self.term.stream_port,
             "metrics_port": self._metrics.port,
-            "checkpoint_wanted": volume is not None and volume.wants_checkpoint,
+            "checkpoint_wanted": any(part is not None and part.wants_checkpoint for part in (volume, self.full_disk)),
             "hydrating": engine is not None and not engine.duck.is_whole,
             # The gateway passes clients on as soon as it learns this port.
             **(self.neighbourhood.report() if self.accepts_clients else {}),
@@ -507,6 +512,7 @@ class Instance:
                 log.error("the volume is open, but this instance can't listen for clients: %s", error)
                 self._leave(_EXIT_FAILED)
             self._status = "available"
+            self.full_disk = FullDiskRelief(self, self.term)
             if self._scheduler is not None:
                 self._scheduler.start()
             log.info("writer of epoch %d from LSN %d", self.term.volume.epoch, engine.visible_lsn)

@@ -107,7 +107,10 @@ class InstanceView:
         volume = self._instance.volume
         scrubber = self._instance.chunk_scrubber
         chunks = ChunkScrubStatus() if scrubber is None else scrubber.status()
-        return None if volume is None else volume_document(volume.status(patience_s), chunks)
+        if volume is None:
+            return None
+        relief = self._instance.full_disk
+        return {**volume_document(volume.status(patience_s), chunks), "disk": relief.document() if relief else {}}
 
     def crash(self) -> None:
         log.error("ALTER SYSTEM CRASH: this instance ends now")

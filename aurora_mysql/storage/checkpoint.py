@@ -101,6 +101,23 @@ class CheckpointStore:
                 self._collect_chunks(check)
         return checkpoint
 
+    def drop_older_half(self) -> int:
+        """Drop the older half of the checkpoints that only the retention window needs; return how many went.
+
+        Snapshots, pinned states and the newest two checkpoints that were proved whole keep their chunks.
+        """
+        with self._alone() as check:
+            known = self._manifests.listed(CHECKPOINTS, self.cluster_id, certain=True).values()
+            needed = sorted(checkpoint.lsn for checkpoint in known if checkpoint.proved)[-NEWEST_KEPT:]
+            if len(needed) < NEWEST_KEPT:
+                return 0
+            older = sorted(checkpoint.lsn for checkpoint in known if checkpoint.lsn < needed[0])
+            dropped = {f"{CHECKPOINTS}/{lsn:020d}.json" for lsn in older[: (len(older) + 1) // 2]}
+            if dropped:
+                self._manifests.drop(CHECKPOINTS, lambda where: where in dropped)
+                self._collect_chunks(check)
+        return len(dropped)
+
     def all(self) -> list[Checkpoint]:
         """Every readable checkpoint of this cluster, newest first."""
         return sorted(self._manifests.listed(CHECKPOINTS, self.cluster_id).values(), key=lambda c: c.lsn, reverse=True)
