@@ -36,6 +36,8 @@ class GarbageCollector:
     def __init__(self) -> None:
         self._began_s = 0.0
         self._begun = False
+        #: Since the last full collection. `gc.get_count` can't tell: it stays 0 with an incremental collector.
+        self._young_collections = 0
         #: How many were alive at the last look at all of them, and about how many were passed over since.
         self._alive = self._passed_over = 0
         #: The interpreter's blocks of memory when they were counted last, and since when there are many more.
@@ -52,11 +54,12 @@ class GarbageCollector:
 
     def turn(self) -> None:
         """To be called some times a second: looks at all objects when it is time."""
-        looks = gc.get_count()[2]
+        looks = self._young_collections // (_COLLECT_AFTER[1] + 1)
         if not self._begun or looks < _YOUNG_LOOKS:
             return
         began_s = time.thread_time()
         gc.collect()
+        self._young_collections = 0
         if time.thread_time() - began_s <= _LONG_S:
             return
         self._passed_over += looks * _COLLECT_AFTER[0] * _COLLECT_AFTER[1]
@@ -90,4 +93,5 @@ class GarbageCollector:
         if phase == "start":
             self._began_s = now_s
         else:
+            self._young_collections += 1
             self.longest_s = max(self.longest_s, now_s - self._began_s)

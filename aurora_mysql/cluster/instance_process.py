@@ -11,6 +11,7 @@ import time
 from aurora_mysql.cluster.data_dir import DataDir
 from aurora_mysql.cluster.failover import Activity
 from aurora_mysql.cluster.fork_server import ForkServer
+from aurora_mysql.cluster.pidfd import open_pidfd, send_signal
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError
 
@@ -29,7 +30,7 @@ class InstanceProcess:
         self._forks = forks
         self._pidfd: int | None = None
         try:
-            self._pidfd = os.pidfd_open(pid)
+            self._pidfd = open_pidfd(pid)
         except ProcessLookupError:
             if forks is None:
                 raise
@@ -67,7 +68,7 @@ class InstanceProcess:
         """Signal exactly this process (never a later one with its pid)."""
         if self._pidfd is not None:
             with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(self._pidfd, number)
+                send_signal(self._pidfd, number)
 
     def activity(self) -> Activity:
         """What it does now, by proc(5). Of a process that has ended: nothing."""

@@ -14,6 +14,7 @@ import logging
 import math
 import time
 from collections.abc import AsyncIterator, Coroutine
+from functools import partial
 from typing import IO, TYPE_CHECKING, Any
 
 from aurora_mysql.cluster.checkpoint_schedule import CheckpointSchedule
@@ -26,6 +27,7 @@ from aurora_mysql.cluster.heartbeat import HeartbeatReceiver
 from aurora_mysql.cluster.instance_process import TELL_FRAMES, InstanceProcess
 from aurora_mysql.cluster.key_guard import KeyGuard
 from aurora_mysql.cluster.member import Member
+from aurora_mysql.cluster.orphans import reap_orphans
 from aurora_mysql.cluster.requests import Requests
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError
@@ -83,17 +85,23 @@ class Supervisor:
         #: None on one machine alone.
         self.fleet: Fleet | None = None
         self._tasks: set[asyncio.Task[Any]] = set()
+        self._failure = ""
 
     # -- life ---------------------------------------------------------------------------------------------------
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Serve until `stop` is set, then stop every instance in order."""
+        """Serve until `stop` is set, then stop every instance in order.
+
+        Raises:
+            ControlError: an instance can't be watched any more. Running instances stay, for the next supervisor.
+        """
         lock: IO[str] = self.directory.lock_supervisor()
         token = self.directory.token()
         transport, self._heartbeat_port = await HeartbeatReceiver.listen(token, self._heard)
         control = ControlServer(self._requests.handle, token)
         try:
             write_private(self.directory.run / "config.json", json.dumps(self.config.to_json()))
+            self._tasks.add(asyncio.create_task(reap_orphans(), name="reap-orphans"))
             self.start_instances()
             if Site(self.directory.root).exists:
                 self.join_fleet()
@@ -110,6 +118,9 @@ class Supervisor:
                 await asyncio.wait((changed, stopped), timeout=TICK_S, return_when=asyncio.FIRST_COMPLETED)
                 changed.cancel()
                 self._changed.clear()
+                if self._failure:
+                    stopped.cancel()
+                    raise ControlError(self._failure)
                 if self.begins_anew:
                     return
             stopped.cancel()
@@ -175,7 +186,15 @@ class Supervisor:
         )
         self.members[spec.id] = member
         member.watcher = asyncio.create_task(self._watch(member), name=f"watch-{spec.id}")
+        member.watcher.add_done_callback(partial(self._end_if_watch_failed, spec.id))
         return member
+
+    def _end_if_watch_failed(self, instance_id: str, task: asyncio.Task[None]) -> None:
+        """End the supervisor if a watcher has raised: it would never restart or replace that instance again."""
+        if not task.cancelled() and (error := task.exception()) is not None:
+            self._failure = f"the supervisor ends, because it can't watch {instance_id}: {error!r}"
+            log.error("%s", self._failure, exc_info=error)
+            self._changed.set()
 
     async def _watch(self, member: Member) -> None:
         """Keep one instance running."""

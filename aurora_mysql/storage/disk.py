@@ -40,6 +40,8 @@ _BLOCK_BYTES = 4096
 _DIRECT_BYTES = 256 << 10
 #: More is written in pieces, then synced: one call may take only a part.
 _ONE_CALL_BYTES = 1 << 20
+#: Linux's values; some builds of Python lack the names in `os`.
+_SEEK_DATA, _SEEK_HOLE = 3, 4
 
 
 class Watch(Protocol):
@@ -146,6 +148,8 @@ class LocalFile:
         return os.pwrite(self._fd, data, at)
 
     def write_synced(self, pieces: Sequence[bytes], at: int) -> int:
+        if not hasattr(os, "RWF_DSYNC"):
+            return 0  # this build of Python lacks pwritev2, so the caller writes and then syncs
         try:
             return os.pwritev(self._fd, pieces, at, os.RWF_DSYNC)
         except OSError as error:
@@ -185,8 +189,8 @@ class LocalFile:
 
     def written(self, start: int) -> tuple[int, int] | None:
         try:
-            begin = os.lseek(self._fd, start, os.SEEK_DATA)
-            return begin, os.lseek(self._fd, begin, os.SEEK_HOLE)
+            begin = os.lseek(self._fd, start, _SEEK_DATA)
+            return begin, os.lseek(self._fd, begin, _SEEK_HOLE)
         except OSError as error:
             if error.errno == errno.EINVAL:  # a file system that can't tell
                 return (start, self.size()) if start < self.size() else None

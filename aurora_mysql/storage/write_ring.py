@@ -5,8 +5,8 @@ interpreter from thread to thread. Here the loop hands six direct writes to the 
 when they are durable. It never blocks: what the kernel can't begin at once goes to workers of its own.
 
 Where io_uring is not to be had (an old kernel, a container that forbids it) there is no ring, and threads write.
-See io_uring(7), io_uring_setup(2), io_uring_enter(2). Only the loop's thread touches the ring, and the kernel only
-within that thread's calls, so the shared memory needs no barriers.
+See io_uring(7), io_uring_setup(2), io_uring_enter(2). Only the loop's thread touches the ring. The kernel reads
+submissions within that thread's calls, but may post completions from any processor, so reading them needs barriers.
 
 What gains nothing, or costs commits, by measurements with one client and with many: to wait for the disks without
 giving up the processor (readers want it); to write the two copies that no commit waits for later than the others, or
@@ -27,6 +27,8 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from threading import get_ident
 from typing import Protocol
+
+from aurora_mysql.storage.memory_barrier import load_barrier
 
 log = logging.getLogger(__name__)
 
@@ -78,7 +80,8 @@ class WriteRing:
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        """Raises OSError where the kernel has no io_uring for us."""
+        """Raises OSError where the kernel has no io_uring for us, or there is no memory barrier."""
+        self._barrier = load_barrier()
         self._loop, self._thread = loop, get_ident()
         # PyDLL keeps the interpreter lock: these calls take microseconds, and to get the lock back takes longer.
         self._call = ctypes.PyDLL(None, use_errno=True).syscall
@@ -210,10 +213,14 @@ class WriteRing:
 
     def _reap(self) -> None:
         """Tell what has ended."""
-        words = self._words
+        words, barrier = self._words, self._barrier
         while not self._closed and self._head != words[self._cq_tail]:
+            if barrier is not None:
+                barrier()  # read the entry only after the tail
             entry = self._cqes + (self._head & self._cq_mask) * (_CQE_BYTES // 4)
             operation, result = self._with_kernel.pop(words[entry]), words[entry + 2]
+            if barrier is not None:
+                barrier()  # and before the head lets the kernel reuse it
             words[self._cq_head] = self._head = self._head + 1 & 0xFFFFFFFF
             if operation.ended(result) and not self._closed and self._head != words[self._cq_tail]:
                 self._loop.call_soon(self._reap)

@@ -31,7 +31,7 @@ pymysql.connections.Connection._create_ssl_ctx = lambda own, wish: _tls_context(
 
 class Cluster:
     """`start()` returns when the cluster is ready. Every process is ended by :meth:`close`. `limits` are those of
-    its processes (RLIMIT_...), `code` is the checkout that they run."""
+    its processes (RLIMIT_...), `code` is the checkout that they run, and `python` the interpreter."""
 
     def __init__(
         self,
@@ -41,8 +41,9 @@ class Cluster:
         config: str = "",
         limits: Mapping[int, int] | None = None,
         code: Path = ROOT,
+        python: str = sys.executable,
     ) -> None:
-        self._code = code
+        self._code, self._python = code, python
         self.data_dir = directory / "data"
         self._config = directory / "cluster.toml"
         directory.mkdir(parents=True, exist_ok=True)
@@ -58,7 +59,7 @@ class Cluster:
         """Start the supervisor; seconds until ``ready``."""
         began_s = time.monotonic()
         self._lines, self._ready = [], threading.Event()
-        command = [sys.executable, "-P", "-m", "aurora_mysql.cluster.cli", "start", "--config", str(self._config)]
+        command = [self._python, "-P", "-m", "aurora_mysql.cluster.cli", "start", "--config", str(self._config)]
         command += ["--data-dir", str(self.data_dir), "--port", "0", "--reader-port", "0"]
         command += ["--readers", str(self._readers)]
         environment = {**os.environ, "AURORA_MYSQL_ADMIN_PASSWORD": PASSWORD, "PYTHONPATH": str(self._code)}
@@ -111,7 +112,7 @@ class Cluster:
             connection.close()
 
     def cli(self, *arguments: str, timeout_s: float = 120.0) -> subprocess.CompletedProcess[str]:
-        command = [sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments, "--data-dir", str(self.data_dir)]
+        command = [self._python, "-m", "aurora_mysql.cluster.cli", *arguments, "--data-dir", str(self.data_dir)]
         environment = {**os.environ, "PYTHONPATH": str(self._code)}
         return subprocess.run(
             command, capture_output=True, text=True, env=environment, timeout=timeout_s, cwd=self.data_dir

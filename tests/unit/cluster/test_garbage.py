@@ -9,6 +9,8 @@ import pytest
 
 from aurora_mysql.cluster import garbage
 
+YOUNG_COLLECTIONS_A_SECOND = 2200
+
 
 @pytest.fixture
 def world(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
@@ -19,11 +21,11 @@ def world(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
         found.now_s += 1
 
     found.gc.collect = collect
-    found.gc.get_count.return_value = (0, 0, 1000)
+    found.gc.get_count.return_value = (0, 0, 0)  # as with the incremental collector of Python 3.14.4
     found.gc.get_freeze_count.side_effect = lambda: found.objects
     monkeypatch.setattr(garbage, "gc", found.gc)
     monkeypatch.setattr(garbage, "sys", SimpleNamespace(getallocatedblocks=lambda: found.objects))
-    clock = SimpleNamespace(monotonic=lambda: found.now_s, thread_time=lambda: found.now_s)
+    clock = SimpleNamespace(monotonic=lambda: found.now_s, thread_time=lambda: found.now_s, perf_counter=lambda: 0.0)
     monkeypatch.setattr(garbage, "time", clock)
     found.collector = garbage.GarbageCollector()
     found.collector.begin()
@@ -34,6 +36,8 @@ def world(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
 def turn(world: SimpleNamespace, objects: int, seconds: int) -> None:
     world.objects = objects
     for _ in range(seconds):
+        for _ in range(YOUNG_COLLECTIONS_A_SECOND):
+            world.gc.callbacks[0]("stop", {})
         world.collector.turn()
 
 
@@ -48,3 +52,13 @@ def test_large_statements_make_nobody_count(world: SimpleNamespace) -> None:
 def test_what_stays_is_looked_at_once_more(world: SimpleNamespace) -> None:
     turn(world, 9_000_000, 300)
     assert world.gc.unfreeze.call_count == 1
+
+
+@pytest.mark.parametrize(("young_collections", "is_due"), [(10, False), (44, True), (500, True)])
+def test_a_full_collection_follows_the_young_ones(world: SimpleNamespace, young_collections: int, is_due: bool) -> None:
+    began_s = world.now_s
+    for _ in range(young_collections):
+        world.gc.callbacks[0]("stop", {})
+    world.collector.turn()
+    world.collector.turn()
+    assert world.now_s - began_s == is_due
