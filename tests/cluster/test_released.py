@@ -1,7 +1,8 @@
 """What users stored with a released state opens, whole.
 
-`released/<commit>/` has two data directories that this commit made, the key of the encrypted one (good for nothing
-else), and beside each what clients saw in it.
+`released/<commit>/` has data directories that this commit made, the key of the encrypted one (good for nothing else),
+and beside each what clients saw in it. In that of c48d5da the second instance has no file, so it replays all redo,
+which converts columns to and from DECIMALs of more than 38 digits and rebuilds collation keys.
 """
 
 from __future__ import annotations
@@ -76,9 +77,11 @@ def test_released_data_opens(tmp_path: Path, archive: Path) -> None:
         files.extractall(tmp_path)
     name = archive.name.partition(".")[0]
     seen = json.loads(archive.with_name(f"{name}.json").read_text())
-    key = Path(shutil.copy(archive.parent / "local.key", tmp_path))
-    key.chmod(0o600)
-    config = f'[encryption]\nenabled = true\nkey = "local:{key}"\n' if name == "sealed" else ""
+    key, config = tmp_path / "local.key", ""
+    if name == "sealed":
+        shutil.copy(archive.parent / "local.key", key)
+        key.chmod(0o600)
+        config = f'[encryption]\nenabled = true\nkey = "local:{key}"\n'
     cluster = Cluster(tmp_path / name, readers=1, config=config)
     restored = Cluster(tmp_path / "restored", readers=0, config=config)
     try:
