@@ -19,6 +19,7 @@ from aurora_mysql.sql.query.expression import Ex, cast_to, double, integer
 from aurora_mysql.sql.query.function_table import function, node, raw
 from aurora_mysql.sql.query.scope import Scope
 from aurora_mysql.sql.query.short_circuit import tables_of
+from aurora_mysql.sql.query.sources import string_double
 from aurora_mysql.sql.query.stored_functions import session_row_call
 
 
@@ -123,6 +124,8 @@ def _sleep(tr: Any, a: list[Ex]) -> Ex:
     seconds = tr.constant(a[0])
     if not a[0].is_literal or isinstance(seconds, bytes):
         raise unsupported("SLEEP of an expression")
+    if isinstance(seconds, str):
+        seconds = string_double(seconds)
     if seconds is None or float(seconds) < 0:
         raise mysql_error(1210, "sleep")
     tr.b.sleeps.append(float(seconds))
