@@ -1,4 +1,4 @@
-"""The golden cases answer as recorded on every way that they can go; random statements and histories answer alike."""
+"""The golden cases answer as recorded on every way that they can go; random queries answer alike."""
 
 from __future__ import annotations
 
@@ -13,13 +13,10 @@ from tests.rig.case_file import Statement
 from tests.rig.differences import unexplained
 from tests.rig.observation import Observation
 from tests.rig.ways.comparison import (
-    KINDS,
-    differing_history,
     differing_statements,
     differing_values,
     differing_views,
     folded,
-    history_of,
     unlike,
 )
 from tests.rig.ways.effects import is_constant
@@ -82,12 +79,6 @@ def test_views_as_they_are_dumped(ways: dict[str, Way]) -> None:
     for sql in ("CREATE VIEW listed AS SELECT GROUP_CONCAT(id) FROM t", "SHOW CREATE VIEW listed"):
         shown = ways["text"].run(sql)
     assert "separator ',')" in shown.rows[0][1]
-
-
-@pytest.mark.parametrize("kind", KINDS)
-def test_random_histories(cluster: Cluster, ways: dict[str, Way], kind: str) -> None:
-    assert not list(differing_history(cluster, ways, history_of(1, 30, kind)))
-    assert all(way.taken for way in ways.values())
 
 
 def test_a_difference_is_noticed() -> None:

@@ -1,32 +1,19 @@
-"""Random statements and histories through every way, each way beside the first: no other server is needed."""
+"""Send random queries along every execution path and compare each path with the first. No other server is needed."""
 
 from __future__ import annotations
 
-import random
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from aurora_mysql.cluster.data_dir import DataDir
-from aurora_mysql.cluster.table_comparison import verified
 from tests.rig.differences import Difference, differences
 from tests.rig.generator import Generator
-from tests.rig.histories import History
 from tests.rig.observation import Observation
-from tests.rig.partition_histories import PartitionHistory
-from tests.rig.program_histories import ProgramHistory
-from tests.rig.view_histories import ViewHistory
 from tests.rig.ways.sessions import Way
-from tests.support.cluster import PASSWORD, Cluster
 
-KINDS = {"tables": History, "views": ViewHistory, "programs": ProgramHistory, "partitions": PartitionHistory}
 _INTERNAL = (1105, 1815)
 #: Which of texts that a collation has for equal stands for them all is open.
 _CHOOSES = re.compile(r"\b(MIN|MAX|DISTINCT|GROUP BY|UNION(?! ALL))\b")
-#: How often a history says an earlier change again, which then is a known text.
-_AGAIN = 0.25
-#: Its tables are read after so many statements.
-_READ_EVERY = 10
 
 
 def unlike(found: Observation, first: Observation, sql: str) -> list[Difference]:
@@ -66,43 +53,6 @@ def differing_statements(ways: Mapping[str, Way], seed: int, count: int, *, focu
             if found := unlike(answer, expected, sql):
                 yield f"seed {seed}, {name}: {sql}\n    {found[0].short()}"
                 break
-
-
-def history_of(seed: int, length: int, kind: str = "") -> list[str]:
-    """Its statements, with reads of all that there is between them and at the end."""
-    history, dice = KINDS[kind or list(KINDS)[seed % len(KINDS)]](seed), random.Random(seed)
-    steps: list[str] = []
-    changes: list[str] = []
-    for number, sql in enumerate(history.statements(length), 1):
-        steps.append(sql)
-        if re.match("INSERT|REPLACE|UPDATE|DELETE", sql):
-            changes += [sql, sql]
-        if changes and dice.random() < _AGAIN:
-            steps += [dice.choice(changes[-6:])] * 2
-        if changes and not number % _READ_EVERY:
-            steps += history.reads()
-    return [*steps, *history.reads()]
-
-
-def differing_history(
-    cluster: Cluster, ways: Mapping[str, Way], steps: Sequence[str], *, verify_each: bool = True
-) -> Iterator[str]:
-    """For each way, the first of `steps` that differs; and what `aurora-mysql verify` finds at its end, or at the
-    end of the last way only."""
-    expected: list[Observation] = []
-    for name, way in ways.items():
-        way.prepare("ways")
-        answers = [way.run(sql) for sql in steps]
-        way.renew()
-        expected = expected or answers
-        for number, (sql, answer, first) in enumerate(zip(steps, answers, expected, strict=True)):
-            if found := unlike(answer, first, sql):
-                yield f"{name}, statement {number}: {sql}\n    {found[0].short()}"
-                break
-        if not verify_each and name != list(ways)[-1]:
-            continue
-        for table, findings in verified(DataDir(cluster.data_dir), "admin", PASSWORD, ["ways"]):
-            yield from (f"{name}, {table}: {finding}" for finding in findings)
 
 
 #: Ways of an expression into the column `o` of rows 3 and 8: with all rows, by key, of an upsert, beside another table.

@@ -1,0 +1,1 @@
+"""The stateful differential tester. `scripts/stateful` is its command line."""

@@ -1,0 +1,87 @@
+"""Recognise the known differences from MySQL that the generator can reach.
+
+The names are those of tests/golden/known_differences.toml, which describes them. A rule must be as narrow as its
+cause: no rule may accept a violated invariant, and none may accept different rows without naming why they differ.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import NamedTuple
+
+from tests.stateful.difference import Aspect, Difference
+
+_DEADLOCK = 1213
+#: Errors about the values of a row. One statement may deserve several of them.
+_ROW_ERRORS = {1048, 1062, 1264, 1265, 1292, 1364, 1366, 1369, 1406, 1451, 1452, 1526, 1690, 1748, 3819}
+#: Errors about the form of a write through a view.
+_VIEW_ERRORS = {1221, 1288, 1348, 1393, 1394, 1395, 1423, 1443, 1471}
+
+Rule = Callable[[Difference], object]
+
+
+class Known(NamedTuple):
+    name: str
+    matches: Rule
+    #: True if the servers have different states afterwards, so that the script can't continue.
+    diverges: bool = True
+
+
+def _is(aspect: Aspect, pattern: str = "") -> Rule:
+    """Match a difference in `aspect` whose statement contains `pattern`."""
+    return lambda d: d.aspect is aspect and re.search(pattern, d.step.sql)
+
+
+def _accepted(*errors: int, pattern: str = "") -> Rule:
+    """Match a statement that runs here, and that MySQL refuses with one of `errors`."""
+    return lambda d: _is(Aspect.ACCEPTED, pattern)(d) and d.theirs.error in errors
+
+
+def _refused(*errors: int, pattern: str = "") -> Rule:
+    """Match a statement that MySQL runs, and that we refuse with one of `errors`."""
+    return lambda d: _is(Aspect.REFUSED, pattern)(d) and d.ours.error in errors
+
+
+def _has_run(d: Difference, text: str) -> bool:
+    return any(text in step.sql for step in d.transcript)
+
+
+def _is_deadlock(d: Difference) -> bool:
+    return _DEADLOCK in (d.ours.error, d.theirs.error)
+
+
+def _ignores_increment(d: Difference) -> bool:
+    return d.aspect in (Aspect.INSERT_ID, Aspect.COUNTER, Aspect.CONTENTS) and _has_run(d, "auto_increment_increment")
+
+
+def _reserves_unused_ids(d: Difference) -> object:
+    """Match statements for which MySQL reserves ids before it knows how many rows it will store."""
+    unknown_count = re.search(r"^REPLACE|^CALL|^INSERT.*(IGNORE|DUPLICATE|SELECT|\), \()", d.step.sql)
+    return d.aspect is Aspect.COUNTER and (d.theirs.error or d.waited_on or unknown_count)
+
+
+def _deserves_several_errors(d: Difference) -> bool:
+    errors = {d.ours.error, d.theirs.error}
+    return d.aspect is Aspect.ERROR_NUMBER and (d.step.is_ddl or errors <= _ROW_ERRORS or bool(errors & _VIEW_ERRORS))
+
+
+KNOWN = (
+    Known("deadlock-victim", _is_deadlock),
+    Known("narrower-locks", _is(Aspect.MISSING_WAIT), diverges=False),
+    Known("wider-locks", _is(Aspect.EXTRA_WAIT), diverges=False),
+    Known("session-settings-without-effect", _ignores_increment),
+    Known("auto-increment-gaps", _reserves_unused_ids, diverges=False),
+    Known("other-error-numbers", _deserves_several_errors, diverges=False),
+    Known("rebuild-row-counts", _is(Aspect.AFFECTED, "^ALTER"), diverges=False),
+    Known("incompatible-foreign-key-columns", _accepted(1832, 1833, 3780)),
+    Known("nondeterministic-checks", _accepted(3818, 3823, 3959)),
+    Known("foreign-key-index-name", lambda d: _is(Aspect.SCHEMA, "FOREIGN KEY")(d) and d.detail.startswith("indexes")),
+    Known("reorganize-keeps-rows", _refused(1526, pattern="REORGANIZE")),
+)
+
+
+def find_known(difference: Difference) -> Known | None:
+    if difference.aspect in (Aspect.INVARIANT, Aspect.INTERNAL_ERROR):
+        return None
+    return next((known for known in KNOWN if known.matches(difference)), None)

@@ -1,0 +1,44 @@
+"""Represent a test script: statements, each with the session that runs it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import NamedTuple
+
+MAX_SESSIONS = 3
+
+_LINE = re.compile(r"(.*);(?:\s*-- session (\d))?")
+_DDL = re.compile(r"(CREATE|ALTER|DROP|RENAME|TRUNCATE)\b")
+
+
+class Step(NamedTuple):
+    """One statement. Sessions are numbered from 0."""
+
+    session: int
+    sql: str
+
+    @property
+    def is_ddl(self) -> bool:
+        return _DDL.match(self.sql) is not None
+
+    @property
+    def verb(self) -> str:
+        return self.sql.split(maxsplit=1)[0]
+
+
+def format_script(steps: Iterable[Step]) -> str:
+    """Return one statement per line, in the form that :func:`parse_script` reads."""
+    return "\n".join(f"{sql};" + (f"  -- session {session + 1}" if session else "") for session, sql in steps)
+
+
+def parse_script(text: str) -> list[Step]:
+    """Read a script, ignoring comment lines. Raises ValueError for a line that is not one statement."""
+    steps = []
+    for line in map(str.strip, text.splitlines()):
+        if line and not line.startswith("--"):
+            match = _LINE.fullmatch(line)
+            if match is None or not 1 <= int(match[2] or 1) <= MAX_SESSIONS:
+                raise ValueError(f"expected `statement;` or `statement;  -- session N`: {line}")
+            steps.append(Step(int(match[2] or 1) - 1, match[1]))
+    return steps

@@ -1,0 +1,116 @@
+"""Drive the sessions of one server, and find out which of them wait for a lock."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from typing import Any
+
+from pymysql.constants import SERVER_STATUS
+
+from tests.rig.observation import Observation, observe
+from tests.rig.servers import Session
+
+_POLL_INTERVAL_S = 0.01
+_STATEMENT_TIMEOUT_S = 60
+_LOCK_WAITS = (
+    "SELECT requesting_thread_id, requesting_engine_transaction_id, blocking_engine_transaction_id "
+    "FROM performance_schema.data_lock_waits"
+)
+
+Rows = list[list[Any]]
+
+
+class QueryError(Exception):
+    """A query of the tester itself failed, or a statement neither ended nor waited for a lock."""
+
+
+class Server:
+    """One side of a comparison: a database, up to three sessions, and a connection that monitors them."""
+
+    def __init__(self, database: str, monitor: Session, open_session: Callable[[], Session], *, is_mysql: bool) -> None:
+        self.database, self.is_mysql = database, is_mysql
+        self._monitor, self._open_session = monitor, open_session
+        self._sessions: dict[int, Session] = {}
+        self._thread_ids: dict[int, str] = {}
+        self._running: dict[int, Future[Observation]] = {}
+        self._pool = ThreadPoolExecutor()
+        monitor.prepare(database)
+        if is_mysql:
+            self.query("SET information_schema_stats_expiry = 0")
+
+    def _session(self, number: int) -> Session:
+        if number not in self._sessions:
+            session = self._sessions[number] = self._open_session()
+            session.enter(self.database)
+            function = "PS_CURRENT_THREAD_ID" if self.is_mysql else "CONNECTION_ID"
+            self._thread_ids[number] = self.query(f"SELECT {function}()", number)[0][0]
+        return self._sessions[number]
+
+    @property
+    def sessions(self) -> list[int]:
+        return sorted(self._sessions)
+
+    @property
+    def blocked(self) -> set[int]:
+        """Return the sessions whose statements had not ended at the last :meth:`settle`."""
+        return set(self._running)
+
+    def query(self, sql: str, session: int | None = None) -> Rows:
+        """Run a statement that must succeed, on the monitor unless `session` is given. Raises QueryError."""
+        answer = observe((self._monitor if session is None else self._session(session)).connection, sql)
+        if answer.error:
+            raise QueryError(f"{sql}: error {answer.error}")
+        return answer.rows
+
+    def is_in_transaction(self, number: int) -> bool:
+        connection = self._session(number).connection
+        connection.ping(reconnect=False)  # An error packet carries no status.
+        return bool(connection.server_status & SERVER_STATUS.SERVER_STATUS_IN_TRANS)
+
+    def start(self, number: int, sql: str) -> None:
+        self._running[number] = self._pool.submit(self._session(number).run, sql)
+
+    def settle(self) -> dict[int, Observation]:
+        """Wait until every statement has ended or waits for a lock. Return the answers of those that ended."""
+        deadline_s = time.monotonic() + _STATEMENT_TIMEOUT_S
+        previous_waits = None
+        interval_s = _POLL_INTERVAL_S if len(self._sessions) > 1 else _STATEMENT_TIMEOUT_S
+        while wait(self._running.values(), interval_s).not_done:
+            # Only an idle session's lock keeps a statement waiting; two statements that wait for each other are a
+            # deadlock that the server is about to resolve.
+            busy = {self._thread_ids[number] for number, future in self._running.items() if not future.done()}
+            rows = [row for row in self.query(_LOCK_WAITS) if row[0] in busy]
+            waits = {(waiter, holder) for _, waiter, holder in rows}
+            is_stable = {row[0] for row in rows} == busy and not any(pair[::-1] in waits for pair in waits)
+            if is_stable and waits == previous_waits:
+                break
+            previous_waits = waits
+            if time.monotonic() > deadline_s:
+                raise QueryError(f"a statement is still running after {_STATEMENT_TIMEOUT_S} s")
+        ended = [number for number, future in self._running.items() if future.done()]
+        return {number: self._running.pop(number).result() for number in ended}
+
+    def roll_back_all(self) -> None:
+        """Cancel the waiting statements and roll every transaction back."""
+        for number in self._running:
+            self.query(f"KILL QUERY {self._sessions[number].connection.thread_id()}")
+        # A cancelled statement releases locks, so another statement may end before its own KILL arrives.
+        wait(self._running.values())
+        self._running.clear()
+        for number in self.sessions:
+            self.query("ROLLBACK", number)
+
+    def read_counters(self) -> dict[str, int]:
+        """Return the next AUTO_INCREMENT value of each table that has one."""
+        sql = "SELECT table_name, auto_increment FROM information_schema.tables WHERE table_schema = DATABASE()"
+        return {name: int(value) for name, value in self.query(sql) if value is not None}
+
+    def close(self) -> None:
+        for number in self._running:
+            self.query(f"KILL {self._sessions[number].connection.thread_id()}")
+        self._pool.shutdown()
+        for session in (*self._sessions.values(), self._monitor):
+            if session.connection.open:
+                session.close()

@@ -1,0 +1,93 @@
+"""Connect the generator, the runner and the shrinker to a cluster and its reference."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from contextlib import closing
+from dataclasses import dataclass, field
+
+from aurora_mysql.cluster.data_dir import DataDir
+from aurora_mysql.cluster.table_comparison import verified
+from tests.rig.servers import Session
+from tests.rig.ways.sessions import WAYS
+from tests.stateful.difference import Aspect, Difference
+from tests.stateful.generator import Generator
+from tests.stateful.runner import Runner
+from tests.stateful.script import Step
+from tests.stateful.server import Server
+from tests.stateful.shrink import shrink
+from tests.support.cluster import PASSWORD, Cluster
+
+#: The other paths send statements of their own, which would take locks that the reference doesn't take.
+_CONCURRENT_PATHS = ("text", "prepared", "duckdb")
+
+
+def path_of(seed: int, profile: str) -> str:
+    """Choose how the seed's statements are sent. Half of the seeds use plain text."""
+    paths = _CONCURRENT_PATHS if profile == "sessions" else list(WAYS)
+    return paths[seed // 2 % len(paths)] if seed % 2 else "text"
+
+
+@dataclass
+class Tester:
+    """Test `cluster` against the MySQL server at `mysql_address`.
+
+    Without that address, the reference is a second database of the cluster that gets every statement as plain text.
+    """
+
+    cluster: Cluster
+    mysql_address: str | None = None
+    database: str = "stateful"
+    #: Names of known differences to report as if they were unknown.
+    reported: Iterable[str] = ()
+    known: Counter[str] = field(default_factory=Counter)
+    statement_count: int = 0
+
+    def run_seed(self, seed: int, profile: str, path: str, length: int) -> tuple[list[Step], Difference | None]:
+        """Return the seed's script, and its first unknown difference."""
+        runner, difference = self._run(lambda state: Generator(seed, profile).steps(state, length), path)
+        self.known += runner.known
+        self.statement_count += len(runner.script)
+        return runner.script, difference
+
+    def replay(self, steps: list[Step], path: str = "text") -> Difference | None:
+        return self._run(lambda _: steps, path)[1]
+
+    def shrink(self, steps: list[Step], path: str, difference: Difference) -> Difference:
+        """Return the same difference, with the shortest transcript that still shows it."""
+
+        def fails(candidate: list[Step]) -> bool:
+            nonlocal difference
+            again = self.replay(candidate, path)
+            if again is None or again.signature != difference.signature:
+                return False
+            difference = again
+            return True
+
+        shrink(steps, fails)
+        return difference
+
+    def _run(self, make_steps: Callable[[Runner], Iterable[Step]], path: str) -> tuple[Runner, Difference | None]:
+        ours = Server(self.database, self._connect(), lambda: WAYS[path](self.cluster), is_mysql=False)
+        with closing(ours), closing(self._open_reference()) as theirs:
+            runner = Runner(ours, theirs, self.reported)
+            difference = runner.run(make_steps(runner))
+        if difference is None and any(not table.is_view for table in runner.schema.values()):
+            difference = self._compare_instances(runner.script)
+        return runner, difference
+
+    def _connect(self) -> Session:
+        return Session(self.cluster.address(), "admin", PASSWORD)
+
+    def _open_reference(self) -> Server:
+        if (address := self.mysql_address) is None:
+            return Server(f"{self.database}_reference", self._connect(), self._connect, is_mysql=False)
+        return Server(self.database, Session(address, "root", ""), lambda: Session(address, "root", ""), is_mysql=True)
+
+    def _compare_instances(self, script: list[Step]) -> Difference | None:
+        """Run `aurora-mysql verify`: every instance has the same rows, in its row store and in DuckDB."""
+        for table, findings in verified(DataDir(self.cluster.data_dir), "admin", PASSWORD, [self.database]):
+            if findings:
+                return Difference(Aspect.INVARIANT, Step(0, "verify"), f"{table}: {findings[0]}", transcript=script)
+        return None
