@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
-import getpass
 import os
 import shutil
 import subprocess
-from collections.abc import Sequence
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import Any
 
-import pymysql
-
-from aurora_mysql.cluster.config import load_config
-from aurora_mysql.cluster.membership import free_port
-from tests.support.cluster import ROOT, wait_for
+from tests.support.cluster import ROOT
+from tests.support.peer_server import WITHOUT_SYNCS, PeerServer
 
 PACKAGES = ("mysql-server=8.0", "mysql-client=8.0")
+#: The reason for skipping a test that needs MySQL.
+MISSING = "needs MySQL 8.0: run scripts/test with micromamba on the PATH, or set MYSQL_PREFIX"
 _TIME_ZONES = Path("/usr/share/zoneinfo")
+
+
+def _prefix() -> Path:
+    return Path(os.environ.get("MYSQL_PREFIX") or ROOT / ".mysql")
 
 
 def find_programs() -> Path:
@@ -26,7 +29,7 @@ def find_programs() -> Path:
     The installation is `$MYSQL_PREFIX`, or `.mysql` in the checkout. Raises RuntimeError if it is missing and there
     is no micromamba.
     """
-    prefix = Path(os.environ.get("MYSQL_PREFIX") or ROOT / ".mysql")
+    prefix = _prefix()
     if not (prefix / "bin" / "mysqld").exists():
         if shutil.which("micromamba") is None:
             raise RuntimeError(f"no MySQL in {prefix}: install micromamba, or set MYSQL_PREFIX to a MySQL 8.0")
@@ -34,77 +37,29 @@ def find_programs() -> Path:
     return prefix / "bin"
 
 
-class MySqlServer:
-    """Run `mysqld` in `directory` on a free loopback port, with the user root and no password.
+class MySqlServer(PeerServer):
+    """Run `mysqld` with utf8mb4 as its character set and with the time zone tables loaded."""
 
-    Every commit is synced, and the buffer pool is as large as an instance's row store. `options` are further
-    arguments of `mysqld`. The caller ends the server with :meth:`close`.
-    """
+    name = "MySQL"
 
-    def __init__(self, directory: Path, *, options: Sequence[str] = ()) -> None:
-        self._directory, self._options = directory, options
-        self._process: subprocess.Popen[bytes] | None = None
-        self.port = 0
+    @staticmethod
+    def available() -> bool:
+        return (_prefix() / "bin" / "mysqld").exists() and _TIME_ZONES.is_dir()
 
-    @property
-    def process_id(self) -> int | None:
-        return None if self._process is None else self._process.pid
-
-    @property
-    def address(self) -> str:
-        return f"127.0.0.1:{self.port}"
-
-    def start(self) -> None:
-        programs = find_programs()
-        self._directory.mkdir(parents=True)
+    def _initialise(self, arguments: list[str]) -> list[str]:
         command = [
-            str(programs / "mysqld"),
-            "--no-defaults",
-            f"--user={getpass.getuser()}",
-            f"--datadir={self._directory / 'data'}",
+            str(find_programs() / "mysqld"),
+            *arguments,
             # conda-forge's build defaults to utf8mb3, unlike Oracle's.
             "--character-set-server=utf8mb4",
             "--collation-server=utf8mb4_0900_ai_ci",
         ]
         subprocess.run([*command, "--initialize-insecure"], check=True, capture_output=True)
-        self.port = free_port("127.0.0.1")
-        command += [
-            f"--socket={self._directory / 'socket'}",
-            f"--port={self.port}",
-            "--bind-address=127.0.0.1",
-            "--mysqlx=OFF",
-            "--innodb-flush-log-at-trx-commit=1",
-            "--sync-binlog=1",
-            f"--innodb-buffer-pool-size={load_config(None).row_store_bytes}",
-            "--log-bin-trust-function-creators=1",
-            "--local-infile=1",
-            "--max-connections=500",
-            *self._options,
-        ]
-        self._run(command)
-        self._load_time_zones(programs)
+        return [*command, "--mysqlx=OFF"]
 
-    def restart(self) -> None:
-        """Kill the server and start it again on its stored data."""
-        assert self._process is not None
-        self._process.kill()
-        self._process.wait()
-        self._run(self._process.args)
-
-    def _run(self, command: Any) -> None:
-        with (self._directory / "log").open("wb") as log:
-            self._process = subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT)
-        wait_for(self._is_ready, 120, "MySQL to answer")
-
-    def _is_ready(self) -> bool:
-        assert self._process is not None
-        if self._process.poll() is not None:
-            raise RuntimeError(f"mysqld ended: {(self._directory / 'log').read_text()[-2000:]}")
-        try:
-            self.query("SELECT 1")
-        except pymysql.err.OperationalError:
-            return False
-        return True
+    def start(self) -> None:
+        super().start()
+        self._load_time_zones(find_programs())
 
     def _load_time_zones(self, programs: Path) -> None:
         """Fill the time zone tables, which conda-forge's build leaves empty."""
@@ -113,19 +68,13 @@ class MySqlServer:
         client = [str(programs / "mysql"), "--no-defaults", "-h127.0.0.1", f"-P{self.port}", "-uroot", "mysql"]
         subprocess.run(client, input=b"SET sql_log_bin = 0;\n" + script, check=True, capture_output=True)
 
-    def connect(self, **options: Any) -> pymysql.connections.Connection:
-        return pymysql.connect(host="127.0.0.1", port=self.port, user="root", autocommit=True, **options)
 
-    def query(self, sql: str) -> list[tuple[Any, ...]]:
-        with self.connect() as connection, connection.cursor() as cursor:
-            cursor.execute(sql)
-            return list(cursor.fetchall())
-
-    def close(self) -> None:
-        if self._process is not None and self._process.poll() is None:
-            self._process.terminate()
-            try:
-                self._process.wait(30)
-            except subprocess.TimeoutExpired:
-                self._process.kill()
-                self._process.wait(10)
+@contextmanager
+def temporary_mysql(options: Sequence[str] = ()) -> Iterator[MySqlServer]:
+    """Run a MySQL that doesn't sync its commits, in a temporary directory."""
+    with (
+        tempfile.TemporaryDirectory(prefix="mysql-") as directory,
+        closing(MySqlServer(Path(directory) / "server", options=[*WITHOUT_SYNCS, *options])) as server,
+    ):
+        server.start()
+        yield server
