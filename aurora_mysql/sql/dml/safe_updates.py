@@ -11,8 +11,7 @@ from aurora_mysql.sql.query.lock_ranges import searched_ranges
 
 
 def refuse_whole_table(tree: exp.Expression, pc: PlanContext) -> None:
-    """Refuse an UPDATE or DELETE of one table that no index serves and no LIMIT bounds; a DELETE needs a condition also
-    with a LIMIT.
+    """Refuse an UPDATE or DELETE of one table that no index serves and no LIMIT bounds.
 
     Raises:
         MySQLError: 1175.
@@ -20,10 +19,10 @@ def refuse_whole_table(tree: exp.Expression, pc: PlanContext) -> None:
     source, where, limit = tree.this, tree.args.get("where"), tree.args.get("limit")
     if not isinstance(source, exp.Table) or source.args.get("joins") or tree.args.get("tables"):
         return
-    if where is None and (limit is None or isinstance(tree, exp.Delete)):
-        raise mysql_error(1175)
-    if where is None or limit is not None:
+    if limit is not None:
         return
+    if where is None:
+        raise mysql_error(1175)
     searched = searched_ranges(where, resolve_table(source, pc), source.alias_or_name)
     if searched is not None and not searched.columns:
         raise mysql_error(1175)

@@ -33,7 +33,7 @@ def _index(haystack: str, needle: str, start: int, sensitive: bool) -> int:
     lengths in bytes ('u' and 'ü') are not found."""
     if start == 0:
         start = 1
-    elif start < 1 or start > len(haystack):
+    elif start < 1 or start > len(haystack) + 1:
         return 0
     if not sensitive:
         low, small = _fold(haystack, False), _fold(needle, False)
