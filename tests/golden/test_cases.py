@@ -1,4 +1,7 @@
-"""Every golden case answers as recorded: rows, order, columns, affected rows, insert id, warnings, errors."""
+"""Every golden case answers as MySQL did, but for its known differences.
+
+Rows, order, columns, affected rows, insert id, warnings and errors are compared.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.rig import golden
+from tests.rig import golden, known_differences
 from tests.rig.observation import Observation
 from tests.rig.servers import Session
 from tests.support.cluster import PASSWORD, Cluster
@@ -47,8 +50,5 @@ def answers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Answers]:
 )
 def test_as_recorded(answers: Answers, path: Path, index: int) -> None:
     case = CASES[path][index]
-    found = golden.wrong(case, answers.of(path)[index])
-    if case.known:
-        assert found, f"fixed: take it out of open.json\n{case.statement.sql}"
-        pytest.xfail(case.known)
-    assert not found, "\n".join([case.statement.sql, *map(str, found)])
+    problems = known_differences.problems(golden.compare(case, answers.of(path)[index]), case.known)
+    assert not problems, "\n".join([case.statement.sql, *problems, "If this is intended: scripts/compare --refresh"])

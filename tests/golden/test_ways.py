@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.rig import golden
+from tests.rig import golden, known_differences
 from tests.rig.case_file import Statement
-from tests.rig.differences import unexplained
+from tests.rig.differences import differences
 from tests.rig.observation import Observation
 from tests.rig.ways.comparison import (
     differing_statements,
@@ -59,9 +59,11 @@ def test_as_recorded(cluster: Cluster, name: str, path: Path) -> None:
     for case, answer in zip(cases, answers, strict=True):
         sql = case.statement.sql
         assert answer is not None, f"the connection was lost: {sql}"
-        found = unexplained(folded(answer, sql), folded(case.expected, sql), sql)
-        if found and case.statement.case and not case.known:
-            wrong.append(f"{sql}\n    {found[0].short()}")
+        # The listed digests are of rows as they are, so rows that only folding makes equal are dropped afterwards.
+        alike = not any(d.what == "rows" for d in differences(folded(answer, sql), folded(case.expected, sql), sql))
+        found = [d for d in golden.compare(case, answer) if not (alike and d.what == "rows")]
+        known = {aspect: entry for aspect, entry in case.known.items() if not (alike and aspect == "rows")}
+        wrong += [f"{sql}\n    {problem}" for problem in known_differences.problems(found, known)]
     assert not wrong, "\n".join(wrong)
 
 

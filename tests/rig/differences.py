@@ -1,39 +1,38 @@
-"""What differs between two answers, and which of it is explained."""
+"""Find the differences between two answers to one statement."""
 
 from __future__ import annotations
 
-import json
 import math
 import re
 from collections import Counter
 from dataclasses import dataclass
-from functools import lru_cache
-from pathlib import Path
 from typing import Any
 
 from tests.rig.observation import Observation
 
 _DOUBLES = (4, 5)
-_JSON = 245
-_FIELDS = ("name", "type", "length", "flags", "decimals", "collation", "table")
+_SHOWN_ROWS = 20
+COLUMN_FIELDS = ("name", "type", "length", "flags", "decimals", "collation", "table")
 _NUMBER = re.compile(r"-?\d+(?:\.\d*)?(?:e[+-]?\d+)?")
 _KEY_ORDER = re.compile(r"SELECT \* FROM \w+(?: WHERE (?:(?!\b(?:UNION|GROUP|JOIN|IN)\b).)*)?(?: LIMIT [\w ,]+)?", re.I)
-RULES = Path(__file__).with_name("explained.json")
 
 
 @dataclass(frozen=True, slots=True)
 class Difference:
     """`what`: rows, order, affected, insert_id, warning, error, column count, or a column's field; `place` is the
-    warning's number or the column's name."""
+    warning's number or the column's name.
+    `column` is the column's position from 0."""
 
     what: str
     ours: Any
     reference: Any
     place: str = ""
     computed: bool = False
+    column: int = 0
 
     def __str__(self) -> str:
-        return f"{self.what}{' of ' + self.place if self.place else ''}: {self.ours!r}, reference {self.reference!r}"
+        ours, reference = (x[:_SHOWN_ROWS] if isinstance(x, list) else x for x in (self.ours, self.reference))
+        return f"{self.what}{' of ' + self.place if self.place else ''}: {ours!r}, reference {reference!r}"
 
     def short(self) -> str:
         """Of rows, only the first that differs."""
@@ -42,42 +41,6 @@ class Difference:
                 if a != b:
                     return f"row {a}, reference {b}"
         return str(self)
-
-
-@dataclass(frozen=True, slots=True)
-class Rule:
-    """A difference between MySQL 8.0 and the reference server that is no mistake, and why. Empty fields match all.
-
-    `statement` is a regular expression over the statement; `computed` True is for columns that are no table's.
-    """
-
-    what: str
-    reason: str
-    ours: Any = None
-    reference: Any = None
-    computed: bool | None = None
-    statement: str = ""
-    place: str = ""
-
-    def explains(self, found: Difference, sql: str) -> bool:
-        return (
-            found.what == self.what
-            and self.ours in (None, found.ours)
-            and self.reference in (None, found.reference)
-            and self.place in ("", found.place)
-            and self.computed in (None, found.computed)
-            and (not self.statement or re.search(self.statement, sql, re.IGNORECASE | re.DOTALL) is not None)
-        )
-
-
-@lru_cache(1)
-def rules() -> tuple[Rule, ...]:
-    return tuple(Rule(**r) for r in json.loads(RULES.read_text()))
-
-
-def unexplained(ours: Observation, reference: Observation, sql: str) -> list[Difference]:
-    """The differences that no rule explains."""
-    return [d for d in differences(ours, reference, sql) if not any(r.explains(d, sql) for r in rules())]
 
 
 def differences(ours: Observation, reference: Observation, sql: str) -> list[Difference]:
@@ -99,55 +62,39 @@ def differences(ours: Observation, reference: Observation, sql: str) -> list[Dif
             counts = [None if x.columns is None else len(x.columns) for x in (ours, reference)]
             found.append(Difference("column count", *counts))
         return found
-    for a, b in zip(ours.columns, reference.columns, strict=True):
-        for field, x, y in zip(_FIELDS, a, b, strict=True):
+    for column, (a, b) in enumerate(zip(ours.columns, reference.columns, strict=True)):
+        for field, x, y in zip(COLUMN_FIELDS, a, b, strict=True):
             if x != y:
-                found.append(Difference(field, x, y, b[0], not b[-1]))
+                found.append(Difference(field, x, y, b[0], not b[-1], column))
     return found + _rows(ours, reference, sql)
 
 
 def _rows(ours: Observation, reference: Observation, sql: str) -> list[Difference]:
     assert ours.columns is not None and reference.columns is not None
-    kinds = [
-        "json" if _JSON in (a[1], b[1]) else "double" if {a[1], b[1]} & set(_DOUBLES) else ""
-        for a, b in zip(ours.columns, reference.columns, strict=True)
-    ]
-    # A DOUBLE that the reference shows with fixed decimals is compared to as many.
-    digits = [
-        y[4] if k == "double" and y[4] < 31 and x[4] >= 31 else None
-        for x, y, k in zip(ours.columns, reference.columns, kinds, strict=True)
-    ]
-    a = [[_plain(v, k) for v, k in zip(row, kinds, strict=True)] for row in ours.rows]
-    b = [[_plain(v, k) for v, k in zip(row, kinds, strict=True)] for row in reference.rows]
-    if _same(a, b, digits):
+    doubles = [a[1] in _DOUBLES or b[1] in _DOUBLES for a, b in zip(ours.columns, reference.columns, strict=True)]
+    if _same(ours.rows, reference.rows, doubles):
         return []
-    if _same(sorted(a, key=repr), sorted(b, key=repr), digits):
-        return [Difference("order", ours.rows[:20], reference.rows[:20])] if ordered(sql) else []
-    return [Difference("rows", ours.rows[:20], reference.rows[:20])]
+    if _same(sorted(ours.rows, key=repr), sorted(reference.rows, key=repr), doubles):
+        return [Difference("order", ours.rows, reference.rows)] if ordered(sql) else []
+    return [Difference("rows", ours.rows, reference.rows)]
 
 
-def _plain(value: Any, kind: str) -> Any:
-    if value is None or not kind:
-        return value
-    if kind == "json":
-        try:
-            return json.dumps(json.loads(value), sort_keys=True)
-        except ValueError:
-            return value
-    return float(value) if _NUMBER.fullmatch(value) else value
+def _same(a: list[list[Any]], b: list[list[Any]], doubles: list[bool]) -> bool:
+    return len(a) == len(b) and all(
+        v == w or (double and _close(v, w))
+        for x, y in zip(a, b, strict=True)
+        for v, w, double in zip(x, y, doubles, strict=True)
+    )
 
 
-def _same(a: list[list[Any]], b: list[list[Any]], digits: list[int | None]) -> bool:
-    if len(a) != len(b):
+def _close(a: str | None, b: str | None) -> bool:
+    """Return whether two DOUBLEs differ only in their last digits, which depend on the order of additions and on libm.
+
+    The same value in two spellings (2.5 and 2.50) is a difference.
+    """
+    if a is None or b is None or not (_NUMBER.fullmatch(a) and _NUMBER.fullmatch(b)):
         return False
-    for x, y in zip(a, b, strict=True):
-        for v, w, d in zip(x, y, digits, strict=True):
-            if v == w:
-                continue
-            slack = 0.0 if d is None else 0.5000001 * 10.0**-d
-            if not (isinstance(v, float) and isinstance(w, float) and math.isclose(v, w, rel_tol=1e-13, abs_tol=slack)):
-                return False
-    return True
+    return float(a) != float(b) and math.isclose(float(a), float(b), rel_tol=1e-13)
 
 
 def ordered(sql: str) -> bool:

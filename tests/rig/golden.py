@@ -1,19 +1,18 @@
-"""The golden cases: files of statements with the reference's answers beside them.
+"""The golden cases: files of statements with MySQL 8.0's answers beside them.
 
-``<area>/<theme>.sql`` are the statements, ``<area>/<theme>.jsonl`` the recorded answers. ``mysql8.json`` holds answers
-of MySQL 8.0 where its manual and the reference server disagree, ``open.json`` cases in which we still differ. Both tell
-why, by theme and statement.
+``<area>/<theme>.sql`` has the statements, ``<theme>.jsonl`` the recorded answers, and ``<theme>.known`` the known
+differences (see :mod:`tests.rig.known_differences`).
 """
 
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
+from tests.rig import known_differences
 from tests.rig.case_file import Statement, read
-from tests.rig.differences import Difference, unexplained
+from tests.rig.differences import Difference, differences
 from tests.rig.observation import LostConnection, Observation
 from tests.rig.servers import Session
 
@@ -22,11 +21,11 @@ ROOT = Path(__file__).parents[1] / "golden" / "cases"
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One statement with its right answer; `known` is the reason why we still answer otherwise, '' if we don't."""
+    """One statement with MySQL's answer and the known differences of ours."""
 
     statement: Statement
     expected: Observation
-    known: str = ""
+    known: known_differences.Entries
 
 
 def themes(root: Path = ROOT) -> list[Path]:
@@ -38,34 +37,19 @@ def theme_name(path: Path) -> str:
     return f"{path.parent.name}/{path.stem}"
 
 
-def notes(name: str, theme: str, root: Path = ROOT) -> dict[str, Any]:
-    """What mysql8.json or open.json says about the statements of `theme`."""
-    path = root / name
-    return dict(json.loads(path.read_text()).get(theme, {})) if path.exists() else {}
-
-
-def corrected(expected: Observation, note: dict[str, Any] | None) -> Observation:
-    """`expected` with MySQL 8.0's answer in place of the reference's."""
-    if note is None:
-        return expected
-    answer = dict(note["answer"])
-    if answer.get("error"):
-        return Observation(error=answer["error"])
-    return replace(expected, error=0, **answer)
-
-
 def cases(path: Path) -> list[Case]:
     """The recorded cases of one file. Raises ValueError when statements and answers don't belong together."""
     statements = read(path)
     lines = [json.loads(line) for line in path.with_suffix(".jsonl").read_text().splitlines()]
     if [s.sql for s in statements] != [sql for sql, _ in lines]:
         raise ValueError(f"{path.name}: record it again (scripts/compare --record)")
-    theme = theme_name(path)
-    mysql8, known = notes("mysql8.json", theme), notes("open.json", theme)
-    return [
-        Case(s, corrected(Observation.of(kept), mysql8.get(s.sql)), known.get(s.sql, ""))
-        for s, (_, kept) in zip(statements, lines, strict=True)
-    ]
+    return with_known(path, statements, [Observation.of(kept) for _, kept in lines])
+
+
+def with_known(path: Path, statements: list[Statement], expected: list[Observation]) -> list[Case]:
+    """Combine the statements of a file with MySQL's answers and with the file's known differences."""
+    known = known_differences.load(path.with_suffix(".known"))
+    return [Case(s, answer, known.get(s.number, {})) for s, answer in zip(statements, expected, strict=True)]
 
 
 def database_name(path: Path) -> str:
@@ -87,18 +71,24 @@ def answers(session: Session, path: Path, statements: list[Statement]) -> list[O
 
 
 def record(session: Session, path: Path) -> int:
-    """Write down what the reference answers. Raises ValueError when a statement of the setup fails there."""
+    """Record MySQL's answers. Raises ValueError when a statement of the setup fails there."""
     statements = read(path)
     lines = []
     for statement, answer in zip(statements, answers(session, path, statements), strict=True):
         if answer is None or (answer.error and not statement.case):
             raise ValueError(f"{path.name}: {statement.sql}: {answer}")
         lines.append(json.dumps([statement.sql, answer.kept()], ensure_ascii=False))
-    path.with_suffix(".jsonl").write_text("\n".join(lines) + "\n")
+    recorded = path.with_suffix(".jsonl")
+    if recorded.exists():
+        before = [json.loads(line)[0] for line in recorded.read_text().splitlines()]
+        known_differences.renumber(path.with_suffix(".known"), before, [s.sql for s in statements])
+    recorded.write_text("\n".join(lines) + "\n")
     return len(lines)
 
 
-def wrong(case: Case, answer: Observation | None) -> list[Difference]:
+def compare(case: Case, answer: Observation | None) -> list[Difference]:
+    """Return all differences of `answer` from MySQL's, known or not. A setup statement only has to succeed."""
     if answer is None:
         return [Difference("connection", "lost", "alive")]
-    return unexplained(answer, case.expected, case.statement.sql)
+    found = differences(answer, case.expected, case.statement.sql)
+    return [difference for difference in found if case.statement.case or difference.what == "error"]

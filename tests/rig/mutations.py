@@ -1,6 +1,6 @@
 """Good statements with a slip each: a word is dropped, doubled, swapped with the next or taken from another statement.
 
-What the reference refuses must not run here, and what both run must come to the same.
+What MySQL refuses must not run here, and what both run must come to the same.
 """
 
 from __future__ import annotations
@@ -9,18 +9,18 @@ import json
 import random
 import re
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
-from typing import Any
 
+from tests.rig import known_differences
 from tests.rig.case_file import read
-from tests.rig.differences import unexplained
+from tests.rig.differences import Difference, differences
 from tests.rig.observation import Observation
 from tests.rig.servers import Session
 
 ROOT = Path(__file__).parents[1] / "golden" / "mutations"
-#: The reference's answers to the first slips of seed 1.
+#: MySQL's answers to the first slips of seed 1.
 RECORDED = ROOT / "answers.jsonl"
+KNOWN = RECORDED.with_suffix(".known")
 
 _WORD = re.compile(r"[xb]?'[^']*'(?:@'[^']*')?|`[^`]*`|@@\w+\.\w+|\d+\.\d+(?:e\d)?|[\w@]+\(?|<=>|[<>:]=|<>|<<|\S")
 _QUERIES = ("SELECT", "(", "WITH")
@@ -76,8 +76,7 @@ class Trials:
     def _make(self) -> None:
         self._session.prepare("slips")
         for user, host in self._account_names() - self._accounts:
-            is_role = self._session.mariadb and not host
-            self._session.run(f"DROP ROLE `{user}`" if is_role else f"DROP USER `{user}`@`{host}`")
+            self._session.run(f"DROP USER `{user}`@`{host}`")
         for statement in read(ROOT / "statements.sql"):
             if not statement.case and (error := self._session.run(statement.sql).error):
                 raise RuntimeError(f"{statement.sql}: error {error}")
@@ -101,21 +100,28 @@ class Trials:
         return Observation(error=found.error)
 
 
-@cache
-def _explained() -> list[dict[str, Any]]:
-    return list(json.loads((ROOT / "explained.json").read_text()))
-
-
-def fault(sql: str, ours: Observation, theirs: Observation) -> str:
-    """What is wrong with our answer, '' if nothing."""
-    if ours.error:
-        return f"error {ours.error}" if ours.error in _INTERNAL else ""
-    if any(rule["error"] == theirs.error and re.search(rule["statement"], sql) for rule in _explained()):
-        return ""
-    if theirs.error:
-        return f"runs, but the reference gives {theirs.error}"
+def faults(sql: str, ours: Observation, theirs: Observation) -> list[Difference]:
+    """Return the differences that matter for a slip: we may refuse it, but not run it with another outcome."""
+    if ours.error and ours.error not in _INTERNAL:
+        return []
+    if ours.error or theirs.error:
+        return [Difference("error", ours.error, theirs.error)]
     if ours.columns == [] and ours.rows != theirs.rows:
-        return f"leaves {ours.rows}, the reference {theirs.rows}"
+        return [Difference("rows", ours.rows, theirs.rows)]
     if ours.columns:
-        return "; ".join(str(d) for d in unexplained(ours, theirs, sql) if d.what in ("rows", "column count"))
-    return ""
+        return [d for d in differences(ours, theirs, sql) if d.what in ("rows", "column count")]
+    return []
+
+
+def recorded() -> dict[str, Observation]:
+    return {sql: Observation.of(kept) for sql, kept in map(json.loads, RECORDED.read_text().splitlines())}
+
+
+def refresh(session: Session) -> int:
+    """Rewrite the known differences of the recorded slips, and return how many need a name."""
+    trials = Trials(session)
+    found = {
+        number: (sql, faults(sql, trials.answer(sql), expected))
+        for number, (sql, expected) in enumerate(recorded().items(), 1)
+    }
+    return known_differences.refresh(KNOWN, found)

@@ -1,4 +1,4 @@
--- Statements that MySQL 8.0 and MariaDB both run, each on what the setup has made.
+-- Statements that MySQL 8.0 runs, each on what the setup has made.
 -- setup
 CREATE TABLE owners (id INT PRIMARY KEY, town VARCHAR(20), born DATE, KEY by_town (town));
 CREATE TABLE pets (id INT PRIMARY KEY, owner INT, nm VARCHAR(20), kg DECIMAL(5,1), KEY by_owner (owner));

@@ -1,24 +1,21 @@
-"""Record what a MariaDB server answers: ``python -m tests.golden.select.record HOST PORT``.
-
-Statements in mysql8.json (where MySQL 8.0 and MariaDB differ) keep their hand-made answers.
-"""
+"""Record MySQL's answers to statements.sql: ``python -m tests.golden.select.record``."""
 
 from __future__ import annotations
 
 import json
-import sys
 from pathlib import Path
 from typing import Any
 
 import pymysql
 
 from tests.golden.select.data import ROWS, TABLES
+from tests.support.mysql_server import temporary_mysql
 
 HERE = Path(__file__).parent
 
 
-def record(host: str, port: int) -> dict[str, Any]:
-    connection = pymysql.connect(host=host, port=port, user="root", charset="utf8mb4", autocommit=True)
+def record(port: int) -> dict[str, Any]:
+    connection = pymysql.connect(host="127.0.0.1", port=port, user="root", charset="utf8mb4", autocommit=True)
     answers: dict[str, Any] = {}
     with connection.cursor() as cursor:
         cursor.execute("DROP DATABASE IF EXISTS d")
@@ -46,5 +43,6 @@ def _text(value: Any) -> str | None:
 
 
 if __name__ == "__main__":
-    lines = [json.dumps([k, v], ensure_ascii=False) for k, v in record(sys.argv[1], int(sys.argv[2])).items()]
+    with temporary_mysql() as server:
+        lines = [json.dumps([k, v], ensure_ascii=False) for k, v in record(server.port).items()]
     (HERE / "expected.jsonl").write_text("\n".join(lines) + "\n")

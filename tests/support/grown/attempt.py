@@ -51,7 +51,7 @@ def _prepared(server: Server, client: Client, script: Script, outcome: Outcome) 
     """Whether all went well that comes before the measured part."""
     try:
         for sql in script.before:
-            client.run(server.worded(sql))
+            client.run(sql)
     except pymysql.MySQLError as error:
         outcome.error, outcome.message = error.args[0], f"in its preparation: {error.args[-1]}"
         if outcome.error in LOST:

@@ -11,7 +11,7 @@ LARGE_BYTES = 60_000_000
 @dataclass(frozen=True)
 class Limits:
     """`statement_s`: then it is killed, as when the instance's memory has grown by `memory_mib`; `kill_s`: how long
-    KILL QUERY may take. `ratio`: how many times as long as on MariaDB a statement may take, if that is `noticed_s`."""
+    KILL QUERY may take. `ratio`: how many times as long as on MySQL a statement may take, if that is `noticed_s`."""
 
     wait_ms: float = 100.0
     large_wait_ms: float = 250.0

@@ -8,7 +8,7 @@ from tests.support.grown.growth import Finding
 
 
 def line(found: Finding) -> str:
-    """One finding: what, at which size, how long, how long others waited, how it grew, and beside MariaDB."""
+    """One finding: what, at which size, how long, how long others waited, how it grew, and beside MySQL."""
     last = found.ours[-1]
     parts = [f"{found.fault or 'fine':14} {found.kind.name}", f"n={last.size:,}", f"{last.took_s:.2f} s"]
     parts.append(f"others wait {last.wait_ms:.0f} ms")
@@ -24,7 +24,7 @@ def line(found: Finding) -> str:
         peer = found.theirs[-1]
         ratio = f", ratio {last.took_s / peer.took_s:.1f}" if peer.took_s else ""
         failed = f", error {peer.error}" if peer.error else ""
-        parts.append(f"MariaDB {peer.took_s:.2f} s{ratio}{failed}")
+        parts.append(f"MySQL {peer.took_s:.2f} s{ratio}{failed}")
     if found.fault == "waits" and last.stall:
         parts.append(f"...{last.stall[-160:]}")
     if last.complaints:

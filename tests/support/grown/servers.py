@@ -1,4 +1,4 @@
-"""The two servers on which statements grow: a cluster of one instance, and MariaDB."""
+"""The two servers on which statements grow: a cluster of one instance, and MySQL."""
 
 from __future__ import annotations
 
@@ -10,26 +10,21 @@ from typing import Any, Protocol
 import pymysql
 from pymysql.constants import CLIENT
 
-from tests.rig.servers import COLLATIONS
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 from tests.support.grown.watcher import Watcher
-from tests.support.mariadb import MariaDb
+from tests.support.mysql_server import MySqlServer
 
 OPTIONS: dict[str, Any] = {
     "charset": "utf8mb4",
     "read_timeout": 600,
     "client_flag": CLIENT.MULTI_STATEMENTS,
     "local_infile": True,
-    # MariaDB has no certificate here, and only one side would pay for TLS.
+    # The time of TLS would be counted as the statement's.
     "ssl_disabled": True,
 }
 #: Log lines that tell of a fault.
 _SIGNS = (" ERROR ", "Traceback", "never retrieved", "Error: ")
 _STALL = "the event loop stood still"
-
-
-#: Words of MySQL for which MariaDB has others.
-_WORDS = {**COLLATIONS, "cte_max_recursion_depth": "max_recursive_iterations"}
 
 
 class Server(Protocol):
@@ -50,9 +45,6 @@ class Server(Protocol):
 
     def complaints(self) -> list[str]:
         """What its log says about faults since the last call."""
-
-    def worded(self, sql: str | bytes) -> str | bytes:
-        """`sql` as this server knows it."""
 
     def close(self) -> None: ...
 
@@ -98,23 +90,20 @@ class Ours:
             found += [line[:300] for line in new.splitlines() if any(sign in line for sign in _SIGNS)]
         return found
 
-    def worded(self, sql: str | bytes) -> str | bytes:
-        return sql
-
     def close(self) -> None:
         self._stop_watching()
         self._cluster.close()
 
 
 class Theirs:
-    """MariaDB, which may have more connections than it has by default."""
+    """MySQL, which may have more connections than it has by default."""
 
-    name = "MariaDB"
+    name = "MySQL"
     stall = ""
 
     def __init__(self, directory: Path) -> None:
-        options = ("--max-connections=5000", "--max-allowed-packet=64M", "--event-scheduler=ON")
-        self._server = MariaDb(directory, options=options)
+        options = ("--max-connections=5000", "--max-allowed-packet=64M")
+        self._server = MySqlServer(directory, options=options)
         self._server.start()
 
     def watch(self) -> None:
@@ -133,14 +122,6 @@ class Theirs:
 
     def complaints(self) -> list[str]:
         return []
-
-    def worded(self, sql: str | bytes) -> str | bytes:
-        for ours, theirs in _WORDS.items():
-            if isinstance(sql, str):
-                sql = sql.replace(ours, theirs)
-            else:
-                sql = sql.replace(ours.encode(), theirs.encode())
-        return sql
 
     def close(self) -> None:
         if hasattr(self, "watcher"):

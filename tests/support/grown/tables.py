@@ -48,5 +48,5 @@ def make_tables(server: Server, *, rows: int) -> None:
         "ALTER TABLE few ADD PRIMARY KEY (id), ADD KEY (i)",
     ]
     for sql in statements:
-        connection.query(server.worded(sql))
+        connection.query(sql)
     connection.close()

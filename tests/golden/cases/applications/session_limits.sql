@@ -37,3 +37,8 @@ SET sql_safe_updates = 0;
 UPDATE s SET v = 8;
 DELETE FROM s;
 
+INSERT INTO s VALUES (1,1,1),(2,2,2),(3,3,3),(4,4,4);
+SET sql_safe_updates = 1;
+DELETE FROM s ORDER BY v DESC LIMIT 2;
+DELETE FROM s AS old LIMIT 1;
+SELECT * FROM s;

@@ -1,5 +1,4 @@
--- Texts of SET that come again, with other values or the same: each has its effect every time. (Settings are shown as
--- numbers: MariaDB's texts would have another collation.)
+-- Texts of SET that come again, with other values or the same: each has its effect every time.
 SET @a = 1, @b = 'x';
 SET @a = 2, @b = 'yy';
 SELECT @a, @b;

@@ -1,4 +1,4 @@
--- JSON of MySQL 8.0 that MariaDB lacks.
+-- JSON operators, types and functions that came with MySQL 8.0.
 SELECT '{"a": {"b": [1, 2]}}' -> '$.a';
 SELECT 1 MEMBER OF ('[1, 2]'), 'a' MEMBER OF ('["a"]'), 3 MEMBER OF ('[1, 2]'), CAST('[1]' AS JSON) MEMBER OF ('[[1], 2]');
 SELECT CAST('{"b": 2, "a": 1, "b": 3}' AS JSON), CAST('[1,  2]' AS JSON), CAST(1.50 AS JSON), CAST('"x"' AS JSON), CAST(NULL AS JSON);
