@@ -11,6 +11,7 @@ import pymysql
 from pymysql.constants import COMMAND, FIELD_TYPE, FLAG
 from pymysql.protocol import EOFPacketWrapper, FieldDescriptorPacket, OKPacketWrapper
 
+from aurora_mysql.session.text_encoding import format_double, format_float
 from tests.rig.observation import LOST, LostConnection, Observation, described, note_warnings, shown
 
 Parameter = int | Decimal | str
@@ -19,7 +20,7 @@ _INTEGER_BYTES = {
     FIELD_TYPE.TINY: 1, FIELD_TYPE.SHORT: 2, FIELD_TYPE.YEAR: 2, FIELD_TYPE.INT24: 4, FIELD_TYPE.LONG: 4,
     FIELD_TYPE.LONGLONG: 8,
 }  # fmt: skip
-_FLOATS = {FIELD_TYPE.FLOAT: ("<f", ".6g"), FIELD_TYPE.DOUBLE: ("<d", "")}
+_FLOATS = {FIELD_TYPE.FLOAT: ("<f", format_float), FIELD_TYPE.DOUBLE: ("<d", format_double)}
 #: A column's decimals where there is no fixed number of them.
 _ANY_DECIMALS = 31
 
@@ -92,9 +93,9 @@ def _value(packet: Any, field: Any) -> str | None:
         whole = int.from_bytes(packet.read(_INTEGER_BYTES[kind]), "little", signed=not field.flags & FLAG.UNSIGNED)
         return str(whole).zfill(width)
     if kind in _FLOATS:
-        layout, digits = _FLOATS[kind]
+        layout, shortest = _FLOATS[kind]
         (number,) = packet.read_struct(layout)
-        return format(number, f".{field.scale}f" if field.scale < _ANY_DECIMALS else digits).zfill(width)
+        return (f"{number:.{field.scale}f}" if field.scale < _ANY_DECIMALS else shortest(number)).zfill(width)
     data = packet.read_length_coded_string()
     if kind == FIELD_TYPE.TIME:
         negative, days, hours, *rest = struct.unpack("<BIBBBI", data.ljust(12, b"\0"))
