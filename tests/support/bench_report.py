@@ -41,7 +41,7 @@ class Line:
 #: A work that is done by several numbers of clients, and the name of a single TPC-H query.
 _BY_CLIENTS = re.compile(r"(.*?) (\d+)(, no readers)?")
 _SINGLE_QUERY = "TPC-H query "
-#: sysbench's scripts: (least ratio to MariaDB).
+#: sysbench's scripts: (least ratio to the peer).
 _SYSBENCH = {
     "oltp_point_select": 0.8,
     "oltp_read_only": 0.5,
@@ -78,11 +78,11 @@ def _alone(document: Any) -> list[Line]:
 
 
 def _bulk(document: Any) -> list[Line]:
-    return [_ratio(f"bulk {r['test']}", r["mariadb_s"], r["us_s"], _BULK.get(r["test"])) for r in document]
+    return [_ratio(f"bulk {r['test']}", r["peer_s"], r["us_s"], _BULK.get(r["test"])) for r in document]
 
 
 def _tpch(document: Any) -> list[Line]:
-    lines = [_ratio(f"TPC-H query {r['query']}", r["mariadb_s"], r["us_s"], None) for r in document["queries"]]
+    lines = [_ratio(f"TPC-H query {r['query']}", r["peer_s"], r["us_s"], None) for r in document["queries"]]
     name = f"TPC-H SF{document['scale']:g}"
     for what, key in (("geometric mean", "geometric_mean"), ("total", "total_ratio")):
         value = document[key]
@@ -144,7 +144,7 @@ def _scale(document: Any) -> list[Line]:
 
 
 def _statements(document: Any) -> list[Line]:
-    ratios = [found["mariadb_s"] / found["us_s"] for found in document]
+    ratios = [found["peer_s"] / found["us_s"] for found in document]
     return [Line("statements of applications", statistics.geometric_mean(ratios), min(ratios), max(ratios))]
 
 
@@ -159,7 +159,7 @@ def lines_of(documents: Mapping[str, Any]) -> list[Line]:
 
 
 def markdown(lines: Sequence[Line]) -> str:
-    """A table; `x` are ratios to MariaDB, more is better."""
+    """A table; `x` are ratios to the peer, more is better."""
     out = ["| work | median | spread | must be | reached |", "|---|---:|---:|---:|---|"]
     for line in lines:
         unit = "" if line.unit == "x" else f" {line.unit}"

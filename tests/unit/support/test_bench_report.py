@@ -16,10 +16,10 @@ DOCUMENTS: dict[str, Any] = {
         {"script": "oltp_insert", "mode": "text", "threads": 8, "us": [50, 80, 60], "peer": [100, 100, 100]},
         {"script": "select_random_points", "mode": "text", "threads": 1, "us": [1], "peer": [4]},
     ],
-    "bulk": [{"test": "load", "us_s": [2.0], "mariadb_s": [6.0]}],
+    "bulk": [{"test": "load", "us_s": [2.0], "peer_s": [6.0]}],
     "tpch": {
         "scale": 1.0,
-        "queries": [{"query": 1, "us_s": [0.1], "mariadb_s": [5.0]}],
+        "queries": [{"query": 1, "us_s": [0.1], "peer_s": [5.0]}],
         "geometric_mean": 50.0,
         "total_ratio": 19.0,
         "beside_writes": {"alone": [100, 100], "beside": [90, 70], "geometric_mean": 21.0, "point_p99_ms": 4.0},
@@ -40,7 +40,7 @@ DOCUMENTS: dict[str, Any] = {
         },
         "start_s": 4.0,
     },
-    "statements": [{"statement": "SELECT 1", "us_s": 1.0, "mariadb_s": 2.0}, {"us_s": 4.0, "mariadb_s": 0.5}],
+    "statements": [{"statement": "SELECT 1", "us_s": 1.0, "peer_s": 2.0}, {"us_s": 4.0, "peer_s": 0.5}],
     "lag": [{"readers": 2, "rate": 500.0, "p50": 2.0, "p99": 9.0, "max": 14.0}],
 }
 
