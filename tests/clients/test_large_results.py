@@ -1,4 +1,4 @@
-"""Large results, which come packed from DuckDB: the same as MariaDB's to the byte, and a session among others."""
+"""Large results, which come packed from DuckDB: the same as MySQL's to the byte, and a session among others."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pymysql
 import pytest
 
 from tests.support.cluster import PASSWORD, Cluster, wait_for
-from tests.support.mariadb import MariaDb
+from tests.support.mysql_server import MISSING, MySqlServer
 
 pytestmark = pytest.mark.client
 
@@ -89,9 +89,9 @@ def ours(cluster: Cluster, sql: str, *more: str) -> bytes:
     return printed(cluster.endpoints["cluster"][1], "admin", PASSWORD, sql, *more)
 
 
-@pytest.mark.skipif(not MariaDb.available(), reason="no MariaDB to compare with")
-def test_every_type_is_sent_as_mariadb_sends_it(cluster: Cluster, tmp_path: Path) -> None:
-    peer = MariaDb(tmp_path / "mariadb")
+@pytest.mark.skipif(not MySqlServer.available(), reason=MISSING)
+def test_every_type_is_sent_as_mysql_sends_it(cluster: Cluster, tmp_path: Path) -> None:
+    peer = MySqlServer(tmp_path / "mysql")
     try:
         peer.start()
         fill(peer.connect())

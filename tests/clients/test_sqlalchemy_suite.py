@@ -1,4 +1,4 @@
-"""A part of SQLAlchemy's dialect compliance suite; scripts/compliance/sqlalchemy runs all of it, on MariaDB as well."""
+"""A part of SQLAlchemy's dialect compliance suite; scripts/compliance/sqlalchemy runs all of it, on MySQL as well."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""TPC-H's 22 queries on a very small database: the answers are MariaDB's."""
+"""TPC-H's 22 queries on a very small database: the answers are MySQL's."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ import pytest
 
 from tests.support import tpch
 from tests.support.cluster import Cluster
-from tests.support.mariadb import MariaDb
+from tests.support.mysql_server import MISSING, MySqlServer
 
 pytestmark = [pytest.mark.client, pytest.mark.cluster]
 SCALE = 0.001
 
 
-@pytest.mark.skipif(not MariaDb.available(), reason="needs mariadbd")
-def test_answers_are_those_of_mariadb(tmp_path: Path) -> None:
+@pytest.mark.skipif(not MySqlServer.available(), reason=MISSING)
+def test_answers_are_those_of_mysql(tmp_path: Path) -> None:
     tables = tmp_path / "tables"
     tables.mkdir()
     tpch.generate(tables, SCALE)
-    cluster, peer = Cluster(tmp_path / "cluster", readers=0), MariaDb(tmp_path / "mariadb")
+    cluster, peer = Cluster(tmp_path / "cluster", readers=0), MySqlServer(tmp_path / "mysql")
     try:
         cluster.start()
         peer.start()

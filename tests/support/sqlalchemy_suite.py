@@ -13,7 +13,7 @@ from pathlib import Path
 import pymysql
 
 SUITE = Path(__file__).parents[2] / "scripts" / "compliance" / "sqlalchemy_suite"
-_SERVER = re.compile(r"_(?:mysql|mariadb)\+pymysql[_0-9]*$")
+_SERVER = re.compile(r"_mysql\+pymysql[_0-9]*$")
 _DATABASES = ("test", "test_schema", "test_schema_2")
 
 
@@ -49,7 +49,7 @@ def run_suite(
 
 
 def exception(name: str) -> str | None:
-    """Why a MySQL server does not pass the test `name` that MariaDB passes; None when nothing excuses it."""
+    """Return why the test `name` is known to fail here, or None if it must pass."""
     for line in (SUITE / "exceptions.txt").read_text().splitlines():
         if line and not line.startswith("#"):
             pattern, _, why = line.partition("  ")
