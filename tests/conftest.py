@@ -6,6 +6,8 @@ from typing import Any
 
 import pytest
 
+pytest_plugins = ["tests.support.skips"]
+
 #: Folders whose tests start clusters. Two at a time would disturb each other: they wait for things with deadlines.
 LIVE = ("tests/clients/", "tests/cluster/", "tests/faults/", "tests/machines/")
 

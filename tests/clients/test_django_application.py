@@ -7,13 +7,11 @@ from decimal import Decimal
 from io import StringIO
 from typing import Any
 
+import django
 import pytest
+from django.conf import settings
 
-django = pytest.importorskip("django")
-
-from django.conf import settings  # noqa: E402
-
-from tests.support.cluster import PASSWORD, Cluster  # noqa: E402
+from tests.support.cluster import PASSWORD, Cluster
 
 pytestmark = pytest.mark.client
 

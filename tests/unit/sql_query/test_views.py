@@ -10,8 +10,6 @@ from aurora_mysql.errors import MySQLError
 from tests.support.query_session import QuerySession
 from tests.support.schema_session import SchemaSession, with_session
 
-pytest.importorskip("aurora_mysql.sql.parse")
-
 
 def test_views_are_opened_and_report_what_is_gone(tmp_path: Path) -> None:
     async def work(schema: SchemaSession) -> None:

@@ -1,0 +1,49 @@
+"""A pytest plugin: with ``--fail-on-skip``, which CI passes, a skipped test fails unless its reason is expected."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+
+import pytest
+
+#: The beginnings of the skip reasons that CI accepts, each with why `scripts/test` cannot prevent the skip.
+EXPECTED = {
+    "this kernel has no io_uring": "sandboxes often forbid io_uring",
+    "this file system has no direct writes": "the temporary directory may be on a file system without O_DIRECT",
+    "the kernel has no huge pages": "transparent huge pages are a build option of the kernel",
+    "no control group can be made": "containers often mount the cgroup tree read-only",
+    "the tests' control group can't limit threads": "the host decides whether the pids controller is delegated",
+}
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--fail-on-skip", action="store_true", help="fail tests that are skipped for an unexpected reason")
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    if not hasattr(report, "wasxfail"):
+        _fail_unexpected_skip(report, item.config)
+    return report
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_make_collect_report(
+    collector: pytest.Collector,
+) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    """Cover whole files that are skipped while they are imported."""
+    report = yield
+    _fail_unexpected_skip(report, collector.config)
+    return report
+
+
+def _fail_unexpected_skip(report: pytest.TestReport | pytest.CollectReport, config: pytest.Config) -> None:
+    """Change the report where it is made, so that xdist's controller receives an ordinary failure."""
+    if not (report.skipped and config.getoption("fail_on_skip")):
+        return
+    assert isinstance(report.longrepr, tuple)
+    reason = report.longrepr[2].removeprefix("Skipped: ")
+    if not reason.startswith(tuple(EXPECTED)):
+        report.outcome = "failed"
+        report.longrepr = f"unexpected skip: {reason}"
