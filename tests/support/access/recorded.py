@@ -1,48 +1,53 @@
-"""The answers that were right when they were last compared with the reference, for tests that have none."""
+"""MySQL's recorded answers to every account and statement, and our known differences from them.
+
+Both files have a line for each statement, with the accounts by answer. In `known.json` an answer is the name of the
+difference, a colon and our answer; it is empty for the accounts that get MySQL's.
+"""
 
 from __future__ import annotations
 
 import json
-from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections import defaultdict
 from pathlib import Path
 
 from tests.support.access.trials import Answers, trials
-from tests.support.access.verdicts import Difference
 from tests.support.access.world import accounts
 
 RECORDED = Path(__file__).with_name("recorded.json")
-#: Who gets the answer that most get.
+KNOWN = Path(__file__).with_name("known.json")
+#: Stands for all accounts that no other answer names.
 _OTHERS = "*"
 
 
-def record(answers: Answers, wrong: Iterable[Difference]) -> None:
-    """Keep `answers` but for those that are `wrong`, beside those to other statements and accounts."""
-    known = {(account.said, trial.sql) for account in accounts() for trial in trials()}
-    left = {(difference.account, difference.sql) for difference in wrong}
-    kept = {key: answer for key, answer in (recorded() | answers).items() if key in known and key not in left}
-    found: dict[str, dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
-    for account, sql in sorted(known):
-        found[sql][kept.get((account, sql), "")].append(account)
-    lines = []
-    for sql, who in sorted(found.items()):
-        usual = Counter({answer: len(names) for answer, names in who.items()}).most_common(1)[0][0]
-        told = {answer: [_OTHERS] if answer == usual else names for answer, names in who.items()}
-        if list(told) != [""]:
-            lines.append(f" {json.dumps(sql)}: {json.dumps(told, sort_keys=True)}")
-    RECORDED.write_text("{\n" + ",\n".join(lines) + "\n}\n")
+def save(path: Path, answers: Answers) -> None:
+    """Write `answers`, except those to accounts and statements that no longer exist."""
+    names, lines = sorted(account.said for account in accounts()), []
+    for sql in sorted({trial.sql for trial in trials()}):
+        who: dict[str, list[str]] = defaultdict(list)
+        for name in names:
+            who[answers.get((name, sql), "")].append(name)
+        if list(who) != [""]:
+            who[max(who, key=lambda answer: len(who[answer]))] = [_OTHERS]
+            lines.append(f" {json.dumps(sql)}: {json.dumps(who, sort_keys=True)}")
+    path.write_text("{\n" + ",\n".join(lines) + "\n}\n")
 
 
-def recorded() -> Answers:
-    """What is known of every account and statement."""
-    if not RECORDED.exists():
-        return {}
+def load(path: Path) -> Answers:
     found: Answers = {}
-    for sql, who in json.loads(RECORDED.read_text()).items():
+    everyone = [account.said for account in accounts()]
+    for sql, who in json.loads(path.read_text()).items():
         usual = next(answer for answer, names in who.items() if names == [_OTHERS])
         named = {name: answer for answer, names in who.items() for name in names}
-        for account in accounts():
-            answer = named.get(account.said, usual)
-            if answer:
-                found[account.said, sql] = answer
+        found |= {(name, sql): answer for name in everyone if (answer := named.get(name, usual))}
     return found
+
+
+def split_entry(entry: str) -> tuple[str, str]:
+    """Return the name of a known difference and our answer."""
+    name, _, ours = entry.partition(": ")
+    return name, ours
+
+
+def expected_answers() -> Answers:
+    """Return the answers that we must give: MySQL's, or those that are listed as known differences."""
+    return load(RECORDED) | {key: split_entry(entry)[1] for key, entry in load(KNOWN).items()}

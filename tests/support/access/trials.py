@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -52,9 +51,8 @@ def shown(rows: Iterable[Sequence[Any]]) -> str:
 class Server:
     """One of the two servers; `connect` makes a session of a user, given his name and his password."""
 
-    def __init__(self, host: str, port: int, user: str, password: str, *, mariadb: bool = False) -> None:
+    def __init__(self, host: str, port: int, user: str, password: str) -> None:
         self._address = {"host": host, "port": port}
-        self._mariadb = mariadb
         self._administrator = self.connect(user, password)
 
     def connect(self, user: str, password: str = "secret", database: str | None = None) -> Any:
@@ -78,7 +76,7 @@ class Server:
         """Make the world and the accounts, once per server."""
         self.administer((f"SET lock_wait_timeout = {_WAIT_S}", *OBJECTS))
         for account in accounts:
-            self.administer(account.made(mariadb=self._mariadb))
+            self.administer(account.made())
 
     def answers(
         self,
@@ -137,15 +135,6 @@ class _Sessions:
         if found.startswith("ok"):
             self._server.administer(sql for sql in trial.undone_by if sql != AGAIN)
         return found
-
-
-def kept(answers: Answers, file: Path) -> None:
-    """Write `answers` for :func:`kept_answers`."""
-    file.write_text(json.dumps([[account, sql, answer] for (account, sql), answer in answers.items()]))
-
-
-def kept_answers(file: Path) -> Answers:
-    return {(account, sql): answer for account, sql, answer in json.loads(file.read_text())}
 
 
 def loaded_file(directory: Path) -> Path:

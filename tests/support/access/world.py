@@ -140,15 +140,14 @@ class Account:
         """The account in words."""
         return (self.grant or ("nothing" if self.owns else "nothing at all")) + (" (role)" if self.role else "")
 
-    def made(self, *, mariadb: bool) -> list[str]:
+    def made(self) -> list[str]:
         """The statements that make it."""
         statements = [f"CREATE USER {self.name} IDENTIFIED BY 'secret'"]
         if self.owns:
             statements.append(f"GRANT ALL PRIVILEGES ON {OWN}.* TO {self.name}")
         if self.role:
-            chosen = f"{self.role} FOR {self.name}" if mariadb else f"{self.role} TO {self.name}"
             statements += [f"CREATE ROLE {self.role}", f"GRANT {self.role} TO {self.name}"]
-            statements += [_grant(self.grant, self.role), f"SET DEFAULT ROLE {chosen}"]
+            statements += [_grant(self.grant, self.role), f"SET DEFAULT ROLE {self.role} TO {self.name}"]
         elif self.grant:
             statements.append(_grant(self.grant, self.name))
         return statements

@@ -1,5 +1,5 @@
-"""A sample of what `scripts/access` compares with a reference server. One who has nothing tries every statement: that
-finds a planner which forgets what its statement needs."""
+"""A sample of what `scripts/access` compares with MySQL's recorded answers. An account without privileges tries every
+statement: that finds a planner which forgets what its statement needs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import random
 from pathlib import Path
 from typing import Any
 
-from tests.support.access.recorded import recorded
+from tests.support.access.recorded import expected_answers
 from tests.support.access.trials import AGAIN, Trial, shown, trials
 from tests.support.access.world import OBJECTS, OWN, Account, accounts
 from tests.support.accounts import NEW, Accounts
@@ -54,17 +54,17 @@ async def answer(world: Accounts, account: Account, trial: Trial) -> str:
 
 def test_accounts_may_do_what_they_were_granted(tmp_path: Path) -> None:
     async def main() -> list[str]:
-        known, wrong = recorded(), []
+        known, wrong = expected_answers(), []
         async with Accounts(tmp_path) as world:
             await world.clear()
             tried = sample(SEED)
-            for sql in (*OBJECTS, *(sql for account in tried for sql in account.made(mariadb=False))):
+            for sql in (*OBJECTS, *(sql for account in tried for sql in account.made())):
                 assert await world.answer("admin", sql) is None, sql
             for account, chosen in tried.items():
                 await session(world, account)
                 for trial in chosen:
-                    found, right = await answer(world, account, trial), known.get((account.said, trial.sql))
-                    if right is not None and found != right:
+                    found, right = await answer(world, account, trial), known[account.said, trial.sql]
+                    if found != right:
                         wrong.append(f"{account.said}: {trial.sql}: {found}, not {right}")
         return wrong
 
