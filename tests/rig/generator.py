@@ -83,7 +83,7 @@ class Generator:
         elif kind in ("any", "plain"):
             kind = random.choice(ANY if kind == "any" else ANY[1:])
         elif kind not in BARE and random.random() < self.mixed:
-            # A JSON value is a text in MariaDB.
+            # JSON values are left out: they are generated only where one is asked for.
             kind = random.choice(ANY[1:])
         if kind in BARE:
             value = random.choice(VALUES[kind])

@@ -11,6 +11,7 @@ import pymysql
 from pymysql.constants import COMMAND, FIELD_TYPE, FLAG
 from pymysql.protocol import EOFPacketWrapper, FieldDescriptorPacket, OKPacketWrapper
 
+from aurora_mysql.catalog.value_text import format_fixed
 from aurora_mysql.session.text_encoding import format_double, format_float
 from tests.rig.observation import LOST, LostConnection, Observation, described, note_warnings, shown
 
@@ -95,7 +96,7 @@ def _value(packet: Any, field: Any) -> str | None:
     if kind in _FLOATS:
         layout, shortest = _FLOATS[kind]
         (number,) = packet.read_struct(layout)
-        return (f"{number:.{field.scale}f}" if field.scale < _ANY_DECIMALS else shortest(number)).zfill(width)
+        return (format_fixed(number, field.scale) if field.scale < _ANY_DECIMALS else shortest(number)).zfill(width)
     data = packet.read_length_coded_string()
     if kind == FIELD_TYPE.TIME:
         negative, days, hours, *rest = struct.unpack("<BIBBBI", data.ljust(12, b"\0"))
