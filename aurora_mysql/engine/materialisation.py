@@ -2,8 +2,12 @@
 
 The file is attached as ``vol`` without a write-ahead log: after a crash it is what the last CHECKPOINT left, with
 its own `applied_lsn` and catalog inside, and the redo log brings it forward. DuckDB writes it at our checkpoints only,
-so that it can be copied while commits are applied. Configuration is locked so that no statement can reach files or
-Python variables.
+so that it can be copied while commits are applied.
+
+The locked configuration keeps SQL away from other files, extensions and Python variables, but it is no sandbox. SQL can
+still read the database file itself (``read_blob``), read any table by name (``query_table``) and force a checkpoint.
+Privileges and the file's consistency therefore depend on the SQL layer: it writes every statement itself, and passes a
+client's text only as a parameter, a quoted literal or a quoted name (tests/unit/sql_query/test_duckdb_quoting.py).
 """
 
 from __future__ import annotations

@@ -449,7 +449,7 @@ def _row(scope: Scope) -> list[str]:
 
 
 def _frame_distance(tr: Translator, node: exp.Expression, scope: Scope) -> str:
-    """Return the number before PRECEDING or FOLLOWING. Raises 1210 for any other value, which a parameter can be."""
+    """Return the number before PRECEDING or FOLLOWING. Raises 1210 for any other value: it goes into SQL unquoted."""
     distance = str(tr.constant(tr.expr(node, scope))).strip()
     if _FRAME_DISTANCE.fullmatch(distance) is None:
         raise mysql_error(1210, "window frame")

@@ -261,6 +261,8 @@ def _rand(tr: Any, a: list[Ex]) -> Ex:
     seed = tr.constant(a[0])
     if seed is None:
         return Ex(f"my_rand_seed({integer(a[0])}, 0)", types.DOUBLE)
+    if isinstance(seed, str | bytes):
+        return Ex(f"my_rand_seed({integer(a[0])}, row_number() OVER () - 1)", types.DOUBLE)
     return Ex(f"my_rand_seed(CAST({int(seed)} AS BIGINT), row_number() OVER () - 1)", types.DOUBLE)
 
 

@@ -47,7 +47,11 @@ from aurora_mysql.sql.query.types import T
 
 
 def _fraction(tr: Any, a: list[Ex]) -> int:
-    digits = int(tr.constant(a[0]) or 0) if a else 0
+    given = (tr.constant(a[0]) or 0) if a else 0
+    try:
+        digits = int(given)
+    except ValueError:
+        raise mysql_error(1064, given, 1) from None
     if digits > 6:
         raise mysql_error(1426, digits, "now", 6)
     return digits
