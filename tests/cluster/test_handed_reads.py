@@ -67,6 +67,15 @@ def test_the_second_run_of_a_heavy_read_goes_to_a_reader(cluster: Cluster) -> No
     assert rows_of(session(cluster, offload=False), HEAVY.format("AND 1 = 1")) == here
 
 
+def test_a_reader_converts_offsets_to_the_zone_of_the_session(cluster: Cluster) -> None:
+    cursor, before = session(cluster), handed(cluster)
+    cursor.execute("SET time_zone = '+03:00'")
+    hour = "HOUR(CONCAT('2024-06-01 11:00:0', MIN(a.id) * 0, '+02:00'))"
+    sql = HEAVY.format("").replace("SELECT ", f"SELECT {hour}, ", 1)
+    assert [rows_of(cursor, sql)[0][0] for _ in range(2)] == [12, 12]
+    assert handed(cluster) == before + 1
+
+
 def test_an_open_transaction_keeps_to_its_read_view(cluster: Cluster) -> None:
     """Its reads leave as long as the newest rows are those that it sees."""
     cursor, sql = session(cluster), HEAVY.format("AND 2 = 2")
