@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Sequence
 
 from aurora_mysql.control.connections import ConnectionServer
 from aurora_mysql.control.families import Family
@@ -25,19 +24,7 @@ class MetricsServer:
     thread, which takes some milliseconds; on one of its own, since disks may hold up all that others share.
     With `health` it also answers load balancers."""
 
-    def __init__(
-        self,
-        measure: Callable[[], Sequence[Family]] | None,
-        instances: Callable[[], Awaitable[Sequence[Mapping[str, Any]]]] | None = None,
-        *,
-        health: HealthCheck | None = None,
-    ) -> None:
-        if instances is not None:
-
-            async def probe() -> Mapping[str, Any]:
-                return (await instances())[0]
-
-            health = HealthCheck("", lambda: [probe()])
+    def __init__(self, measure: Callable[[], Sequence[Family]] | None, *, health: HealthCheck | None = None) -> None:
         self._measure, self._health = measure, health
         self._server = ConnectionServer("metrics", self._serve, most=_MOST)
         self._writing = ThreadPool(1, "metrics")
