@@ -168,7 +168,7 @@ def _empty(directory: Path) -> None:
     """Delete the content only: the directory may be a mount point or a link to another disk."""
     if not path_checks.exists(directory):
         return
-    for entry in directory.iterdir():
+    for entry in set(directory.iterdir()) - {directory / "lost+found"}:
         if path_checks.is_dir(entry) and not path_checks.is_symlink(entry):
             shutil.rmtree(entry)
         else:

@@ -71,16 +71,21 @@ class Host:
 
     def status(self) -> dict[str, Any] | None:
         """As `aurora-mysql status --json`, without the start of a program; None without a supervisor."""
+        with contextlib.suppress(ControlError, FileNotFoundError):
+            return self.ask("status")
+        return None
 
-        async def ask() -> dict[str, Any]:
+    def ask(self, op: str, **arguments: Any) -> Any:
+        """Send a request to its supervisor, which is much cheaper than running a command."""
+
+        async def ask() -> Any:
             port = json.loads((self.data_dir / "run" / "supervisor.json").read_text())["control_port"]
             client = await ControlClient.connect(port, (self.data_dir / "run" / "token").read_text())
             with contextlib.closing(client):
-                return await client.call("status", timeout_s=30)
+                return await client.call(op, timeout_s=30, **arguments)
 
-        with self._network.inside(self.number), contextlib.suppress(ControlError, FileNotFoundError):
+        with self._network.inside(self.number):
             return asyncio.run(ask())
-        return None
 
     def pids(self) -> dict[str, int]:
         """Of all its processes, the supervisor's first."""
