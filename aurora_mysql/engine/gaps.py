@@ -7,13 +7,14 @@ serves makes InnoDB lock every row and every gap; that is a lock on the table he
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import HIDDEN_KEY, Table
 from aurora_mysql.engine.keys import Key, normaliser, picker
-from aurora_mysql.redo.record import Row
+from aurora_mysql.redo.record import KeyValues, Row
 
 
 def gap_resource(table: Table) -> tuple[str, int]:
@@ -43,6 +44,25 @@ class KeyRange:
     @property
     def is_point(self) -> bool:
         return self.low is not None and self.low == self.high
+
+    @property
+    def has_null_bound(self) -> bool:
+        return None in (self.low or ()) or None in (self.high or ())
+
+    @staticmethod
+    def enclosing(ranges: Sequence[KeyRange]) -> list[KeyRange]:
+        """Return one range for each index, which covers all `ranges` of that index."""
+        by_index: dict[tuple[str, ...], list[KeyRange]] = {}
+        for one in ranges:
+            by_index.setdefault(one.columns, []).append(one)
+        merged = []
+        for same in by_index.values():
+            lows, highs = [one.low or () for one in same], [one.high or () for one in same]
+            # A shorter upper bound includes all keys that begin with it.
+            width = min(map(len, highs))
+            low, high = min(lows, key=_null_first), max((high[:width] for high in highs), key=_null_first)
+            merged.append(replace(same[0], low=low or None, high=high or None, low_open=False, high_open=False))
+        return merged
 
     def covers(self, into: Entering) -> bool:
         """The row comes into the range. One that was there before is a matter of its own lock."""
@@ -84,6 +104,15 @@ class Leading:
         self._columns = tuple(columns)
         self._normalise = [normaliser(table, columns[:count]) for count in range(len(columns) + 1)]
         values_of, normalise = picker([table.position[c.lower()] for c in columns]), self._normalise[-1]
+        if HIDDEN_KEY in columns:
+            stored_values_of = values_of
+
+            def values_of(row: Row) -> KeyValues:
+                # A new row has no hidden key yet; it will get one above all others.
+                is_new = len(row) < len(table.columns) or row[-1] is None
+                return stored_values_of((*row[: len(table.columns) - 1], math.inf) if is_new else row)
+
+        self.values_of = values_of
         self._key_of = values_of if normalise is tuple else lambda row: normalise(values_of(row))
 
     def between(
@@ -99,6 +128,30 @@ class Leading:
         most = least if high is low else None if high is None else self._normalise[len(high)](high)
         return KeyRange(self._columns, least, most, low_open, high_open, self._key_of)
 
+    def sorted(self, rows: Sequence[Row], *, descending: bool) -> list[Row]:
+        """Return `rows` in the order of the index."""
+        try:
+            return sorted(rows, key=self._key_of, reverse=descending)
+        except TypeError:
+            return sorted(rows, key=lambda row: _null_first(self._key_of(row)), reverse=descending)
+
+    def cut(self, ranges: Sequence[KeyRange], last: Sequence[Any], *, descending: bool) -> list[KeyRange]:
+        """Return the part of `ranges` that a scan has read when it stops at the values `last`. The ranges are over the
+        first of these columns."""
+        end = self._normalise[-1](last)
+        parts = []
+        for one in ranges:
+            part = replace(one, columns=self._columns, key_of=self._key_of)
+            starts_behind = one.low is not None and _above(one.low, end)
+            ends_before = one.high is not None and _above(end, one.high)
+            if not starts_behind and not ends_before:
+                parts.append(
+                    replace(part, low=end, low_open=False) if descending else replace(part, high=end, high_open=False)
+                )
+            elif starts_behind == descending:
+                parts.append(part)
+        return parts
+
 
 def key_range(
     table: Table,
@@ -111,6 +164,10 @@ def key_range(
 ) -> KeyRange:
     """A range over the leading `columns` of an index; bounds are storage values and may be shorter than `columns`."""
     return Leading(table, columns).between(low, high, low_open=low_open, high_open=high_open)
+
+
+def _null_first(key: Key) -> tuple[Any, ...]:
+    return tuple([(value is not None, value) for value in key])
 
 
 def _above(a: Key, b: Key) -> bool:

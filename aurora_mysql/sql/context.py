@@ -47,6 +47,7 @@ class SessionContext:
         id_from_function: what LAST_INSERT_ID(expression) was given in the running statement; the OK packet tells it.
         programs: (kind, database, name) of the stored programs that are running, outermost first.
         busy_tables: (database, table) whose triggers are running.
+        locks_program_reads: a write is running, so subqueries in expressions of its triggers and functions lock.
         stored_calls: what is known of the stored functions that the query being bound calls.
         found_rows_flag: CLIENT_FOUND_ROWS was negotiated: UPDATE counts matched rows, not changed ones.
         multi_statements: CLIENT_MULTI_STATEMENTS is on.
@@ -101,6 +102,7 @@ class SessionContext:
     call_results: dict[int, Any] = field(default_factory=dict)
     programs: list[tuple[str, str, str]] = field(default_factory=list)
     busy_tables: list[tuple[str, str]] = field(default_factory=list)
+    locks_program_reads: bool = False
     stored_calls: CallResults | None = None
     status: dict[str, int] = field(default_factory=dict)
     diagnostics: Diagnostics | None = None

@@ -77,6 +77,9 @@ async def _run_inside(
     except BaseException:
         transaction.rollback_to_mark(mark)
         raise
+    finally:
+        ctx.locks_program_reads = False
+        transaction.end_statement()
 
 
 def _rolls_back_on_timeout(services: InstanceServices, ctx: SessionContext) -> bool:
@@ -107,9 +110,12 @@ async def _run_alone(services: InstanceServices, ctx: SessionContext, plan: Plan
     except BaseException:
         await transaction.rollback()
         raise
+    finally:
+        ctx.locks_program_reads = False
 
 
 def _started(plan: Plan, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Awaitable[Result]:
+    ctx.locks_program_reads = plan.writes and tx.locks_ranges
     if ctx.takes_packed and ctx.variables.get("character_set_results") in _UTF8:
         packed = getattr(plan, "run_packed", None)
         if packed is not None:

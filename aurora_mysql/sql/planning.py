@@ -85,6 +85,7 @@ class Planning:
             bool(ctx.programs),
             (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None,
             verbs.reads_lock(self._services, ctx),
+            ctx.locks_program_reads,
         )
 
     def _renew(self) -> None:

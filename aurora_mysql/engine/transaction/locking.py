@@ -19,6 +19,8 @@ _LOCKED_AT_ONCE = 1_000
 class TransactionLocks(TransactionRows):
     """InnoDB's locks: rows by key, gaps, tables."""
 
+    _statement_locks: tuple[tuple[str, int, int], ...] = ()
+
     async def get_for_update(
         self,
         table: Table,
@@ -76,10 +78,10 @@ class TransactionLocks(TransactionRows):
                 locked.append(key)
         return locked
 
-    def lock_table_now(self, table: Table) -> bool:
-        """Lock the whole table for writing, if nobody else uses it."""
-        self._check_writer(table, "X")
-        return self._engine.locks.try_acquire(self.owner, ("t", table.id), "X")
+    def lock_table_now(self, table: Table, mode: str = "X") -> bool:
+        """Lock the whole table if that needs no wait."""
+        self._check_writer(table, mode)
+        return self._engine.locks.try_acquire(self.owner, ("t", table.id), mode)
 
     def last_lsn(self, table: Table) -> int:
         """Of the commits that changed rows of `table`, the newest one that is visible."""
@@ -132,15 +134,47 @@ class TransactionLocks(TransactionRows):
             return
         if self.locks_ranges:
             await self._acquire(("t", table.id), "IX" if mode == "X" else "IS", nowait=nowait)
+            # First without the gaps: the transaction that is waited for may insert further rows there.
+            waits = engine.locks.waits
+            await self._lock_incoming(table, ranges, mode, nowait=nowait)
             for wanted in ranges:
                 engine.locks.add_gap(self.owner, gap_resource(table), wanted)
+            if engine.locks.waits == waits:
+                return
         else:
             ranges = [r for r in ranges if r.is_point]
-        for other in list(engine.transactions.values()):
+        await self._lock_incoming(table, ranges, mode, nowait=nowait)
+
+    async def _lock_incoming(self, table: Table, ranges: Sequence[KeyRange], mode: str, *, nowait: bool) -> None:
+        """Lock the uncommitted rows that other transactions have put into `ranges`."""
+        for other in list(self._engine.transactions.values()):
             if other is self or not ranges:
                 continue
             for key in other.coming_into(table, ranges):
                 await self._acquire(("r", table.id, key), mode, nowait=nowait)
+
+    async def queue_for_ranges(self, table: Table, ranges: Sequence[KeyRange] | None) -> None:
+        """Wait for other statements that read the same `ranges` of `table` and then write to it.
+
+        Two such statements deadlock if both read before either writes. InnoDB leaves microseconds for that, a DuckDB
+        query milliseconds, so they run one after the other here. A transaction that already has locks in the table
+        doesn't queue, because the statement before it may be waiting for them.
+        """
+        if ("t", table.id) not in self.owner.held:
+            resource = ("g", table.id, hash(tuple(ranges or ())))
+            await self._acquire(resource, "X")
+            self._statement_locks += (resource,)
+
+    def end_statement(self) -> None:
+        """Release the locks that last for one statement."""
+        for resource in self._statement_locks:
+            self._engine.locks.release(self.owner, resource)
+        self._statement_locks = ()
+
+    @property
+    def lock_count(self) -> int:
+        """Return the number of locks and gaps that are held."""
+        return len(self.owner.held) + sum(map(len, self.owner.gaps.values()))
 
     async def enter_gap(self, table: Table, row: Row, before: Row | None = None) -> None:
         """Before `row` comes (in place of `before`): wait until no other transaction keeps its place free.

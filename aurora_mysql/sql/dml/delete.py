@@ -27,6 +27,8 @@ from aurora_mysql.sql.query import RowsSql, resolve_table, translate_rows_query
 from aurora_mysql.sql.query.memory.key_access import Access
 from aurora_mysql.sql.query.memory.point import key_sources
 from aurora_mysql.sql.query.memory.select_planner import written_rows_access
+from aurora_mysql.sql.query.read_locks.statements import plan_change_locks
+from aurora_mysql.sql.query.read_locks.table_reads import ReadLocks
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.routines.triggers import TableTriggers, refuse_busy
 
@@ -46,6 +48,8 @@ class DeletePlan:
         self.query: RowsSql | None = None
         #: The rows of `query` from memory.
         self.access: Access | None = None
+        #: The locks on joined tables, subqueries and scans with a LIMIT.
+        self.read_locks: ReadLocks | None = None
         self.cacheable = True
         #: No row needs code of its own, so that many may go as columns.
         self.by_columns = False
@@ -77,6 +81,8 @@ class DeletePlan:
             rows = [] if found is None else [found]
         else:
             assert self.query is not None
+            if self.read_locks is not None:
+                await self.read_locks.take(ctx, tx, params)
             as_columns = self.by_columns and tx.takes_changes_of(self.targets[0][0])
             many = await locked_rows(self.query, pc.services, ctx, tx, params, self.access, as_columns=as_columns)
             if isinstance(many, ColumnRows):
@@ -164,6 +170,7 @@ def plan_delete(ast: exp.Expression, pc: PlanContext) -> Plan:
         inner.set("joins", None)
         query = translate_rows_query(inner, where, order, limit, [], pc, joins=joins, targets=names, with_=with_)
         plan.query, plan.cacheable = query, query.cacheable
+        plan.read_locks = plan_change_locks(ast, source, query, pc)
         plan.by_columns = len(query.targets) == 1 and not _needs_code(query.targets[0].table, pc)
         plan.joined = bool(joins)
         plan.targets = [(target.table, target.start) for target in query.targets]

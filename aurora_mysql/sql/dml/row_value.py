@@ -30,6 +30,7 @@ from aurora_mysql.sql.query.column_values import of_column
 from aurora_mysql.sql.query.functions_session import with_defaults
 from aurora_mysql.sql.query.functions_temporal import ZERO_DATE_FUNCTION
 from aurora_mysql.sql.query.memory.row_expression import Doubt, RowFunction, compile_row_part
+from aurora_mysql.sql.query.read_locks.statements import IS_INSERT_VALUE
 from aurora_mysql.sql.query.sources import local
 from aurora_mysql.sql.result import ResultSet, Value
 from aurora_mysql.sql.statement import bound
@@ -137,7 +138,9 @@ class RowExpression:
         node = self.node.copy() if self.fast is None else with_literals(self.node, params)
         query = _query_of(node, self._table, row, ctx)
         # Literals keep their values here: this tree is planned for one row and thrown away.
-        plan = plan_select(query, replace(context_now(self._services, ctx), stores=True))
+        pc = replace(context_now(self._services, ctx), stores=True)
+        query.meta[IS_INSERT_VALUE] = True
+        plan = plan_select(query, pc, for_write=node.find(exp.Table) is not None)
         # A stored function that is called must leave the table alone.
         ctx.busy_tables.append((self._table.database, self._table.name))
         try:

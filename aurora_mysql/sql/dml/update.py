@@ -45,6 +45,8 @@ from aurora_mysql.sql.query.memory.key_access import Access
 from aurora_mysql.sql.query.memory.point import key_sources
 from aurora_mysql.sql.query.memory.row_expression import Doubt, RowFunction
 from aurora_mysql.sql.query.memory.select_planner import written_rows_access
+from aurora_mysql.sql.query.read_locks.statements import plan_change_locks
+from aurora_mysql.sql.query.read_locks.table_reads import ReadLocks
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.routines.triggers import refuse_busy
 
@@ -88,6 +90,8 @@ class UpdatePlan:
         self.query: RowsSql | None = None
         #: The rows of `query` from memory.
         self.access: Access | None = None
+        #: The locks on joined tables, subqueries and scans with a LIMIT.
+        self.read_locks: ReadLocks | None = None
         self.cacheable = True
         #: Items of the query's row that must be true of a changed row, by the view whose CHECK OPTION says so.
         self.view_checks: list[tuple[str, int]] = []
@@ -135,6 +139,8 @@ class UpdatePlan:
             rows = [] if found is None else [found]
         else:
             assert self.query is not None
+            if self.read_locks is not None:
+                await self.read_locks.take(ctx, tx, params)
             writer = self.targets[0].writer
             as_columns = self.by_columns is not None and not writer.checks and tx.takes_changes_of(writer.table)
             many = await locked_rows(self.query, pc.services, ctx, tx, params, self.access, as_columns=as_columns)
@@ -378,6 +384,7 @@ def plan_update(ast: exp.Expression, pc: PlanContext, *, certain: bool = False, 
             _without_joins(source), where, order, limit, extras, pc, joins=joins, targets=names, with_=with_
         )
         plan.query, plan.cacheable = query, query.cacheable
+        plan.read_locks = plan_change_locks(ast, source, query, pc)
         if single and not extras and order is None and limit is None:
             condition = None if where is None else where.this
             plan.access = written_rows_access(condition, source, next(iter(tables.values())), pc)

@@ -108,7 +108,7 @@ def plan_filled_tables(tree: exp.Expression, pc: PlanContext) -> list[FilledTabl
                 name = exp.to_identifier(headings.of(select, position, item), quoted=True)
                 item.replace(exp.Alias(this=item.copy(), alias=name))
         try:
-            tables.append(_filled(select, pc))
+            tables.append(_filled(select, pc, for_write=isinstance(tree, exp.Insert | exp.Update | exp.Delete)))
         except MySQLError as error:
             if error.errno not in (1054, 1146) or not select.args.get("locks"):
                 raise
@@ -116,13 +116,14 @@ def plan_filled_tables(tree: exp.Expression, pc: PlanContext) -> list[FilledTabl
     return tables
 
 
-def _filled(select: exp.Select, pc: PlanContext) -> FilledTable:
+def _filled(select: exp.Select, pc: PlanContext, *, for_write: bool = False) -> FilledTable:
     outputs = [
         OutputColumn(output.name, types.of_column(_kept_as(output.t)))
         for output in translate_select(select.copy(), pc).outputs
     ]
     columns = [(f"c{i}", _kept_as(output.t)) for i, output in enumerate(outputs, 1)]
-    table = FilledTable(plan_select(select.copy(), pc), outputs, columns, select.args.get("from_") is None)
+    plan = plan_select(select.copy(), pc, for_write=for_write)
+    table = FilledTable(plan, outputs, columns, select.args.get("from_") is None)
     select.meta["filled"] = table
     return table
 

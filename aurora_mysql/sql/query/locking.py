@@ -15,6 +15,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.plan import PlanContext
+from aurora_mysql.sql.query.read_locks.blocks import reads_all_rows
 from aurora_mysql.sql.query.relations import materialise
 from aurora_mysql.sql.query.rows_query import RowsSql, translate_rows_query
 from aurora_mysql.sql.query.stored_functions import Rounds
@@ -55,7 +56,7 @@ def rows_to_lock(ast: exp.Select, wish: LockWish, pc: PlanContext) -> RowsSql | 
     if source is None:
         return None
     limit = ast.args.get("limit")
-    plain = not any(ast.args.get(k) for k in ("group", "distinct", "having"))
+    plain = not reads_all_rows(ast)
     made = translate_rows_query(
         source.copy(),
         ast.args.get("where"),
@@ -72,11 +73,7 @@ def rows_to_lock(ast: exp.Select, wish: LockWish, pc: PlanContext) -> RowsSql | 
 
 
 def _by_columns(ast: exp.Select) -> bool:
-    """ORDER BY names table columns only, and no aggregate stands in the select list."""
-    from aurora_mysql.sql.query.aggregates import contains_aggregate
-
-    if any(contains_aggregate(e) for e in ast.expressions):
-        return False
+    """ORDER BY names table columns only."""
     aliases = {e.alias.lower() for e in ast.expressions if isinstance(e, exp.Alias)}
     order = ast.args.get("order")
     return order is None or all(
@@ -151,5 +148,7 @@ async def _lock_free_rows(
                 mine.add(key)
             else:
                 good = False
+                if target is rows.targets[0]:
+                    break  # its joined rows are not read
         count += good
     return locked

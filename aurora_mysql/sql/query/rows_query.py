@@ -14,7 +14,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.plan import PlanContext
 from aurora_mysql.sql.query.common_tables import with_clause
 from aurora_mysql.sql.query.from_clause import FromClause
-from aurora_mysql.sql.query.lock_ranges import SearchedRanges, searched_ranges
+from aurora_mysql.sql.query.lock_ranges import SearchedRanges, limited, searched_ranges
 from aurora_mysql.sql.query.order import key_order, order_terms
 from aurora_mysql.sql.query.output import OutputColumn, Query, item_of
 from aurora_mysql.sql.query.scope import Relation, Scope
@@ -66,6 +66,7 @@ def translate_rows_query(
     targets: Sequence[str] | None = None,
     with_: exp.Expression | None = None,
     keys_only: bool = False,
+    only: Sequence[str] | None = None,
 ) -> RowsSql:
     """Each row of `source` (an exp.Table with its own joins, or exp.From) and `joins` that matches: all columns of the
     target tables as storage values (catalog order; TIMESTAMP in UTC), then `extra_items` as values for clients (a
@@ -73,8 +74,8 @@ def translate_rows_query(
 
     `targets` are table names or aliases, None for every base table of the FROM clause; a target that an outer join left
     without a row has NULL in all columns. `where` is a condition or exp.Where, `order` an exp.Order, `limit` an
-    exp.Limit. `keys_only` gives only the key columns of the targets. No privileges beyond SELECT on what is read are
-    recorded.
+    exp.Limit. `keys_only` gives only the key columns of the targets, `only` the columns that it names. No privileges
+    beyond SELECT on what is read are recorded.
 
     Raises:
         MySQLError: 1109 for a target that is not in the FROM clause, 1288 for one that is no base table; as SELECT.
@@ -103,7 +104,7 @@ def translate_rows_query(
         assert table is not None
         out.append(Target(table, relation.alias, len(items)))
         wanted = table.key_positions if keys_only else range(len(table.columns))
-        for position in wanted:
+        for position in wanted if only is None else [table.position[name.lower()] for name in only]:
             column = relation.columns[position]
             items.append(column.sql)
             columns.append(OutputColumn(column.name, column.t, column=column.column, table=table, alias=relation.alias))
@@ -127,6 +128,7 @@ def translate_rows_query(
     if limit is not None:
         sql += selects.limit(exp.Select(limit=limit))
     made = finished(selects, Query(sql, columns))
+    searched = searched_ranges(where, out[0].table, out[0].alias) if len(scope.relations) == len(out) == 1 else None
     return RowsSql(
         made.sql,
         made.sources,
@@ -144,10 +146,7 @@ def translate_rows_query(
         made.assumed,
         out,
         extra_start,
-        # A LIMIT ends the scan early, in an order that is the index's.
-        searched_ranges(where, out[0].table, out[0].alias)
-        if limit is None and len(scope.relations) == len(out) == 1
-        else None,
+        searched if limit is None else limited(searched),
         order is not None,
         keys_only,
     )

@@ -27,6 +27,7 @@ from aurora_mysql.sql.query.packing import packing
 from aurora_mysql.sql.query.relations import materialise
 from aurora_mysql.sql.query.rows_query import RowsSql
 from aurora_mysql.sql.query.select import SelectSql
+from aurora_mysql.sql.query.skip_locked import LockedKeys
 from aurora_mysql.sql.query.sources import bind_sources
 from aurora_mysql.sql.query.stored_functions import Rounds
 from aurora_mysql.sql.result import Ok, PackedResult, PackedRows, Result, ResultColumn, ResultSet, Value
@@ -56,6 +57,10 @@ class SelectPlan:
     lock: LockWish | None = None
     locked_rows: RowsSql | None = None
     hidden_keys: int = 0
+    #: With SKIP LOCKED, in place of hidden keys: the relations through which `select` learns what was locked.
+    locked_keys: Sequence[LockedKeys] = ()
+    #: With SKIP LOCKED: a LIMIT counts the rows of the tables, so that no more need be locked.
+    limits_locks: bool = True
     cut: Callable[[Sequence[Value]], tuple[int, int | None]] | None = None
     count_all: bool = False
     into: list[str] = field(default_factory=list)
@@ -310,10 +315,12 @@ class SelectPlan:
         lock = self._locks(tx)
         if lock is not None and self.locked_rows is not None:
             limit = None
-            if lock.skip_locked and self.cut is not None:
+            if lock.skip_locked and self.cut is not None and self.limits_locks:
                 offset, count = self.cut(params)
                 limit = None if count is None else offset + count
             locked = await lock_rows(self.locked_rows, lock, ctx, tx, params, self.services, limit)
+            for relation, keys in zip(self.locked_keys, locked, strict=False):
+                relation.keys = keys
         relations = await materialise(select.relations, ctx, self.services)
         latest = self.latest or self.lock is not None
         find = partial(tx.query, select.sql, tables=select.tables, latest=latest, relations=relations)

@@ -14,11 +14,16 @@ from aurora_mysql.sql.query.assignments import AssigningPlan, Assignments, assig
 from aurora_mysql.sql.query.locking import LockWish, lock_wish, rows_to_lock
 from aurora_mysql.sql.query.memory.named_lock_call import named_lock_call
 from aurora_mysql.sql.query.memory.point import point_select
+from aurora_mysql.sql.query.memory.select import MemoryFirst
 from aurora_mysql.sql.query.memory.select_planner import memory_select
 from aurora_mysql.sql.query.memory.union import memory_union
+from aurora_mysql.sql.query.read_locks.blocks import reads_all_rows
+from aurora_mysql.sql.query.read_locks.planner import has_single_search, plan_read_locks
+from aurora_mysql.sql.query.read_locks.statements import LockingQuery, explicit_rules, implied_rules
 from aurora_mysql.sql.query.scope import FoundNames
 from aurora_mysql.sql.query.select import SelectSql, translate_select
 from aurora_mysql.sql.query.select_plan import SelectPlan
+from aurora_mysql.sql.query.skip_locked import restrict_to_locked
 from aurora_mysql.sql.query.text_plans import TextPlans
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.rights import Needs
@@ -36,15 +41,36 @@ def plan_select(ast: exp.Expression, pc: PlanContext, *, for_write: bool = False
         MySQLError: as :func:`aurora_mysql.sql.query.translate_select`.
     """
     if isinstance(ast, exp.Select) and assigned_names(ast.expressions):
-        return _assigning(ast, pc)
-    wish = lock_wish(ast)
-    if wish is None and isinstance(ast, exp.Select):
-        if for_write:
-            wish = LockWish("S", implied=True)
-        elif reads_lock(pc.services, pc.ctx):
-            wish = LockWish("S")
-    into = _into(ast)
-    if not into and pc.uses_memory:
+        return _assigning(ast, pc, for_write=for_write)
+    wish, into = lock_wish(ast), _into(ast)
+    # In the programs that a write runs, InnoDB locks for SET, IF and RETURN, but not for SELECT ... INTO or cursors.
+    locks_all = for_write or (pc.stores and pc.ctx.locks_program_reads) or reads_lock(pc.services, pc.ctx)
+    if ast.find(exp.Table) is None or (wish is None and not locks_all):
+        return _plan(ast, pc, wish, into, for_write=for_write)
+    if (wish is not None and wish.skip_locked) or has_single_search(ast, pc):
+        return _plan(ast, pc, wish or LockWish("S", implied=for_write), into, for_write=for_write)
+    original = pc.for_now(ast.copy())
+    plan = _plan(ast, pc, wish, into, for_write=for_write, latest=locks_all)
+    if not isinstance(plan, SelectPlan | MemoryFirst):
+        return plan  # a look-up by key locks that key
+    rules = implied_rules(ast, pc) if wish is None else explicit_rules(ast, wish, locks_subqueries=locks_all)
+    locks = plan_read_locks(original, rules, pc)
+    return plan if locks is None else LockingQuery(locks, plan)
+
+
+def _plan(
+    ast: exp.Expression,
+    pc: PlanContext,
+    wish: LockWish | None,
+    into: list[str],
+    *,
+    for_write: bool,
+    latest: bool = False,
+) -> Plan:
+    """Plan a query that locks the rows it returns as `wish` says. With `latest`, it reads all of its tables in the
+    newest committed state, which plans over memory don't."""
+    uses_memory = pc.uses_memory and not latest
+    if not into and uses_memory:
         point = point_select(ast, pc, wish)
         if point is not None:
             return point
@@ -59,10 +85,13 @@ def plan_select(ast: exp.Expression, pc: PlanContext, *, for_write: bool = False
     locked = None
     if wish is not None and isinstance(ast, exp.Select):
         locked = rows_to_lock(ast, wish, pc)
-    hidden = 0
+    hidden, locked_keys, reads_all = 0, [], False
     if skipping and locked is not None:
-        if any(ast.args.get(k) for k in ("group", "distinct")):
-            raise unsupported("SKIP LOCKED with GROUP BY or DISTINCT")
+        assert isinstance(ast, exp.Select)
+        reads_all = reads_all_rows(ast)
+        if reads_all or any(join.side for join in ast.args.get("joins") or []):
+            locked_keys = [restrict_to_locked(ast, target) for target in locked.targets]
+    if skipping and locked is not None and not locked_keys:
         for target in locked.targets:
             for name in target.table.key_columns:
                 column = exp.column(
@@ -71,7 +100,7 @@ def plan_select(ast: exp.Expression, pc: PlanContext, *, for_write: bool = False
                 ast.append("expressions", exp.alias_(column, "key"))
                 hidden += 1
     # What runs before the query would run twice.
-    simple = wish is None and cut is None and not into
+    simple = wish is None and cut is None and not into and not latest
     select, exact = _translated(ast, pc) if simple else (translate_select(ast, pc), None)
     columns = select.columns[: len(select.columns) - hidden] if hidden else select.columns
     if into and len(into) != len(columns):
@@ -83,17 +112,20 @@ def plan_select(ast: exp.Expression, pc: PlanContext, *, for_write: bool = False
         lock=wish,
         locked_rows=locked,
         hidden_keys=hidden,
+        locked_keys=locked_keys,
+        limits_locks=not reads_all,
         cut=cut,
         count_all=count_all,
         into=into,
-        cacheable=select.cacheable,
+        cacheable=select.cacheable and not locked_keys,
+        latest=latest,
         exact=None if exact is None else SelectPlan(pc.services, exact, columns),
     )
     if select.sleep_s and len(ast.expressions) == 1 and not (into or for_write or pc.ctx.programs or pc.stores):
         plan.only_sleeps = not ast.args.get("from_") and call_name(ast.expressions[0].unalias()) == "sleep"
 
     is_filled = select.relations and any("filled" in query.meta for query in ast.find_all(exp.Select))
-    if pc.uses_memory and not (into or select.reaches_out or is_filled):
+    if uses_memory and not (into or select.reaches_out or is_filled):
         texts = pc.texts if simple and pc.texts else None
         general = plan if texts is None else _by_literals(original, pc, plan, frozenset(texts))
         in_memory = (
@@ -135,7 +167,7 @@ def _by_literals(ast: exp.Expression, pc: PlanContext, first: SelectPlan, litera
     return TextPlans(first, literals, pc.params, make)
 
 
-def _assigning(ast: exp.Select, pc: PlanContext) -> Plan:
+def _assigning(ast: exp.Select, pc: PlanContext, *, for_write: bool) -> Plan:
     """A SELECT that assigns user variables: its columns are those of the whole, its rows those of the parts."""
     noted, pc.found_names = pc.found_names, FoundNames()
     columns = translate_select(ast, pc).columns
@@ -145,7 +177,7 @@ def _assigning(ast: exp.Select, pc: PlanContext) -> Plan:
     if into:
         raise unsupported("SELECT ... INTO with assignments in the select list")
     assignments = Assignments.take(ast, entries)
-    return AssigningPlan(plan_select(ast, pc), assignments, columns)
+    return AssigningPlan(plan_select(ast, pc, for_write=for_write), assignments, columns)
 
 
 def _into(ast: exp.Expression) -> list[str]:

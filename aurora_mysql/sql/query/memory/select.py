@@ -279,7 +279,11 @@ class MemorySelect(MemoryFirst):
                 rows = locked_now(table, self.access, searched, ctx, transaction, params)
                 return None if rows is None else RowsFound.of(rows)
             memory = transaction.memory_now(table)
-            found = None if memory is None else self.access.now(memory, ctx, params, enough)
+            if memory is None:
+                return None
+            if searched is not None and not transaction.keep_ranges_now(table, searched.bind(params, ctx)):
+                return None
+            found = self.access.now(memory, ctx, params, enough)
             if found is None:
                 return None
             wanted = self._arranged(RowsFound.of(found), list, params)

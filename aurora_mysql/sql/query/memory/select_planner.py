@@ -13,7 +13,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.plan import PlanContext, ReadPlan
 from aurora_mysql.sql.query.aggregates import contains_aggregate
-from aurora_mysql.sql.query.lock_ranges import searched_ranges
+from aurora_mysql.sql.query.lock_ranges import limited, searched_ranges
 from aurora_mysql.sql.query.locking import LockWish
 from aurora_mysql.sql.query.memory.computed import Beyond, truth_of
 from aurora_mysql.sql.query.memory.derived import Place, column_type_of, fold, is_sortable, row_keys_of, sort_keys_of
@@ -163,8 +163,8 @@ def _plan(
         if plan.sorting or plan.groups is not None:
             return None
         alias, table = c.names.tables[0]
-        searched = searched_ranges(ast.args["where"], table, alias) if plan.limit is None else None
-        plan.locking = Locking(table, lock, searched)
+        searched = searched_ranges(ast.args["where"], table, alias)
+        plan.locking = Locking(table, lock, searched if plan.limit is None else limited(searched))
     return plan
 
 

@@ -1,0 +1,207 @@
+"""Resolve the names in a query to the unique aliases that its tables have in a flattened block."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from sqlglot import exp
+
+from aurora_mysql.sql.grammar.words import BARE_FUNCTIONS, words
+from aurora_mysql.sql.plan import PlanContext
+from aurora_mysql.sql.query.aggregates import is_aggregate
+from aurora_mysql.sql.query.parentheses import unwrap
+
+#: A column's name, and its value over the block's sources (None if it can't be computed separately).
+Output = tuple[str, exp.Expression | None]
+
+_VOLATILE = words(
+    "RAND UUID UUID_SHORT RANDOM_BYTES SYSDATE SLEEP BENCHMARK GET_LOCK RELEASE_LOCK RELEASE_ALL_LOCKS IS_FREE_LOCK "
+    "IS_USED_LOCK"
+)
+
+
+def column_of(alias: str, name: str) -> exp.Column:
+    return exp.Column(this=exp.to_identifier(name, quoted=True), table=exp.to_identifier(alias, quoted=True))
+
+
+def aliases_in(node: exp.Expression) -> frozenset[str]:
+    """Return the sources that a resolved expression reads."""
+    return frozenset(column.table for column in node.find_all(exp.Column) if column.table)
+
+
+def is_volatile(node: exp.Expression, pc: PlanContext) -> bool:
+    """Return whether evaluating `node` once more could have an effect or give another value."""
+    for inner in node.walk():
+        if "filled" in inner.meta:
+            continue
+        if isinstance(inner, exp.Dot) or (isinstance(inner, exp.PropertyEQ) and not _is_filled(inner)):
+            return True
+        if isinstance(inner, exp.Anonymous):
+            name = inner.name.upper()
+            if name in _VOLATILE or (name == "LAST_INSERT_ID" and inner.expressions):
+                return True
+            if pc.catalog.routine(pc.database, "FUNCTION", inner.name) is not None:
+                return True
+    return False
+
+
+def _is_filled(node: exp.Expression) -> bool:
+    select = node.parent_select
+    return select is not None and "filled" in select.meta
+
+
+@dataclass(slots=True)
+class Relation:
+    """The columns under one alias. `visible` are those of ``*``, None for all. A relation whose columns are unknown has
+    the `unknown_alias` of its source, and takes every name that no other relation has."""
+
+    alias: str
+    columns: list[Output]
+    visible: set[str] | None = None
+    unknown_alias: str = ""
+    #: Columns that USING or NATURAL has merged into a column of another relation.
+    merged: set[str] = field(default_factory=set)
+
+    def find(self, name: str) -> Output | None:
+        return next((column for column in self.columns if column[0].lower() == name.lower()), None)
+
+
+@dataclass(slots=True)
+class CommonTable:
+    """A table of a WITH clause; `names` are in force in its query."""
+
+    name: str
+    query: exp.Expression
+    column_names: list[str]
+    names: Names
+    is_recursive: bool
+    is_planned: bool = False
+
+    def seed_names(self) -> list[str]:
+        seed = unwrap(self.query)
+        while isinstance(seed, exp.SetOperation):
+            seed = unwrap(seed.this)
+        names = self.names.nested()
+        for table in seed.find_all(exp.Table):
+            found = names.pc.catalog.tables.get((table.db or names.pc.database, table.name))
+            if found is not None and table.parent_select is seed:
+                names.add(table.alias_or_name, [(column.name, None) for column in found.visible_columns], ())
+        return [name for name, _ in names.outputs(seed)]
+
+
+@dataclass(slots=True)
+class Names:
+    """The relations of one FROM clause, or one common table, within the names of `parent`."""
+
+    pc: PlanContext
+    parent: Names | None = None
+    relations: list[Relation] = field(default_factory=list)
+    common: CommonTable | None = None
+
+    def nested(self) -> Names:
+        return Names(self.pc, self)
+
+    def add(self, alias: str, outputs: list[Output], renamed: Sequence[str]) -> None:
+        columns = [(name, value) for name, (_, value) in zip(renamed, outputs, strict=False)] or outputs
+        self.relations.append(Relation(alias, columns))
+
+    def with_common_tables(self, query: exp.Expression) -> Names:
+        """Return these names and those that the WITH clause of `query` defines."""
+        names, clause = self, query.args.get("with_")
+        for cte in () if clause is None else clause.expressions:
+            outer, names = names, names.nested()
+            own = (table for table in cte.this.find_all(exp.Table) if table.name.lower() == cte.alias.lower())
+            recursive = bool(clause and clause.args.get("recursive")) and any(not table.db for table in own)
+            names.common = CommonTable(
+                cte.alias, cte.this, cte.alias_column_names, names if recursive else outer, recursive
+            )
+        return names
+
+    def common_table(self, name: str) -> CommonTable | None:
+        return next((common for common in self._common_tables() if common.name.lower() == name.lower()), None)
+
+    def _common_tables(self) -> list[CommonTable]:
+        """Return the common tables in force, innermost first."""
+        own = [] if self.common is None else [self.common]
+        return own if self.parent is None else own + self.parent._common_tables()
+
+    def standalone(self, query: exp.Expression, width: int = 0) -> exp.Expression:
+        """Return a copy of `query` that defines the common tables it uses. `width` is its number of columns."""
+        query = query.copy()
+        for common in self._common_tables():
+            if any(not table.db and table.name.lower() == common.name.lower() for table in query.find_all(exp.Table)):
+                cte = exp.CTE(this=common.query.copy(), alias=_table_alias(common.name, common.column_names))
+                clause = exp.With(expressions=[cte], recursive=common.is_recursive)
+                if not isinstance(query, exp.Select) or query.args.get("with_"):
+                    query = exp.Select(expressions=[exp.Star()], from_=exp.From(this=_derived_table(query, width)))
+                query.set("with_", clause)
+        return query
+
+    def as_derived_table(self, query: exp.Expression, width: int) -> exp.Expression:
+        """Return `query` as a FROM item with the columns c1, c2 and so on. A `width` of 0 keeps their names."""
+        return _derived_table(self.standalone(query, width), width)
+
+    def resolved(self, node: exp.Expression) -> exp.Expression | None:
+        """Return a copy of `node` over the sources of the block, or None if it can't be computed separately."""
+        if node.find(exp.Query, exp.Window) or any(map(is_aggregate, node.walk())) or is_volatile(node, self.pc):
+            return None
+        holder = exp.Paren(this=node.copy())
+        for column in list(holder.find_all(exp.Column)):
+            found = self._find(column)
+            if found is None and not column.table and column.name.upper() in BARE_FUNCTIONS:
+                continue
+            if found is None or found[1] is None:
+                return None
+            column.replace(found[1].copy())
+        return holder.this.pop()  # type: ignore[no-any-return]
+
+    def _find(self, column: exp.Column) -> Output | None:
+        named = [r for r in self.relations if column.table.lower() in ("", r.alias.lower())]
+        for relation in named:
+            found = relation.find(column.name)
+            if found is not None and (column.table or column.name.lower() not in relation.merged):
+                return found
+        for relation in named:
+            if relation.unknown_alias:
+                return column.name, column_of(relation.unknown_alias, column.name)
+        return None if self.parent is None else self.parent._find(column)
+
+    def outputs(self, select: exp.Expression) -> list[Output]:
+        """Return the columns of `select`, whose FROM clause has these names."""
+        found: list[Output] = []
+        for item in select.expressions:
+            if not isinstance(item, exp.Star) and not (isinstance(item, exp.Column) and item.is_star):
+                found.append((item.alias_or_name, self.resolved(item.unalias())))
+                continue
+            table = item.text("table").lower()
+            for relation in self.relations:
+                if table in ("", relation.alias.lower()):
+                    shown = [c for c in relation.columns if relation.visible is None or c[0] in relation.visible]
+                    found += [c for c in shown if table or c[0].lower() not in relation.merged]
+        return found
+
+    def merge_columns(self, join: exp.Join, start: int, middle: int) -> list[exp.Expression | None]:
+        """Return the equalities of USING or NATURAL between the relations from `start` and those from `middle`."""
+        left, right = self.relations[start:middle], self.relations[middle:]
+        names = [name.name for name in join.args.get("using") or []]
+        if join.method == "NATURAL":
+            shown = [name for r in right for name, _ in r.columns if r.visible is None or name in r.visible]
+            names = [name for name in shown if any(relation.find(name) for relation in left)]
+        equalities: list[exp.Expression | None] = []
+        for name in names:
+            column = exp.column(name, quoted=True)
+            one, other = (Names(self.pc, relations=side).resolved(column) for side in (left, right))
+            equalities.append(None if one is None or other is None else exp.EQ(this=one, expression=other))
+            for relation in left if join.side == "RIGHT" else right:
+                relation.merged.add(name.lower())
+        return equalities
+
+
+def _table_alias(name: str, columns: Sequence[str]) -> exp.TableAlias:
+    identifiers = [exp.to_identifier(column, quoted=True) for column in columns]
+    return exp.TableAlias(this=exp.to_identifier(name, quoted=True), columns=identifiers)
+
+
+def _derived_table(query: exp.Expression, width: int) -> exp.Expression:
+    return exp.Subquery(this=query, alias=_table_alias("derived", [f"c{n}" for n in range(1, width + 1)]))

@@ -1,0 +1,99 @@
+"""Apply MySQL's rules for which statement locks what it reads."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from sqlglot import exp
+
+from aurora_mysql.engine.transaction import Transaction
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.sql.context import SessionContext
+from aurora_mysql.sql.plan import PlanContext, ReadPlan
+from aurora_mysql.sql.query.locking import LockWish
+from aurora_mysql.sql.query.read_locks.planner import LockRules, has_single_search, plan_read_locks
+from aurora_mysql.sql.query.read_locks.table_reads import ReadLocks
+from aurora_mysql.sql.query.rows_query import RowsSql
+from aurora_mysql.sql.result import Result, Value
+
+#: In the meta of a query that computes one of an INSERT's values. It locks rows at READ COMMITTED too.
+IS_INSERT_VALUE = "insert_value"
+
+
+class LockingQuery:
+    """A query that first takes `locks`. See :class:`aurora_mysql.sql.plan.Plan`."""
+
+    writes = False
+    is_ddl = False
+    needs_transaction = True
+
+    def __init__(self, locks: ReadLocks, plan: ReadPlan) -> None:
+        self._locks, self._plan = locks, plan
+        self.columns, self.cacheable = plan.columns, plan.cacheable
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        assert tx is not None
+        await self._locks.take(ctx, tx, params)
+        return await self._plan.run(ctx, tx, params)
+
+    async def run_packed(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        assert tx is not None
+        await self._locks.take(ctx, tx, params)
+        return await self._plan.run_packed(ctx, tx, params)
+
+    async def run_columns(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | ColumnRows:
+        await self._locks.take(ctx, tx, params)
+        run: Any = getattr(self._plan, "run_columns", self._plan.run)
+        result: Result | ColumnRows = await run(ctx, tx, params)
+        return result
+
+
+def implied_rules(query: exp.Expression, pc: PlanContext) -> LockRules:
+    """Return the rules for a query without a locking clause: part of a write, or at SERIALIZABLE."""
+    insert = query.find_ancestor(exp.Insert)
+    target = None if insert is None else insert.this.find(exp.Table)
+    table = None if target is None else pc.catalog.tables.get((target.db or pc.database, target.name))
+    written = [] if table is None else [table]
+    return LockRules("S", "S", at_read_committed=IS_INSERT_VALUE in query.meta, written=written)
+
+
+def explicit_rules(query: exp.Expression, wish: LockWish, *, locks_subqueries: bool) -> LockRules:
+    """Return the rules for a query with a locking clause, which locks the matching rows of its own tables itself."""
+    own = wish.of or [table.alias_or_name for table in query.find_all(exp.Table) if table.parent_select is query]
+    inner_mode = "S" if locks_subqueries else None
+    return LockRules(
+        inner_mode if wish.of else wish.mode,
+        inner_mode,
+        {alias.lower(): wish.mode for alias in wish.of},
+        frozenset(alias.lower() for alias in own),
+        nowait=wish.nowait,
+        at_read_committed=True,
+    )
+
+
+def plan_change_locks(
+    statement: exp.Expression, source: exp.Table, query: RowsSql, pc: PlanContext
+) -> ReadLocks | None:
+    """Plan the locks of an UPDATE or DELETE of `source` (with its joins), beyond those that `query` leads to."""
+    is_joined = bool(source.args.get("joins"))
+    if not is_joined and statement.args.get("limit") is None and statement.find(exp.Query) is None:
+        return None
+    first = source.copy()
+    joins = first.args.pop("joins", None)
+    clauses = {name: part.copy() for name in ("with_", "where", "order", "limit") if (part := statement.args.get(name))}
+    values = [exp.alias_(item.expression, "#value", quoted=True) for item in statement.expressions]
+    select = pc.for_now(exp.Select(expressions=values, from_=exp.From(this=first), joins=joins, **clauses))
+    if has_single_search(select, pc):
+        return None
+    aliases = frozenset(target.alias.lower() for target in query.targets)
+    rules = LockRules(
+        "S",
+        "S",
+        dict.fromkeys(aliases, "X"),
+        aliases,
+        # At READ COMMITTED, only the subqueries of a single-table UPDATE are consistent reads.
+        at_read_committed=is_joined or isinstance(statement, exp.Delete),
+        written=[target.table for target in query.targets],
+    )
+    return plan_read_locks(select, rules, pc)

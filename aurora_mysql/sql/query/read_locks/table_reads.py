@@ -1,0 +1,309 @@
+"""Take the locks of a statement's reads."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import TYPE_CHECKING
+
+import duckdb
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.gaps import KeyRange, Leading
+from aurora_mysql.engine.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
+from aurora_mysql.engine.waiting import Turn
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.redo.record import KeyValues, Row
+from aurora_mysql.sql.context import SessionContext
+from aurora_mysql.sql.query.failures import mysql_failure
+from aurora_mysql.sql.query.lock_ranges import SearchedRanges
+from aurora_mysql.sql.query.memory.key_access import Access
+from aurora_mysql.sql.query.memory.row_expression import RowFunction
+from aurora_mysql.sql.query.relations import materialise
+from aurora_mysql.sql.query.select import SelectSql
+from aurora_mysql.sql.query.sources import bind_sources
+from aurora_mysql.sql.result import Value
+
+if TYPE_CHECKING:
+    from aurora_mysql.sql.instance_services import InstanceServices
+
+#: A table that is searched for more values, or scanned further for a LIMIT, is locked by its whole range.
+MAX_LOOKUPS = 50_000
+#: Every INSERT is compared with every gap, so more gaps than this are merged into one.
+_MAX_GAPS = 1000
+#: Up to this many keys are read one by one, to lock only the gap of those that have no row.
+_FEW_KEYS = 64
+#: A scan for a LIMIT first reads this many rows more than it needs, and then this many times as many.
+_SCAN_GROWTH = 16
+#: A statement fails with a lock wait timeout if what it reads changes this many times under it.
+_MAX_ROUNDS = 1000
+
+
+@dataclass(slots=True)
+class Execution:
+    """One execution of a statement. `params` are its literals, followed by the lengths of its limited scans."""
+
+    services: InstanceServices
+    ctx: SessionContext
+    tx: Transaction
+    params: list[Value]
+
+    async def rows(self, query: SelectSql) -> Sequence[Row] | None:
+        """Run `query` on the newest state. Return None if an expression fails: the query may evaluate it for rows that
+        the statement doesn't, so it is left to the statement to report errors and warnings."""
+        ctx, warned = self.ctx, len(self.ctx.warnings)
+        try:
+            values = bind_sources(query.sources, ctx, self.tx, self.params, later=True)
+        except MySQLError:
+            return None
+        else:
+            relations = await materialise(query.relations, ctx, self.services)
+            try:
+                found = await self.tx.query(query.sql, values, tables=query.tables, latest=True, relations=relations)
+            except duckdb.InterruptException as error:
+                raise mysql_failure(error) from error
+            except duckdb.Error:
+                return None
+            return found.rows
+        finally:
+            del ctx.warnings[warned:]
+
+
+@dataclass(slots=True)
+class LimitedScan:
+    """A scan in the order of `columns` that ends when enough rows have matched.
+
+    `counts` add up to that number; each is the index of a literal, or a number in a tuple. `query` gives the `columns`
+    of the first rows and whether each matches; its LIMIT is the parameter `slot`. `matches` tests a row in memory.
+    """
+
+    columns: tuple[str, ...]
+    descending: bool
+    counts: list[int | tuple[int]]
+    slot: int
+    query: SelectSql
+    matches: RowFunction | None
+    leading: Leading
+
+
+@dataclass(slots=True)
+class TableRead:
+    """The locks on one table of a statement.
+
+    Attributes:
+        searches: the index ranges; none for the whole table.
+        values: gives the computed bounds of the ranges, in one row for each lookup.
+        keys: gives the keys of the rows in the ranges; `access` finds the same rows in memory.
+        matching: gives the keys to lock at READ COMMITTED; None if nothing is locked at that level.
+        precedes_write: the statement reads the table with shared locks and then writes to it.
+    """
+
+    table: Table
+    mode: str
+    nowait: bool
+    searches: list[SearchedRanges] = field(default_factory=list)
+    values: SelectSql | None = None
+    keys: SelectSql | None = None
+    access: Access | None = None
+    matching: SelectSql | None = None
+    scan: LimitedScan | None = None
+    precedes_write: bool = False
+
+    async def lock(self, run: Execution) -> None:
+        tx, table = run.tx, self.table
+        if self.scan is not None:
+            run.params[self.scan.slot] = 2**62
+        if table.temporary or tx.has_whole_table(table, self.mode):
+            return
+        if not tx.locks_ranges:
+            if self.matching is not None:
+                await self._lock_matching(run, self.matching)
+            return
+        lookups = [()] if self.values is None else await run.rows(self.values)
+        ranges, keys = (None, None) if lookups is None else await self._bound(run, lookups)
+        if self.precedes_write:
+            await tx.queue_for_ranges(table, ranges)
+        if self.scan is not None and await self._lock_scan(run, self.scan, ranges):
+            return
+        if keys is not None:
+            await self._lock_by_key(tx, keys)
+        elif ranges is None or not await self._lock_in_ranges(run, ranges):
+            await tx.lock_ranges(table, None, mode=self.mode, nowait=self.nowait)
+
+    async def _bound(
+        self, run: Execution, lookups: Sequence[Row]
+    ) -> tuple[list[KeyRange] | None, list[KeyValues] | None]:
+        """Return the ranges (None for the whole table), and the primary keys if each range is one."""
+        if not self.searches or len(lookups) > MAX_LOOKUPS:
+            return None, None
+        ranges: dict[KeyRange, None] = {}
+        by_key = all(search.names_keys for search in self.searches)
+        keys: dict[KeyValues, None] = {}
+        turn = Turn(run.ctx)
+        for lookup in lookups:
+            if turn.is_over():
+                await turn.pass_on()
+            params = [*run.params, *reversed(lookup)]
+            for search in self.searches:
+                found = search.bind(params, run.ctx)
+                if found is None:
+                    return None, None
+                ranges.update((one, None) for one in found if search.finds_null or not one.has_null_bound)
+                if by_key:
+                    keys.update((key, None) for key in search.keys(params, run.ctx) if None not in key)
+        return list(ranges), list(keys) if by_key else None
+
+    async def _lock_by_key(self, tx: Transaction, keys: list[KeyValues]) -> None:
+        if len(keys) > _FEW_KEYS:
+            await self._lock_keys(tx, keys)
+            return
+        for key in _in_order(keys):
+            if await tx.get_for_update(self.table, key, mode=self.mode, nowait=self.nowait) is None:
+                tx.unlock_absent(self.table, key)
+
+    async def _lock_keys(self, tx: Transaction, keys: Sequence[KeyValues]) -> None:
+        if len(keys) > ESCALATION_LOCKS and tx.lock_table_now(self.table, self.mode):
+            return
+        await tx.lock_keys(self.table, _in_order(keys), mode=self.mode, nowait=self.nowait)
+
+    async def _lock_in_ranges(self, run: Execution, ranges: list[KeyRange]) -> bool:
+        """Lock the rows and the gaps of `ranges`. Return False if the rows can't be found.
+
+        The rows come first, as in InnoDB: a transaction that waits for a row must not hold the gaps behind it, where
+        the row's owner may be about to insert.
+        """
+        if not ranges:
+            return True
+        tx = run.tx
+        seen_lsn = tx.last_lsn(self.table)
+        if not await self._lock_found(run):
+            return False
+        gaps = ranges if len(ranges) <= _MAX_GAPS else KeyRange.enclosing(ranges)
+        await tx.lock_ranges(self.table, gaps, mode=self.mode, nowait=self.nowait)
+        return tx.last_lsn(self.table) == seen_lsn or await self._lock_found(run)
+
+    async def _lock_found(self, run: Execution) -> bool:
+        rows = await self._from_memory(run)
+        keys: Sequence[KeyValues] | None
+        if rows is not None:
+            keys = [tuple([row[at] for at in self.table.key_positions]) for row in rows]
+        else:
+            keys = None if self.keys is None else await run.rows(self.keys)
+        if keys is not None:
+            await self._lock_keys(run.tx, keys)
+        return keys is not None
+
+    async def _from_memory(self, run: Execution) -> list[Row] | None:
+        return None if self.access is None else await self.access.rows(run.ctx, run.tx, run.params, latest=True)
+
+    async def _lock_matching(self, run: Execution, query: SelectSql) -> None:
+        """Lock the rows that match, and no gaps."""
+        locked: set[KeyValues] = set()
+        for _ in range(_MAX_ROUNDS):
+            seen_lsn = run.tx.last_lsn(self.table)
+            keys = [key for key in await run.rows(query) or () if key not in locked]
+            await self._lock_keys(run.tx, keys)
+            locked.update(keys)
+            if not keys or run.tx.last_lsn(self.table) == seen_lsn:
+                return
+        raise mysql_error(1205)
+
+    async def _lock_scan(self, run: Execution, scan: LimitedScan, ranges: list[KeyRange] | None) -> bool:
+        """Lock rows and gaps as far as the scan goes. Return False if it goes too far to lock row by row."""
+        tx, table = run.tx, self.table
+        wanted = sum(count[0] if isinstance(count, tuple) else int(run.params[count]) for count in scan.counts)
+        if ranges is None:
+            # Not a table lock: two statements that had each locked a row would deadlock in their next round.
+            ranges = [scan.leading.between(None, None)]
+        key_at = [scan.columns.index(name.lower()) for name in table.key_columns]
+        locked: list[Row] | None = None
+        for _ in range(_MAX_ROUNDS):
+            seen_lsn = tx.last_lsn(table)
+            scanned = await self._scanned(run, scan, wanted) if wanted else ([], True)
+            run.params[scan.slot] = 2**62 if scanned is None else len(scanned[0])
+            if scanned is None:
+                return False
+            rows, is_cut = scanned
+            if rows == locked or not wanted:
+                return True
+            keys = [tuple([row[at] for at in key_at]) for row in rows]
+            waits = tx.engine.locks.waits
+            await tx.lock_keys(table, keys, mode=self.mode, nowait=self.nowait)
+            if tx.engine.locks.waits != waits and tx.last_lsn(table) != seen_lsn and locked is None:
+                locked = [()]  # the scan may end elsewhere now, so its gaps are not known yet
+                continue
+            gaps = scan.leading.cut(ranges, rows[-1], descending=scan.descending) if is_cut else ranges
+            await tx.lock_ranges(table, gaps, mode=self.mode, nowait=self.nowait)
+            if tx.last_lsn(table) == seen_lsn:
+                return True
+            locked = rows
+        raise mysql_error(1205)
+
+    async def _scanned(self, run: Execution, scan: LimitedScan, wanted: int) -> tuple[list[Row], bool] | None:
+        """Return the index columns of the rows that the scan reads, and whether its LIMIT ends it."""
+        rows = None if scan.matches is None else await self._from_memory(run)
+        if rows is not None and scan.matches is not None:
+            matches, rows = scan.matches, scan.leading.sorted(rows, descending=scan.descending)
+            hits = (at for at, row in enumerate(rows) if matches(row, run.params, run.ctx))
+            last = next(islice(hits, min(wanted - 1, len(rows)), None), None)
+            return list(map(scan.leading.values_of, rows if last is None else rows[: last + 1])), last is not None
+        count = min(wanted + _SCAN_GROWTH, MAX_LOOKUPS)
+        while True:
+            run.params[scan.slot] = count
+            found = await run.rows(scan.query)
+            if found is None:
+                return None
+            ends = [at for at, row in enumerate(found, 1) if row[-1]]
+            if len(ends) >= wanted:
+                return [row[:-1] for row in found[: ends[wanted - 1]]], True
+            if len(found) < count:
+                return [row[:-1] for row in found], False
+            if count == MAX_LOOKUPS:
+                return None
+            count = min(count * _SCAN_GROWTH, MAX_LOOKUPS)
+
+
+def _in_order(keys: Sequence[KeyValues]) -> Sequence[KeyValues]:
+    """Sort keys, so that statements that want the same rows don't deadlock."""
+    if len(keys) > MAX_LOOKUPS:
+        return keys  # sorting them would hold up the event loop
+    try:
+        return sorted(keys)
+    except TypeError:
+        return keys  # zero dates have no order among dates
+
+
+@dataclass(slots=True)
+class ReadLocks:
+    """The reads of a statement, in the order in which they are locked.
+
+    The statement has `param_count` literals. It `repeats` if an earlier read depends on rows that a later one locks.
+    """
+
+    services: InstanceServices
+    reads: list[TableRead]
+    param_count: int
+    scan_count: int
+    repeats: bool
+
+    async def take(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> None:
+        """Lock what the statement will read.
+
+        Raises:
+            MySQLError: 1205, 1213, 1317, 3572.
+        """
+        if not tx.engine.is_writer:
+            return  # a reader has no locks; the query refuses a locking clause on its own tables
+        run = Execution(self.services, ctx, tx, [*params[: self.param_count], *[0] * self.scan_count])
+        for _ in range(_MAX_ROUNDS):
+            seen, held = self._versions(tx), tx.lock_count
+            for read in self.reads:
+                await read.lock(run)
+            if not self.repeats or self._versions(tx) == seen or tx.lock_count == held:
+                return
+        raise mysql_error(1205)
+
+    def _versions(self, tx: Transaction) -> list[int]:
+        return [tx.last_lsn(read.table) for read in self.reads if not read.table.temporary]
