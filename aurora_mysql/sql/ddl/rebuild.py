@@ -296,6 +296,8 @@ class Rebuild:
             added = self._source(column) is None and column.generated is None
             if not added or column.nullable or column.default is not None or column.type.name not in _DATES:
                 continue
+            if column.type.name == "timestamp":
+                continue  # MySQL fills a new TIMESTAMP with zeros in every mode.
             zero = implicit_default(column)
             if self._run.strict and not self._run.dates.allow(zero) and self.rows(cursor):
                 text = f"Incorrect {column.type.name} value: '{zero}' for column '{column.name}' at row 1"

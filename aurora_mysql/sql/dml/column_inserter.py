@@ -157,6 +157,7 @@ class ColumnInserter(RowInserter):
             self.deleted += changed
             self.duplicates += changed
         else:
+            self.unchanged += same
             self.affected += same if self.ctx.found_rows_flag else 0
             self.duplicates += found.count
         return True

@@ -240,7 +240,6 @@ class InsertPlan:
         run = ColumnInserter(context_now(self.services, ctx), self.writer, rules, ctx, tx, own, several=several)
         run.put_columns = self.put_columns
         if self.query is not None:
-            run.refuse_missing()
             await self._selected(run, params)
             if self.update is not None:
                 run.last_id = 0  # as MySQL: only generated values are told then
@@ -282,7 +281,7 @@ class InsertPlan:
         if run.first_id:
             ctx.last_insert_id = run.first_id
         info = f"Records: {run.number}  Duplicates: {run.duplicates}  Warnings: {len(ctx.warnings)}"
-        insert_id = run.first_id or ctx.id_from_function or run.last_id
+        insert_id = run.first_id or ctx.id_from_function or run.explicit_id
         return Ok(run.affected, insert_id, info if several else "")
 
     async def _selected(self, run: ColumnInserter, params: Sequence[Value]) -> None:

@@ -260,7 +260,7 @@ class _Loading:
         if run.first_id:
             self.ctx.last_insert_id = run.first_id
         self.ctx.row_count = run.affected
-        return Ok(run.affected, run.first_id or run.last_id, info, min(warnings, 65535))
+        return Ok(run.affected, run.first_id or run.explicit_id, info, min(warnings, 65535))
 
     async def _take_block(self, columns: ColumnReader) -> None:
         """Insert the whole lines of what has come, as columns if they are simple; the rest stays for the next time."""

@@ -84,6 +84,8 @@ class RowInserter:
         self.zero_generates = "NO_AUTO_VALUE_ON_ZERO" not in str(ctx.variables.get("sql_mode", ""))
         self.number = self.affected = self.duplicates = self.deleted = 0
         self.first_id = self.last_id = 0
+        #: Rows that an upsert left as they were. They count as affected for clients that ask for found rows.
+        self.unchanged = 0
         self.rows_to_come = 0
         self._turn = Turn(ctx)
         self._portion = 1
@@ -96,6 +98,12 @@ class RowInserter:
         self._may_stay = not (referred or any(writer.triggers.has(when, "DELETE") for when in ("BEFORE", "AFTER")))
         auto = table.auto_increment_column
         self._auto_is_key = auto is not None and table.key_columns == (auto.name,)
+
+    @property
+    def explicit_id(self) -> int:
+        """Return the explicit id to report to the client. MySQL reports none if the statement wrote no row."""
+        written = self.affected - (self.unchanged if self.ctx.found_rows_flag else 0)
+        return self.last_id if written else 0
 
     # --- rows ------------------------------------------------------------------------------------------------
 
@@ -119,13 +127,6 @@ class RowInserter:
     async def _check_counters(self) -> None:
         if not self.writer.engine.numbering.is_checked(self.writer.table):
             await self.tx.check_counters(self.writer.table)
-
-    def refuse_missing(self) -> None:
-        """Raise 1364 for a column that every row lacks, before there is one. A trigger may still give it."""
-        if is_strict(self.ctx) and not self.rules.ignore and not self.writer.triggers.has("BEFORE", "INSERT"):
-            for _, column in self.missing:
-                if self.writer.must_be_given(column):
-                    raise mysql_error(1364, column.name)
 
     async def rows(self, given: Sequence[Sequence[Value]]) -> None:
         """Insert many rows; the outcome is that of :meth:`row` for each."""
@@ -263,7 +264,7 @@ class RowInserter:
         #: What a trigger may still give.
         owed = [(p, column) for p, column in left if before and writer.must_be_given(column)]
         for position, column in left:
-            if (position, column) in owed:
+            if (position, column) in owed or column.auto_increment:
                 values[position] = None
             else:
                 values[position] = await writer.default(column, self._default_row(column, values), ctx, tx, ignore)
@@ -285,8 +286,11 @@ class RowInserter:
             for position, column in owed:
                 if row[position] is None and not column.nullable:
                     row = (*row[:position], await writer.default(column, row, ctx, tx, ignore), *row[position + 1 :])
+            if auto is not None:
+                # The trigger may give the id, or take it away to have one generated.
+                fresh = row[auto] is None or (not row[auto] and (fresh or self.zero_generates))
+                row = (*row[:auto], 0, *row[auto + 1 :]) if fresh else row
             row = writer.without_nulls(row, ctx, lenient=self.nulls_lenient)
-            fresh = fresh and auto is not None and not row[auto]
         if writer.generated:
             row = await writer.generate(row, ctx, tx, number=self.number, lenient=ignore)
         if writer.checks:
@@ -413,4 +417,5 @@ class RowInserter:
                 if changed[writer.auto_position] != old[writer.auto_position]:
                     self._skip_past(changed[writer.auto_position])
         else:
+            self.unchanged += 1
             self.affected += 1 if ctx.found_rows_flag else 0

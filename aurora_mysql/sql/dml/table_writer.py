@@ -118,6 +118,8 @@ class TableWriter:
             return await expression.value(row, (), ctx, tx)
         if column.name in self._defaults:
             return self._defaults[column.name]
+        if column.auto_increment:
+            return 0
         if not self.must_be_given(column):
             return column.type.values[0] if column.type.name == "enum" and not column.nullable else None
         error = mysql_error(1364, column.name)

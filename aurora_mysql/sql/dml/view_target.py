@@ -209,7 +209,9 @@ def _assignable(name: str, base: BaseOfView) -> exp.Column:
 
 def _insert(tree: exp.Expression, target: exp.Table, base: BaseOfView, pc: PlanContext) -> None:
     names = [node.name for node in tree.this.expressions] if isinstance(tree.this, exp.Schema) else []
-    columns = [_assignable(name, base).this for name in names or base.names]
+    rows = tree.expression.expressions if isinstance(tree.expression, exp.Values) else []
+    only_defaults = bool(rows) and all(isinstance(row, exp.Tuple) and not row.expressions for row in rows)
+    columns = [_assignable(name, base).this for name in names or (() if only_defaults else base.names)]
     tree.set("this", exp.Schema(this=table_node(base.table, "", base.actor), expressions=columns))
     if tree.meta.get("row_alias") and not tree.meta.get("row_columns"):
         tree.meta["row_columns"] = names or base.names

@@ -67,3 +67,15 @@ def test_the_counter_goes_down_to_what_is_there(tmp_path: Path) -> None:
     found = [outcome for _, outcome, _ in outcomes_of(tmp_path, statements)]
     assert found[5] == [(1,), (2,), (3,)]
     assert found[10] == [(1,), (2,), (3,), (20,), (21,)]
+
+
+def test_no_insert_id_without_a_written_row(tmp_path: Path) -> None:
+    statements = [
+        "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v INT)",
+        "INSERT INTO t VALUES (5, 1)",
+        "INSERT IGNORE INTO t VALUES (5, 2)",
+        "INSERT IGNORE INTO t SELECT id, 3 FROM t",
+        "INSERT INTO t VALUES (5, 1) ON DUPLICATE KEY UPDATE v = 1",
+        "INSERT INTO t VALUES (5, 1) ON DUPLICATE KEY UPDATE v = 2",
+    ]
+    assert [outcome[1] for _, outcome, _ in outcomes_of(tmp_path, statements)[1:]] == [5, 0, 0, 0, 5]
