@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import re
 
-from tests.stateful.expressions import AUDIT_TABLE, Expressions
+from tests.stateful.expressions import AUDIT_TABLE, JOINED_COLUMN_PREFIX, Expressions
 from tests.stateful.schema import Column, Table
 from tests.stateful.values import INTEGER_TYPES, KEY_TYPES, LITERALS, STRING_TYPES, TYPES, family_of
 
@@ -268,7 +268,7 @@ class Ddl:
         tables = f"{source.name} x"
         if x.chance(0.2) and (join := x.join(source)):
             tables = join[0]
-            items.append(f"y.{x.pick_column(join[1]).name} AS {self.new_name('y')}")
+            items.append(f"y.{x.pick_column(join[1]).name} AS {self.new_name(JOINED_COLUMN_PREFIX)}")
         where = f" WHERE {x.condition(source, 'x.', subqueries=False)}" if x.chance(0.6) else ""
         check = x.pick(("", "", " WITH CHECK OPTION", " WITH LOCAL CHECK OPTION")) if where else ""
         return f"CREATE OR REPLACE VIEW {name} AS SELECT {', '.join(items) or 'x.*'} FROM {tables}{where}{check}"

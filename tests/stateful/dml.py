@@ -5,7 +5,7 @@ A statement never leaves the result to the server: where the order of rows matte
 
 from __future__ import annotations
 
-from tests.stateful.expressions import Expressions
+from tests.stateful.expressions import JOINED_COLUMN_PREFIX, Expressions
 from tests.stateful.schema import Column, Table
 from tests.stateful.values import NUMERIC_FAMILIES, family_of
 
@@ -17,7 +17,9 @@ class Dml:
     def write(self, table: Table) -> str:
         """Return a write of any form."""
         forms = {self.insert: 8, self.update: 6, self.delete: 2.5}
-        if not table.is_view:
+        if any(name.startswith(JOINED_COLUMN_PREFIX) for name in table.columns):
+            forms = {self.insert: 1, self._update_join_view: 2}
+        elif not table.is_view:
             forms |= {self._insert_if_absent: 2, self._insert_select: 1, self._joined_write: 1.5}
         return self._x.pick_weighted(forms)(table)
 
@@ -84,6 +86,11 @@ class Dml:
         ignore = "IGNORE " if x.chance(0.12) else ""
         ordered = bool(ignore) or not all(self._is_order_independent(table, column) for column in columns)
         return f"UPDATE {ignore}{table.name} SET {assignments}{self._row_selection(table, ordered=ordered)}"
+
+    def _update_join_view(self, view: Table) -> str:
+        """Return an UPDATE without ORDER BY, which a join doesn't allow, so with one constant for all rows."""
+        column = self._x.pick(view.writable)
+        return f"UPDATE {view.name} SET {column.name} = {self._x.valid_literal(column)} WHERE {self._x.condition(view)}"
 
     def _assigned_value(self, table: Table, column: Column) -> str:
         x = self._x

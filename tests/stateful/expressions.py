@@ -11,6 +11,8 @@ from tests.stateful.values import LITERALS, NUMERIC_FAMILIES, family_of
 
 #: Triggers and stored programs write to this table. It has no key, so the order of their writes doesn't matter.
 AUDIT_TABLE = "audit"
+#: A view over a join has a column whose name starts with this letter.
+JOINED_COLUMN_PREFIX = "y"
 
 T = TypeVar("T")
 

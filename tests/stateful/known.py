@@ -77,6 +77,10 @@ KNOWN = (
     Known("incompatible-foreign-key-columns", _accepted(1832, 1833, 3780)),
     Known("nondeterministic-checks", _accepted(3818, 3823, 3959)),
     Known("foreign-key-index-name", lambda d: _is(Aspect.SCHEMA, "FOREIGN KEY")(d) and d.detail.startswith("indexes")),
+    Known("replace-through-filtered-view", _accepted(3059)),
+    Known("subquery-on-target-of-view", _accepted(1443)),
+    Known("lenient-alter-clauses", _accepted(1054, 1091, 1846, pattern="^ALTER")),
+    Known("default-for-auto-increment", _refused(1067, pattern="SET DEFAULT")),
     Known("reorganize-keeps-rows", _refused(1526, pattern="REORGANIZE")),
 )
 
