@@ -89,7 +89,7 @@ class Dependences:
         known = self.closure(self._selected_columns(positions), self._selected_columns(non_null))
         if group is not None:
             given = (self._entries[position] for position in positions)
-            items = [same_names(item.unnest(), scope) for item, _, _ in given if item is not None]
+            items = [same_names(item, scope).unnest() for item, _, _ in given if item is not None]
             keys = [key.unnest() for key, _ in group.nodes]
             if all(key in items or (isinstance(key, exp.Column) and key.name in known) for key in keys):
                 return frozenset(range(len(self._entries)))
@@ -249,7 +249,7 @@ def _mentioned(node: exp.Expression, scope: Scope) -> set[str]:
 
 def _inputs(node: exp.Expression, scope: Scope) -> set[str] | None:
     """Return the columns of `scope` that decide the value of `node`, or None if it depends on more than those."""
-    for part in node.walk():
+    for part in node.find_all(exp.Expression):
         if isinstance(part, exp.Window | exp.Table | exp.Any | exp.All | exp.PropertyEQ) or is_aggregate(part):
             return None
         if call_name(part) in _VOLATILE:
