@@ -1,0 +1,48 @@
+"""`aurora-mysql upgrade` from the last release to the working tree, under load, on one machine."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+import pymysql
+import pytest
+
+from tests.support.cluster import Cluster
+from tests.support.installation import build_last_release, build_working_tree, install
+from tests.support.upgrade_load import UpgradeLoad, run
+
+pytestmark = pytest.mark.cluster
+
+
+@pytest.mark.timeout(400)
+def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path) -> None:
+    site, new_wheel = tmp_path / "site", build_working_tree(tmp_path / "new")
+    install(build_last_release(tmp_path / "old"), site)
+    with closing(Cluster(tmp_path, readers=1, config="[volume]\ncheckpoint_interval_s = 5", code=site)) as cluster:
+        cluster.start(timeout_s=120)
+        with UpgradeLoad(lambda endpoint: cluster.connect(endpoint, autocommit=True, read_timeout=90)) as load:
+            with_lock = cluster.connect()
+            run(with_lock, "SELECT GET_LOCK('held', 0)")
+            load.wait_for_commits()
+            old_pids = cluster.announced()
+
+            install(new_wheel, site)
+            load.wait_for_commits()
+            upgraded = cluster.cli("upgrade", timeout_s=240)
+            assert upgraded.returncode == 0, upgraded.stderr
+            load.wait_for_commits()
+
+            assert {name for name, pid in cluster.announced().items() if old_pids[name] == pid} == {"supervisor"}
+            load.stop_and_check_sessions()
+            with pytest.raises(pymysql.OperationalError, match=r"1053|20(06|13)"):
+                run(with_lock, "SELECT 1")
+        for endpoint in ("instance-1", "instance-2"):
+            with cluster.connect(endpoint, autocommit=True) as session:
+                load.check_rows(session)
+
+        cluster.kill_everything()
+        cluster.start()
+        with cluster.connect(autocommit=True) as session:
+            load.check_rows(session)
+        cluster.assert_clean_logs()
