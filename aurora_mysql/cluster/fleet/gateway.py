@@ -103,9 +103,10 @@ class Gateway:
         return [self._probe(name) for name in self._routes.ports]
 
     async def _probe(self, name: str) -> InstanceReport | None:
+        asking: Probe = ask_instance(self._directory, name, "status")
         try:
             # The timeout includes connecting, which blocks once a stalled instance's backlog is full.
-            return await asyncio.wait_for(ask_instance(self._directory, name, "status"), _HEALTH_S)
+            return await asyncio.wait_for(asking, _HEALTH_S)
         except TimeoutError:
             return None
 
