@@ -19,7 +19,12 @@ from aurora_mysql.sql.query.memory.select_planner import memory_select
 from aurora_mysql.sql.query.memory.union import memory_union
 from aurora_mysql.sql.query.read_locks.blocks import reads_all_rows
 from aurora_mysql.sql.query.read_locks.planner import has_single_search, plan_read_locks
-from aurora_mysql.sql.query.read_locks.statements import LockingQuery, explicit_rules, implied_rules
+from aurora_mysql.sql.query.read_locks.statements import (
+    LockingQuery,
+    explicit_rules,
+    implied_rules,
+    needs_more_than_matching_rows,
+)
 from aurora_mysql.sql.query.scope import FoundNames
 from aurora_mysql.sql.query.select import SelectSql, translate_select
 from aurora_mysql.sql.query.select_plan import SelectPlan
@@ -47,10 +52,13 @@ def plan_select(ast: exp.Expression, pc: PlanContext, *, for_write: bool = False
     locks_all = for_write or (pc.stores and pc.ctx.locks_program_reads) or reads_lock(pc.services, pc.ctx)
     if ast.find(exp.Table) is None or (wish is None and not locks_all):
         return _plan(ast, pc, wish, into, for_write=for_write)
-    if (wish is not None and wish.skip_locked) or has_single_search(ast, pc):
-        return _plan(ast, pc, wish or LockWish("S", implied=for_write), into, for_write=for_write)
     original = pc.for_now(ast.copy())
-    plan = _plan(ast, pc, wish, into, for_write=for_write, latest=locks_all)
+    if (wish is not None and wish.skip_locked) or has_single_search(ast, pc):
+        plan = _plan(ast, pc, wish or LockWish("S", implied=for_write), into, for_write=for_write)
+        if wish is not None or not for_write or not needs_more_than_matching_rows(ast, pc):
+            return plan
+    else:
+        plan = _plan(ast, pc, wish, into, for_write=for_write, latest=locks_all)
     if not isinstance(plan, SelectPlan | MemoryFirst):
         return plan  # a look-up by key locks that key
     rules = implied_rules(ast, pc) if wish is None else explicit_rules(ast, wish, locks_subqueries=locks_all)

@@ -57,6 +57,7 @@ def test_conditional_inserts_leave_no_duplicates(tmp_path: Path, insert: str, in
     [
         "INSERT INTO seat (day) SELECT IFNULL(MAX(day), 0) + 1 FROM seat",
         "INSERT INTO seat (day) SELECT (SELECT COUNT(*) FROM seat) + 1",
+        "INSERT INTO seat (day) SELECT COUNT(*) + 1 FROM seat WHERE day > 0",
     ],
 )
 def test_numbers_computed_from_the_table_are_distinct(tmp_path: Path, insert: str) -> None:

@@ -12,6 +12,7 @@ from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.context import SessionContext
 from aurora_mysql.sql.plan import PlanContext, ReadPlan
 from aurora_mysql.sql.query.locking import LockWish
+from aurora_mysql.sql.query.parentheses import conjuncts
 from aurora_mysql.sql.query.read_locks.planner import LockRules, has_single_search, plan_read_locks
 from aurora_mysql.sql.query.read_locks.table_reads import ReadLocks
 from aurora_mysql.sql.query.rows_query import RowsSql
@@ -56,6 +57,16 @@ def implied_rules(query: exp.Expression, pc: PlanContext) -> LockRules:
     table = None if target is None else pc.catalog.tables.get((target.db or pc.database, target.name))
     written = [] if table is None else [table]
     return LockRules("S", "S", at_read_committed=IS_INSERT_VALUE in query.meta, written=written)
+
+
+def needs_more_than_matching_rows(select: exp.Expression, pc: PlanContext) -> bool:
+    """Return whether the single-table query of an INSERT needs more locks than those on its range and its result.
+
+    With several conditions it also reads rows that don't match, and it has to queue if it reads the INSERT's table.
+    """
+    name = select.args["from_"].this.name
+    is_target = any(table.name == name for table in implied_rules(select, pc).written)
+    return is_target or len(conjuncts(select.args.get("where"))) > 1
 
 
 def explicit_rules(query: exp.Expression, wish: LockWish, *, locks_subqueries: bool) -> LockRules:
