@@ -42,10 +42,15 @@ def _equal_but_for_rounding(a: str, b: str) -> bool:
     return one is not None and other is not None and abs(one - other) <= Decimal("0.0002")
 
 
+def _both_zero(a: str, b: str) -> bool:
+    return _number(a) == _number(b) == 0
+
+
 ALIKE: dict[str, Likeness] = {
     "case": _equal_but_for_case,
     "zeros": _equal_but_for_zeros,
     "rounding": _equal_but_for_rounding,
+    "sign": _both_zero,
 }
 
 

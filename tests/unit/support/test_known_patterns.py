@@ -21,6 +21,8 @@ from tests.rig.known_patterns import ALIKE, Pattern, name_of
         ("zeros", "1.05", "1.5", False),
         ("rounding", "0.07692307", "0.0769", True),
         ("rounding", "0.0780", "0.0769", False),
+        ("sign", "-0", "0", True),
+        ("sign", "-0.01", "0.01", False),
         ("rounding", "x", "0.0769", False),
     ],
 )
