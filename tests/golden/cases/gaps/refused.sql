@@ -18,7 +18,7 @@ SELECT @day := @day + INTERVAL 1 MONTH AS next_month;
 SELECT id FROM brand WHERE founded IN ('unknown', '2001-09-09');
 -- limit-in-recursive-query
 WITH RECURSIVE powers AS (SELECT 1 AS p UNION ALL SELECT p * 2 FROM powers LIMIT 5) SELECT MAX(p) AS top FROM powers;
--- outer-aggregate-in-subquery
+-- An aggregate of the outer query inside a subquery has the same result in both.
 SELECT (SELECT CONCAT(name, ':', SUM(product.price)) FROM brand WHERE brand.id = product.brand) AS line FROM product GROUP BY brand ORDER BY 1;
 -- having-name-of-joined-tables
 SELECT a.brand AS brand, COUNT(*) AS pairs FROM product a JOIN product b ON a.brand = b.brand GROUP BY a.brand HAVING brand = 1;
