@@ -147,6 +147,7 @@ def test_a_member_restored_from_an_old_copy_is_rebuilt(fleet: Fleet, tmp_path: P
     shutil.copytree(tmp_path / "copy", restored.data_dir / "machine")
     old = etcd_directory(writer)
     restored.begin()
+    restored.wait_ready()
     wait_rebuilt(fleet, writer, old)
 
 
@@ -161,4 +162,5 @@ def test_the_survivors_rebuild_etcd_when_the_writer_is_lost_too(fleet: Fleet) ->
              20, "two members")  # fmt: skip
     writer.begin()
     wait_for(lambda: other.status()["machines"]["etcd"] == "ok", 40, "the third member", every_s=0.2)
+    writer.wait_ready()  # an instance that is still being forked would outlive the fleet
     fleet.assert_clean_logs()
