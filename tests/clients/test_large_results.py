@@ -70,7 +70,7 @@ def fill(connection: pymysql.connections.Connection[Any]) -> None:
         for row in ROWS:
             cursor.execute(f"INSERT INTO few VALUES ({row})")
         cursor.execute("ALTER TABLE few DROP COLUMN id")
-        cursor.execute("INSERT INTO every SELECT NULL, few.* FROM few CROSS JOIN n ORDER BY n.i, few.z")
+        cursor.execute("INSERT INTO every SELECT NULL, few.* FROM few CROSS JOIN n ORDER BY n.i, few.z, few.da")
         for row in WIDE:
             cursor.execute(f"INSERT INTO every VALUES ({row})")
     connection.close()
