@@ -110,12 +110,13 @@ def test_a_stalled_reader_does_not_delay_the_health_check(fleet: Fleet) -> None:
         assert health(fleet, 1, target) == 200
         return time.monotonic() - began_s
 
-    host.signal(signal.SIGSTOP, reader)
+    host.signal(signal.SIGSTOP, "supervisor", reader)  # a running supervisor would replace the reader at once
     try:
         for target in ("/writer", "/health"):
             assert min(seconds(target) for _ in range(3)) < 0.9
     finally:
         host.signal(signal.SIGCONT, reader)
+        host.signal(signal.SIGCONT, "supervisor")
 
 
 def test_verify_works_on_every_machine(fleet: Fleet) -> None:
