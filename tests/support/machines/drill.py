@@ -21,6 +21,8 @@ from tests.support.machines.network import CLIENT
 Undo = Callable[[], None]
 #: A fault lasts at least so long: whatever it brings about has begun by then.
 _LASTS_S = 2.5
+#: For a machine to start again and catch up, on a busy host too.
+_RECOVERY_S = 120.0
 
 
 @dataclass(frozen=True)
@@ -93,7 +95,7 @@ class Drill:
             wait_for(lambda: writes and writes[-1][0] > began_s + _LASTS_S, 30, f"a write after: {kind}, {host.name}")
         finally:
             undo()
-        after = fleet.wait_whole(host.number)["volume"]["epoch"]
+        after = fleet.wait_whole(host.number, _RECOVERY_S)["volume"]["epoch"]
         healed_s = time.monotonic()
         wait_for(lambda: writes[-1][0] > healed_s, 30, f"a write when it is over: {kind}, {host.name}")
         ends = sorted([began_s, *(ended_s for _, ended_s in writes if ended_s > began_s)])
