@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from tests.stateful.difference import Aspect, Difference
+from tests.stateful.script import Step
 
 _DEADLOCK = 1213
 #: Errors about the values of a row. One statement may deserve several of them.
@@ -61,6 +62,12 @@ def _reserves_unused_ids(d: Difference) -> object:
     return d.aspect is Aspect.COUNTER and (d.theirs.error or d.waited_on or unknown_count)
 
 
+def _skips_uncommitted_row(d: Difference) -> bool:
+    """Match a scan at READ COMMITTED that ran before another transaction's commit, where MySQL waited for it."""
+    setting = Step(d.step.session, "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
+    return "theirs" in d.waited_on and setting in d.transcript
+
+
 def _deserves_several_errors(d: Difference) -> bool:
     errors = {d.ours.error, d.theirs.error}
     return d.aspect is Aspect.ERROR_NUMBER and (d.step.is_ddl or errors <= _ROW_ERRORS or bool(errors & _VIEW_ERRORS))
@@ -70,6 +77,7 @@ KNOWN = (
     Known("deadlock-victim", _is_deadlock),
     Known("narrower-locks", _is(Aspect.MISSING_WAIT), diverges=False),
     Known("wider-locks", _is(Aspect.EXTRA_WAIT), diverges=False),
+    Known("read-committed-scans", _skips_uncommitted_row),
     Known("session-settings-without-effect", _ignores_increment),
     Known("auto-increment-gaps", _reserves_unused_ids, diverges=False),
     Known("other-error-numbers", _deserves_several_errors, diverges=False),

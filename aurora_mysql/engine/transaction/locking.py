@@ -147,11 +147,20 @@ class TransactionLocks(TransactionRows):
 
     async def _lock_incoming(self, table: Table, ranges: Sequence[KeyRange], mode: str, *, nowait: bool) -> None:
         """Lock the uncommitted rows that other transactions have put into `ranges`."""
-        for other in list(self._engine.transactions.values()):
-            if other is self or not ranges:
-                continue
-            for key in other.coming_into(table, ranges):
-                await self._acquire(("r", table.id, key), mode, nowait=nowait)
+        engine = self._engine
+        incoming = [
+            (other, ("r", table.id, key))
+            for other in engine.transactions.values()
+            if other is not self and ranges
+            for key in other.coming_into(table, ranges)
+        ]
+        if engine.keys_of(table).has_hidden_key:
+            # An insert doesn't lock a row that has no key to collide on. As InnoDB does, give the inserting
+            # transaction its lock once another transaction needs to wait for the row.
+            for other, resource in incoming:
+                engine.locks.try_acquire(other.owner, resource, "X")
+        for _, resource in incoming:
+            await self._acquire(resource, mode, nowait=nowait)
 
     async def queue_for_ranges(self, table: Table, ranges: Sequence[KeyRange] | None) -> None:
         """Wait for other statements that read the same `ranges` of `table` and then write to it.

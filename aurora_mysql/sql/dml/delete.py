@@ -174,7 +174,7 @@ def plan_delete(ast: exp.Expression, pc: PlanContext) -> Plan:
         plan.by_columns = len(query.targets) == 1 and not _needs_code(query.targets[0].table, pc)
         plan.joined = bool(joins)
         plan.targets = [(target.table, target.start) for target in query.targets]
-        if plan.access is not None and not plan.ignore and not reaches_others:
+        if plan.access is not None and plan.read_locks is None and not plan.ignore and not reaches_others:
             plan.one_row = SomeRowsDelete(pc.engine, plan.targets[0][0], plan.access, query.searched)
     return plan
 

@@ -388,7 +388,7 @@ def plan_update(ast: exp.Expression, pc: PlanContext, *, certain: bool = False, 
         if single and not extras and order is None and limit is None:
             condition = None if where is None else where.this
             plan.access = written_rows_access(condition, source, next(iter(tables.values())), pc)
-            if plan.access is not None and not plan.ignore:
+            if plan.access is not None and plan.read_locks is None and not plan.ignore:
                 plan.one_row = _short_way(next(iter(targets.values())), plan.access, pc, query.searched)
         for found in query.targets:
             targets[_same(found.alias, targets)].start = found.start

@@ -88,7 +88,7 @@ def plan_change_locks(
 ) -> ReadLocks | None:
     """Plan the locks of an UPDATE or DELETE of `source` (with its joins), beyond those that `query` leads to."""
     is_joined = bool(source.args.get("joins"))
-    if not is_joined and statement.args.get("limit") is None and statement.find(exp.Query) is None:
+    if query.searched is not None and statement.args.get("limit") is None and statement.find(exp.Query) is None:
         return None
     first = source.copy()
     joins = first.args.pop("joins", None)
