@@ -1,0 +1,36 @@
+"""`aurora-mysql upgrade` from the last release to the working tree, on three machines in turn, under load."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.support.installation import build_last_release, build_working_tree, install
+from tests.support.machines.fleet import Fleet
+from tests.support.upgrade_load import UpgradeLoad
+
+
+@pytest.mark.timeout(600)
+def test_old_and_new_machines_work_together(tmp_path: Path) -> None:
+    old_wheel, new_wheel = build_last_release(tmp_path / "old"), build_working_tree(tmp_path / "new")
+    with closing(Fleet(tmp_path)) as fleet:
+        for number in (1, 2, 3):
+            install(old_wheel, tmp_path / f"site-{number}")
+            # Without the safe path, `python -m` would import from the current directory.
+            fleet[number].environment = {"PYTHONPATH": str(tmp_path / f"site-{number}"), "PYTHONSAFEPATH": "1"}
+        fleet.start()
+        with UpgradeLoad(lambda endpoint: fleet.connect(3, endpoint, read_timeout=90)) as load:
+            # The writer starts on machine 1, so the upgrade of that machine moves it while another is still old.
+            for number in (2, 1, 3):
+                load.wait_for_commits()
+                install(new_wheel, tmp_path / f"site-{number}")
+                fleet[number].run("upgrade")
+            load.wait_for_commits()
+            load.stop_and_check_sessions()
+        fleet.wait_whole()
+        for number, endpoint in ((1, "cluster"), (1, "reader"), (2, "reader"), (3, "reader")):
+            with fleet.connect(number, endpoint) as session:
+                load.check_rows(session)
+        fleet.assert_clean_logs()
