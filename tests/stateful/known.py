@@ -58,7 +58,7 @@ def _ignores_increment(d: Difference) -> bool:
 
 def _reserves_unused_ids(d: Difference) -> object:
     """Match statements for which MySQL reserves ids before it knows how many rows it will store."""
-    unknown_count = re.search(r"^REPLACE|^CALL|^INSERT.*(IGNORE|DUPLICATE|SELECT|\), \()", d.step.sql)
+    unknown_count = re.search(r"^REPLACE|^CALL|^ALTER.* AUTO_INCREMENT(,|$)|^INSERT.*(IGNORE|DUPLICATE|SELECT|\), \()", d.step.sql)
     return d.aspect is Aspect.COUNTER and (d.theirs.error or d.waited_on or unknown_count)
 
 
@@ -87,7 +87,8 @@ KNOWN = (
     Known("foreign-key-index-name", lambda d: _is(Aspect.SCHEMA, "FOREIGN KEY")(d) and d.detail.startswith("indexes")),
     Known("replace-through-filtered-view", _accepted(3059)),
     Known("subquery-on-target-of-view", _accepted(1443)),
-    Known("lenient-alter-clauses", _accepted(1054, 1091, 1846, pattern="^ALTER")),
+    Known("lenient-alter-clauses", _accepted(1054, 1089, 1091, 1846, pattern="^ALTER")),
+    Known("lenient-default-expressions", _accepted(3107, 3766, 3767)),
     Known("default-for-auto-increment", _refused(1067, pattern="SET DEFAULT")),
     Known("reorganize-keeps-rows", _refused(1526, pattern="REORGANIZE")),
 )

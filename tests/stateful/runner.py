@@ -266,8 +266,16 @@ class Runner:
         one, other = self._read_counters()
         if one != other:
             answers = ours or Observation(), theirs or Observation()
+            for name in one:
+                if one[name] <= (largest := self._largest_id(name)) < other[name]:
+                    detail = f"the next id of {name} is {one[name]}, but the table holds {largest}"
+                    self._report(Aspect.INVARIANT, session, detail, *answers)
             self._report(Aspect.COUNTER, session, f"{one}, reference {other}", *answers)
             self._roll_back_all()
+
+    def _largest_id(self, table: str) -> int:
+        column = next(column.name for column in self.schema[table].columns.values() if column.auto_increment)
+        return int(self._ours.query(f"SELECT MAX({column}) FROM {table}")[0][0] or 0)
 
     def _read_counters(self) -> tuple[dict[str, int], dict[str, int]]:
         names = [name for name, table in self.schema.items() if table.has_auto_increment]

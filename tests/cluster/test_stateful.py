@@ -1,0 +1,96 @@
+"""Run the stateful tester briefly: without an oracle on every profile and path, and once beside MySQL."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.stateful import tester
+from tests.stateful.difference import Aspect, Difference
+from tests.stateful.generator import PROFILES
+from tests.stateful.script import format_script, parse_script
+from tests.support.cluster import Cluster
+from tests.support.mysql_server import MISSING, MySqlServer
+
+pytestmark = pytest.mark.cluster
+
+RUNS = [
+    ("writes", "known"),
+    ("writes", "own_rows"),
+    ("schema", "text"),
+    ("schema", "reader"),
+    ("sessions", "prepared"),
+    ("sessions", "duckdb"),
+    ("views", "duckdb"),
+    ("programs", "prepared"),
+    ("partitions", "known"),
+]
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with closing(Cluster(tmp_path_factory.mktemp("stateful"), readers=1)) as cluster:
+        cluster.start()
+        cluster.wait_all_available()
+        yield cluster
+        cluster.assert_clean_logs()
+
+
+def describe(difference: Difference | None) -> str:
+    return "" if difference is None else f"{format_script(difference.transcript)}\n-- {difference}"
+
+
+def test_every_profile_is_run() -> None:
+    assert {profile for profile, _ in RUNS} == set(PROFILES)
+
+
+@pytest.mark.parametrize(("seed", "profile", "path"), [(seed, *run) for seed, run in enumerate(RUNS)])
+def test_invariants_hold_and_paths_agree(cluster: Cluster, seed: int, profile: str, path: str) -> None:
+    script, difference = tester.Tester(cluster, database=f"seed{seed}").run_seed(seed, profile, path, 40)
+    assert not describe(difference)
+    assert len(script) > 40
+
+
+def test_random_tables_survive_a_crash(cluster: Cluster) -> None:
+    assert not describe(tester.Tester(cluster, database="crash").run_seed(100, "schema", "text", 30)[1])
+    tables = cluster.query(
+        "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE' "
+        "AND (table_schema LIKE 'seed_' OR table_schema = 'crash')"
+    )
+
+    def read_all() -> list[list[tuple[object, ...]]]:
+        return [sorted(cluster.query(f"SELECT * FROM {database}.{name}"), key=repr) for database, name in tables]
+
+    before = read_all()
+    cluster.kill_everything()
+    cluster.start()
+    cluster.wait_all_available()
+    assert any(before)
+    assert read_all() == before
+
+
+@pytest.mark.skipif(not MySqlServer.available(), reason=MISSING)
+def test_comparison_with_mysql(cluster: Cluster, tmp_path: Path) -> None:
+    waiting = parse_script("""
+        CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT);
+        INSERT INTO t (n) VALUES (1);
+        BEGIN;
+        UPDATE t SET n = 2 WHERE id = 1;
+        UPDATE t SET n = n * 10 WHERE id = 1;  -- session 2
+        COMMIT;
+    """)
+    # The servers have different names, so this script differs for good.
+    differing = [*waiting, *parse_script("UPDATE t SET n = LENGTH(@@version_comment), id = 1;")]
+    with closing(MySqlServer(tmp_path / "mysql")) as mysql:
+        mysql.start()
+        comparison = tester.Tester(cluster, mysql.address)
+        assert not describe(comparison.replay(waiting))
+        difference = comparison.replay(differing)
+        assert difference is not None and difference.aspect is Aspect.CONTENTS
+        short = comparison.shrink(differing, "text", difference).transcript
+        assert [step.verb for step in short] == ["CREATE", "INSERT", "UPDATE"]
+        for seed in range(2):
+            assert not describe(comparison.run_seed(seed, "writes", "text", 30)[1])
