@@ -58,7 +58,9 @@ def _ignores_increment(d: Difference) -> bool:
 
 def _reserves_unused_ids(d: Difference) -> object:
     """Match statements for which MySQL reserves ids before it knows how many rows it will store."""
-    unknown_count = re.search(r"^REPLACE|^CALL|^ALTER.* AUTO_INCREMENT(,|$)|^INSERT.*(IGNORE|DUPLICATE|SELECT|\), \()", d.step.sql)
+    unknown_count = re.search(
+        r"^REPLACE|^CALL|^ALTER.* AUTO_INCREMENT(,|$)|^INSERT.*(IGNORE|DUPLICATE|SELECT|\), \()", d.step.sql
+    )
     return d.aspect is Aspect.COUNTER and (d.theirs.error or d.waited_on or unknown_count)
 
 
@@ -66,6 +68,14 @@ def _skips_uncommitted_row(d: Difference) -> bool:
     """Match a scan at READ COMMITTED that ran before another transaction's commit, where MySQL waited for it."""
     setting = Step(d.step.session, "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
     return "theirs" in d.waited_on and setting in d.transcript
+
+
+def _numbers_unordered_rows(d: Difference) -> bool:
+    """Match an ALTER TABLE that numbers the rows of a table whose scan order is not that of a primary key."""
+    if not _is(Aspect.CONTENTS, r"^ALTER.* AUTO_INCREMENT(,|$)")(d):
+        return False
+    table = d.schema[d.step.sql.split()[2]]
+    return bool(table.partitions) or not table.primary_key
 
 
 def _deserves_several_errors(d: Difference) -> bool:
@@ -80,6 +90,11 @@ KNOWN = (
     Known("read-committed-scans", _skips_uncommitted_row),
     Known("session-settings-without-effect", _ignores_increment),
     Known("auto-increment-gaps", _reserves_unused_ids, diverges=False),
+    Known("numbering-order", _numbers_unordered_rows),
+    Known("program-variable-collation", lambda d: d.theirs.error == 1267 and re.search(r"^CALL|func\d", d.step.sql)),
+    Known(
+        "default-supplied-by-trigger", lambda d: _accepted(1364, pattern="DEFAULT")(d) and _has_run(d, "BEFORE INSERT")
+    ),
     Known("other-error-numbers", _deserves_several_errors, diverges=False),
     Known("rebuild-row-counts", _is(Aspect.AFFECTED, "^ALTER"), diverges=False),
     Known("incompatible-foreign-key-columns", _accepted(1832, 1833, 3780)),

@@ -35,6 +35,7 @@ class Runner:
     def __init__(self, ours: Server, theirs: Server, reported: Iterable[str] = ()) -> None:
         self._ours, self._theirs, self._reported = ours, theirs, set(reported)
         self.schema: Schema = {}
+        self._schema_before: Schema = {}
         self.known: Counter[str] = Counter()
         #: The steps that the caller supplied.
         self.script: list[Step] = []
@@ -71,7 +72,7 @@ class Runner:
     def _report(self, aspect: Aspect, session: int, detail: str, *answers: Observation) -> None:
         """Raise _Stop, unless this is a known difference after which both servers still have the same state."""
         difference = Difference(aspect, self._current[session], detail, *answers)
-        difference.schema, difference.transcript = self.schema, self._transcript
+        difference.schema, difference.transcript = self._schema_before, self._transcript
         difference.waited_on = frozenset(self._waited_on[session])
         known = find_known(difference) if self._theirs.is_mysql else None
         if known is None or known.name in self._reported:
@@ -86,7 +87,7 @@ class Runner:
         if isolation := _ISOLATION.fullmatch(step.sql):
             self._isolation[step.session] = isolation[1]
         self._foreign_keys_enforced &= "foreign_key_checks = 0" not in step.sql
-        before = self._contents_before(step.session)
+        before, self._schema_before = self._contents_before(step.session), self.schema
         ours, theirs = self._execute(step)
         if ours.keys() != theirs.keys():
             self._resolve_one_sided_wait(ours, theirs)

@@ -305,6 +305,8 @@ class Rebuild:
 
     def _refuse_nulls(self, cursor: duckdb.DuckDBPyConnection, source: Column, column: Column) -> None:
         """1138 when a column that becomes NOT NULL holds NULL; without strict mode, warnings (see :meth:`_item`)."""
+        if column.type.name == "timestamp":
+            return  # NULL becomes the current time in every mode.
         rows = cursor.execute(
             f"SELECT n FROM (SELECT row_number() OVER (ORDER BY {self._order}) AS n, {quote(source.name)} AS v "
             f"FROM {self._from}) WHERE v IS NULL ORDER BY n LIMIT 1024"
@@ -348,7 +350,8 @@ class Rebuild:
         item = self.value(column)
         is_computed = column.generated is not None or column.auto_increment
         if source is not None and source.nullable and not column.nullable and not is_computed:
-            item = f"coalesce({item}, {literal(implicit_default(column), duckdb_type(column.type))})"
+            value = self._current_timestamp(column) if column.type.name == "timestamp" else implicit_default(column)
+            item = f"coalesce({item}, {literal(value, duckdb_type(column.type))})"
         return item
 
     def value(self, column: Column) -> str:
@@ -375,16 +378,17 @@ class Rebuild:
         if column.default is None:
             return None if column.nullable else implicit_default(column)
         if column.default_is_expr:
-            if not is_current_timestamp(column.default):
-                return None
-            # What has passed of the second is cut off, not rounded.
-            unit = 10 ** (6 - (column.type.scale or 0))
-            moment = self._now.replace(microsecond=self._now.microsecond // unit * unit)
-            return converter(column, strict=True, zone=zone_named(self._zone))(moment, 1, self._run.ctx.warn)
+            return self._current_timestamp(column) if is_current_timestamp(column.default) else None
         token = tokenize(column.default.lstrip("-"))[0]
         value = -token.value if column.default.startswith("-") else token.value
         convert = converter(column, strict=True, zone=zone_named(self._zone), dates=ANY_DATE)
         return convert(value, 1, self._run.ctx.warn)
+
+    def _current_timestamp(self, column: Column) -> Any:
+        """Return the statement's time as `column` stores it. The fraction is truncated, not rounded."""
+        unit = 10 ** (6 - (column.type.scale or 0))
+        now = self._now.replace(microsecond=self._now.microsecond // unit * unit)
+        return converter(column, strict=True, zone=zone_named(self._zone))(now, 1, self._run.ctx.warn)
 
     def copy_statement(self, new: Table) -> str:
         """The applier's statement that fills `new`."""

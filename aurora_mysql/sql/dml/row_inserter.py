@@ -238,11 +238,13 @@ class RowInserter:
         position, column = missing
         return self.writer.computes_default(column), position
 
-    def _default_row(self, column: Column, values: Sequence[Any]) -> Row:
-        """Return `values` as the default of `column` must see them: converted to the types of their columns."""
-        row = list(values)
-        for position in self.writer.default_inputs(column):
-            value = row[position]
+    def _default_row(self, target: int, values: Sequence[Any]) -> Row:
+        """Return `values` as the default of the column at `target` must see them: converted to their columns' types."""
+        writer, row = self.writer, list(values)
+        for position in writer.default_inputs(writer.columns[target]):
+            # MySQL evaluates the keyword DEFAULT where it stands, before it stores the values to its right.
+            is_later = target in self.positions and position in self.positions[self.positions.index(target) :]
+            value = writer.untouched(writer.columns[position]) if is_later else row[position]
             # The conversion of the whole row gives the warnings.
             is_null = value is None or value is DEFAULT
             row[position] = None if is_null else self.converters[position](value, self.number, lambda *_: None)
@@ -267,7 +269,7 @@ class RowInserter:
             if (position, column) in owed or column.auto_increment:
                 values[position] = None
             else:
-                values[position] = await writer.default(column, self._default_row(column, values), ctx, tx, ignore)
+                values[position] = await writer.default(column, self._default_row(position, values), ctx, tx, ignore)
         for position, column in self._documents:
             if is_long(column, values[position]):
                 values[position] = await read_aside(values[position])

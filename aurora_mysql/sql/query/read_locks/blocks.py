@@ -284,7 +284,7 @@ class BlockBuilder:
             return True
         return False
 
-    def _compare(self, kind: type[exp.Binary], left: list[exp.Expression | None], outputs: list[Output]) -> None:
+    def _compare(self, kind: type[exp.Expression], left: list[exp.Expression | None], outputs: list[Output]) -> None:
         for one, (_, other) in zip(left, outputs, strict=False):
             self._require(None if one is None or other is None else kind(this=one, expression=other.copy()), ())
 
@@ -294,7 +294,7 @@ class BlockBuilder:
     def _note_subqueries(self, nodes: Iterable[exp.Expression], names: Names) -> None:
         for root in nodes:
             for node in root.walk(prune=lambda inner: isinstance(inner, exp.Query)):
-                if not isinstance(node, exp.Query):
+                if not isinstance(node, exp.Select | exp.SetOperation | exp.Subquery):
                     continue
                 above, compared = node.parent, None
                 if isinstance(above, exp.In) and above.args.get("query") is node:

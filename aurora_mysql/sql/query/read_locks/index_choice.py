@@ -50,7 +50,7 @@ class IndexChoice:
         return joined(exp.Or, [branch for branch in branches if branch is not None])
 
 
-def joined(kind: type[exp.Connector], nodes: Sequence[exp.Expression]) -> exp.Expression | None:
+def joined(kind: type[exp.And | exp.Or], nodes: Sequence[exp.Expression]) -> exp.Expression | None:
     """Return copies of `nodes` joined by AND or OR; None if there are none."""
     result: exp.Expression | None = None
     for node in nodes:
@@ -103,7 +103,7 @@ def _branches(condition: exp.Expression) -> list[exp.Expression]:
     """Return the alternatives of an OR, or of a row's IN list."""
     branches: list[exp.Expression] = []
     if isinstance(condition, exp.Or):
-        branches = list(condition.flatten())
+        branches = [branch for branch in condition.flatten() if isinstance(branch, exp.Expression)]
     elif isinstance(condition, exp.In) and (left := row_items(condition.this)):
         for row in condition.expressions:
             pairs = zip(left, row_items(row) or [], strict=False)

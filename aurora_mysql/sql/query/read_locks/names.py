@@ -144,7 +144,9 @@ class Names:
 
     def resolved(self, node: exp.Expression) -> exp.Expression | None:
         """Return a copy of `node` over the sources of the block, or None if it can't be computed separately."""
-        if node.find(exp.Query, exp.Window) or any(map(is_aggregate, node.walk())) or is_volatile(node, self.pc):
+        if node.find(exp.Query, exp.Window) or is_volatile(node, self.pc):
+            return None
+        if any(isinstance(inner, exp.Expression) and is_aggregate(inner) for inner in node.walk()):
             return None
         holder = exp.Paren(this=node.copy())
         for column in list(holder.find_all(exp.Column)):
