@@ -63,6 +63,9 @@ async def _run_inside(
     if plan.writes and transaction.read_only:
         raise mysql_error(1792)
     mark = transaction.statement_mark()
+    result: Result | None = None
+    if not plan.writes:
+        transaction.allow_statement_view()
     try:
         result = await _started(plan, ctx, transaction, params)
         if isinstance(result, LocalInfile):
@@ -80,6 +83,26 @@ async def _run_inside(
     finally:
         ctx.locks_program_reads = False
         transaction.end_statement()
+        _end_statement_view(transaction, result)
+
+
+def _end_statement_view(transaction: Transaction, result: Result | None) -> None:
+    """End the read view of a statement at READ COMMITTED. A streamed result keeps its cursor until it is closed."""
+    snapshot = transaction.end_statement_view()
+    if snapshot is None:
+        return
+    if not isinstance(result, ResultSet | PackedResult) or not isinstance(result.rows, AsyncIterator):
+        transaction.release_snapshot(snapshot)
+        return
+    rows: AsyncIterator[Any] = result.rows
+
+    async def release() -> None:
+        try:
+            await close(rows)
+        finally:
+            transaction.release_snapshot(snapshot)
+
+    result.rows = HeldStream(rows, release)
 
 
 def _rolls_back_on_timeout(services: InstanceServices, ctx: SessionContext) -> bool:

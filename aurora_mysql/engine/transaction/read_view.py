@@ -36,6 +36,10 @@ class TransactionView(TransactionState):
         """DuckDB holds the read view."""
         return self._snapshot is not None
 
+    @property
+    def _has_view(self) -> bool:
+        return self.active and self.id in self._engine.read_views
+
     async def start_snapshot(self) -> None:
         """Take the read view now (START TRANSACTION WITH CONSISTENT SNAPSHOT)."""
         if self._consistent:
@@ -43,8 +47,38 @@ class TransactionView(TransactionState):
 
     @property
     def keeps_view(self) -> bool:
-        """Later statements read what the first one saw."""
-        return self._consistent and not self.autocommit
+        """Later queries read what the first one saw."""
+        return self._consistent
+
+    def allow_statement_view(self) -> None:
+        """Let the next statement hold a read view at READ COMMITTED. The caller calls :meth:`end_statement_view`."""
+        self._allows_statement_view = self.isolation == "READ-COMMITTED"
+
+    def end_statement_view(self) -> Snapshot | None:
+        """End the read view that a statement held at READ COMMITTED.
+
+        Returns DuckDB's part of it, if any. Pass that to :meth:`release_snapshot` once the result has been read.
+        """
+        was_held, self._allows_statement_view = self._allows_statement_view and self._held, False
+        if not was_held:
+            return None
+        self._held, self.snapshot_lsn = False, 0
+        self._engine.read_views.pop(self.id, None)
+        snapshot, self._snapshot = self._snapshot, None
+        return snapshot
+
+    def release_snapshot(self, snapshot: Snapshot) -> None:
+        """Roll back the DuckDB transaction of a snapshot that no statement uses, and return its cursor to the pool."""
+        engine = self._engine
+        end = partial(engine.executor.submit, self._end_cursor, snapshot.cursor, list(snapshot.overlays))
+        engine.left_calls.then(snapshot.cursor, end)
+
+    def may_have_mixed_states(self, start_lsn: int) -> bool:
+        """Return whether the reads made since `start_lsn` was visible may have seen different committed states."""
+        engine = self._engine
+        if self._consistent or engine.visible_lsn == start_lsn:
+            return False
+        return any(engine.row_store.last_lsn(table_id) > start_lsn for table_id in self._used_tables)
 
     async def begins_with_newest(self, tables: Sequence[Table]) -> bool:
         """:meth:`sees_newest`, of a read view that begins here at the latest."""
@@ -94,7 +128,7 @@ class TransactionView(TransactionState):
             if engine.is_writer and not engine.locks.try_acquire(self.owner, ("m", table.id), "S"):
                 return None
             self._used_tables.add(table.id)
-        if self.isolation == "READ-COMMITTED":
+        if self.isolation == "READ-COMMITTED" and not self._held:
             return NEWEST
         if self.isolation != "REPEATABLE-READ":
             return None
@@ -105,8 +139,8 @@ class TransactionView(TransactionState):
         return self.snapshot_lsn
 
     async def _open_snapshot(self) -> Snapshot | None:
-        """None when the transaction ended meanwhile."""
-        while self._snapshot is None and self.active:
+        """None when the transaction or its read view ended meanwhile."""
+        while self._snapshot is None and self._has_view:
             if self._opening is not None:
                 await asyncio.shield(self._opening)
                 continue
@@ -121,7 +155,7 @@ class TransactionView(TransactionState):
             finally:
                 self._opening = None
                 opening.set_result(None)
-            if self.active:
+            if self._has_view and snapshot.lsn == self.snapshot_lsn:
                 snapshot.passed = engine.passed_tables(snapshot.lsn, snapshot.base_lsn)
                 self._snapshot = snapshot
             else:

@@ -59,6 +59,8 @@ class TransactionState:
         self._savepoints: list[tuple[str, Mark, bool]] = []
         self._used_tables: set[int] = set()
         self._held = False
+        #: Whether the caller of the running statement ends its read view (see `TransactionView.allow_statement_view`).
+        self._allows_statement_view = False
         #: Of the statement that runs: whether its calls of DuckDB should take long, and whether one did.
         self.expects_long = self.took_long = False
         self._writable: dict[int, TableRows] = {}
@@ -77,12 +79,12 @@ class TransactionState:
 
     @property
     def _consistent(self) -> bool:
-        """Reads go to one snapshot for the whole transaction."""
+        """Reads go to one snapshot: that of the transaction, or the one that the statement holds."""
         return self._held or (not self.autocommit and self.isolation in ("REPEATABLE-READ", "SERIALIZABLE"))
 
     def hold_view(self) -> None:
-        """The statement reads several times: when it is the whole transaction, all from one snapshot."""
-        self._held = self.autocommit and self.isolation != "READ-UNCOMMITTED"
+        """Make the remaining plain reads of a statement that runs several queries use one snapshot."""
+        self._held = (self.autocommit and self.isolation != "READ-UNCOMMITTED") or self._allows_statement_view
 
     @property
     def locks_ranges(self) -> bool:

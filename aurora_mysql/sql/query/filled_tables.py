@@ -81,6 +81,8 @@ class AfterFilling:
         self.ignore: bool = getattr(plan, "ignore", False)
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        if tx is not None and not self.writes:
+            tx.hold_view()
         for table in self.tables:
             await table.fill(ctx, tx, params)
         return await self.plan.run(ctx, tx, params)

@@ -105,6 +105,10 @@ class Constants:
         self._makers.append(make)
         return partial(_value_at, at)
 
+    @property
+    def has_subqueries(self) -> bool:
+        return not all(map(callable, self._makers))
+
     @staticmethod
     def index_of(value: RowFunction) -> int:
         """Where a value stands that :meth:`once` or :meth:`ask` gave."""

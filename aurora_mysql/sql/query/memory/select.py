@@ -129,7 +129,7 @@ class MemorySelect(MemoryFirst):
         self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]
     ) -> ResultSet | None:
         assert tx is not None and self.columns is not None
-        given = params
+        given, start_lsn = params, tx.engine.visible_lsn
         if self.steps > 1 and any([value.__class__ is str and len(value) > _LONGEST_TEXT for value in params]):
             return None
         try:
@@ -140,6 +140,9 @@ class MemorySelect(MemoryFirst):
         for _ in range(_MOST_ASKED):
             try:
                 values = await self._answered(ctx, tx, params)
+                if tx.may_have_mixed_states(start_lsn) and self.constants.has_subqueries:
+                    # A commit arrived while rows were loaded, so the subqueries may have seen an earlier state.
+                    return None
             except Lacking as lacking:
                 if turn is None:
                     turn, began_s = Turn(ctx), thread_time()
@@ -164,7 +167,9 @@ class MemorySelect(MemoryFirst):
 
     def _at_once(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> list[Any] | None:
         """The answer without a wait, of a plain read."""
-        of_session = tx is ctx.transaction or (ctx.transaction is None and tx.autocommit)
+        # A read without a wait knows only the session's open transaction, not the view or the writes of another one.
+        is_stateless = tx.autocommit and not tx.keeps_view and not tx.has_writes
+        of_session = tx is ctx.transaction or (ctx.transaction is None and is_stateless)
         if self.locking is not None or tx.isolation not in PLAIN_LEVELS or not of_session:
             return None
         read = self.reader(tx.engine, as_they_are)

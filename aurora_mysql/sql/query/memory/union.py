@@ -46,13 +46,16 @@ class MemoryUnion(MemoryFirst):
     async def _from_memory(
         self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]
     ) -> ResultSet | None:
-        assert self.columns is not None
+        assert tx is not None and self.columns is not None
         rows: list[Row] = []
+        start_lsn = tx.engine.visible_lsn
         try:
             for part in self.parts:
                 found: Any = await part.run(ctx, tx, params)
                 rows += found.rows
         except Doubt:
+            return None
+        if tx.may_have_mixed_states(start_lsn):
             return None
         rows = self._told_apart(rows)
         ctx.found_rows = len(rows)
