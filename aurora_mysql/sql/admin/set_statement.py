@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -20,11 +21,12 @@ from aurora_mysql.sql.known_statements import LONGEST_CHARS
 from aurora_mysql.sql.lexer import TokenCursor
 from aurora_mysql.sql.plan import Plan, PlanContext, Told, Write
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
-from aurora_mysql.sql.statement import query_for_value, split
+from aurora_mysql.sql.statement import STORED_VALUE, Statement, query_for_value, split
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.transaction import Transaction
 
+_SUBQUERY = re.compile(r"\(\s*(?:SELECT|WITH)\b", re.IGNORECASE)
 _SCOPES = {"GLOBAL": "global", "SESSION": "session", "LOCAL": "session"}
 _SCOPES |= {"PERSIST": "persist", "PERSIST_ONLY": "persist_only"}
 #: Nobody changes it.
@@ -58,9 +60,10 @@ class SetPlan:
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         """Assignments are carried out from left to right; values are computed first."""
         values: list[Any] = []
+        computed = iter(await _evaluate_all([one.text for one in self._settings if one.text], self._services, ctx))
         for setting in self._settings:
             if setting.text:
-                value = await evaluate(setting.text, self._services, ctx)
+                value = next(computed)
                 values.append("NULL" if value is None and setting.kind != "user" else value)
             else:
                 values.append(setting.word if setting.given is None else params[setting.given])
@@ -248,19 +251,36 @@ def plan_reset_persist(cur: TokenCursor, pc: PlanContext) -> Plan:
     return ActionPlan(run)
 
 
-async def evaluate(text: str, services: InstanceServices, ctx: SessionContext) -> Any:
-    """The value of a scalar expression, as ``SELECT <text>`` gives it: with the session's privileges, in its
-    transaction or one that is committed, since stored functions may write."""
-    from aurora_mysql.sql.routines.variables import value_of
+async def _evaluate_all(texts: Sequence[str], services: InstanceServices, ctx: SessionContext) -> list[Any]:
+    """Return the values of expressions. If several have subqueries, one query computes all from one snapshot."""
+    with_subqueries = sum(_SUBQUERY.search(text) is not None for text in texts)
+    # Assignments within expressions rely on being evaluated one after the other.
+    if with_subqueries < 2 or any(":=" in text for text in texts):
+        return [await evaluate(text, services, ctx) for text in texts]
+    return await _values(await _query_for(f"\nAS {STORED_VALUE}, ".join(texts), ctx), services, ctx)
 
-    # (Not as a program's expression: what is made of those is kept, and clients send ever new ones of any size.)
-    read = partial(query_for_value, text, ansi_quotes="ANSI_QUOTES" in str(ctx.variables.get("sql_mode", "")))
-    query = await asyncio.to_thread(read) if len(text) > LONGEST_CHARS else read()
-    if len(query.pieces) == 4 and 1 in query.literals:
-        return query.literals[1][1]
+
+async def _values(query: Statement, services: InstanceServices, ctx: SessionContext) -> list[Any]:
+    from aurora_mysql.sql.routines.variables import values_of
+
     assert services.run_inner is not None
     packed, ctx.takes_packed = ctx.takes_packed, ""
     try:
-        return await value_of(query, services.run_inner, ctx, None)
+        return await values_of(query, services.run_inner, ctx)
     finally:
         ctx.takes_packed = packed
+
+
+async def _query_for(text: str, ctx: SessionContext) -> Statement:
+    # (Not as a program's expression: what is made of those is kept, and clients send ever new ones of any size.)
+    read = partial(query_for_value, text, ansi_quotes="ANSI_QUOTES" in str(ctx.variables.get("sql_mode", "")))
+    return await asyncio.to_thread(read) if len(text) > LONGEST_CHARS else read()
+
+
+async def evaluate(text: str, services: InstanceServices, ctx: SessionContext) -> Any:
+    """The value of a scalar expression, as ``SELECT <text>`` gives it: with the session's privileges, in its
+    transaction or one that is committed, since stored functions may write."""
+    query = await _query_for(text, ctx)
+    if len(query.pieces) == 4 and 1 in query.literals:
+        return query.literals[1][1]
+    return (await _values(query, services, ctx))[0]

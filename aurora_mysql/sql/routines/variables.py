@@ -213,6 +213,15 @@ async def value_of(
     return int(value) if isinstance(value, bool) else value
 
 
+async def values_of(statement: Statement, run_inner: RunInner, ctx: SessionContext) -> list[Value]:
+    """Return the values of a query without FROM, each as :func:`value_of` would."""
+    result = await run_inner(ctx, statement, None)
+    assert isinstance(result, ResultSet)
+    rows, nulls = await all_rows(result, 2), [None] * len(result.columns)
+    values = _for_variables(rows[0], result.columns, nulls) if rows else nulls
+    return [int(value) if isinstance(value, bool) else value for value in values]
+
+
 @remembered(calls=4096, items=1_000_000)
 def _asking(source: str, ansi_quotes: bool) -> Statement:
     """The statement that gives the value of an expression."""

@@ -111,6 +111,22 @@ def test_all_parts_of_a_query_see_the_same_commits(
     with_sessions(tmp_path, work)
 
 
+def test_subqueries_of_one_set_statement_see_the_same_commits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def work(sessions: Sessions) -> None:
+        sessions.commit_before_each_read(monkeypatch)
+        for assignments in (
+            "@a = (SELECT COUNT(*) FROM entries), @b = (SELECT n FROM total)",
+            f"@a = (SELECT n FROM total WHERE id = 1), @c = 'x', @b = (SELECT COUNT(*) {_ENTRIES})",
+            "@a = 1 + (SELECT MAX(id) FROM entries), @d = 1 / 4, @b = (select n + 1 from total), @e = (SELECT NULL)",
+        ):
+            await sessions.run(f"SET {assignments}")
+            ((first, second),) = await sessions.run("SELECT @a, @b")
+            assert first == second > 1, assignments
+        assert await sessions.run("SELECT @c, @d = 0.25, @e") == [("x", 1, None)]
+
+    with_sessions(tmp_path, work)
+
+
 def test_read_committed_sees_new_commits_after_a_statement_that_held_a_view(tmp_path: Path) -> None:
     async def work(sessions: Sessions) -> None:
         many_rows = STREAM_BATCH_ROWS * 3
