@@ -203,4 +203,7 @@ def collation_key(text: str, collation: str | None) -> str:
     assert collation is not None
     if collation.endswith("_cs"):
         return unicode14.normalize("NFKC", text)
-    return _folded_short(text, collation) if len(text) <= _SHORT else _folded(text, collation)
+    if len(text) > _SHORT:
+        return _folded(text, collation)
+    # Every key that a commit writes passes here. Caching ASCII ones would cost up to 20 MiB and save no time.
+    return text.lower() if text.isascii() else _folded_short(text, collation)
