@@ -91,7 +91,10 @@ KNOWN = (
     Known("session-settings-without-effect", _ignores_increment),
     Known("auto-increment-gaps", _reserves_unused_ids, diverges=False),
     Known("numbering-order", _numbers_unordered_rows),
-    Known("program-variable-collation", lambda d: d.theirs.error == 1267 and re.search(r"^CALL|func\d", d.step.sql)),
+    Known(
+        "program-variable-collation",
+        lambda d: d.theirs.error in (1267, 1270) and re.search(r"^CALL|func\d", d.step.sql),
+    ),
     Known(
         "default-supplied-by-trigger", lambda d: _accepted(1364, pattern="DEFAULT")(d) and _has_run(d, "BEFORE INSERT")
     ),

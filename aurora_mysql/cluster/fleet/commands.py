@@ -110,7 +110,7 @@ class FleetCommands:
                 print(*plan.describe(), sep="\n", flush=True)
                 forced_recovery.recover(directory, plan, root)
         print(f"recovered as cluster {directory.load().cluster_id}; put this id into the load balancers' health checks")
-        print("run `aurora-mysql start`, then add machines with `aurora-mysql machine add`")
+        print("run `aurora-mysql start --must-exist`, then add machines with `aurora-mysql machine add`")
         return 0
 
     def _remove(self, options: argparse.Namespace) -> int:

@@ -89,8 +89,8 @@ def plan_recovery(directory: DataDir, root: RootKey | None) -> RecoveryPlan:
     alive = [site.name, *asyncio.run(_find_answering(site, others))]
     if roster.is_majority(alive):
         raise ConfigError(
-            f"no forced recovery is needed: most zones are on {', '.join(alive)}. Start the cluster there, and replace"
-            " or remove the lost machines"
+            f"no forced recovery is needed: most zones are on {', '.join(alive)}. Keep the cluster running on"
+            " those machines, and replace or remove any machine that is lost"
         )
     zones = [zone for zone in ZONES if roster.keeper(zone).name == site.name]
     if not zones:

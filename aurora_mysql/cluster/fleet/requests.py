@@ -44,7 +44,7 @@ class FleetRequests:
         secret = str(args["request"].get("secret")) if op == "join" else None
         if secret is not None and not self._site.roster.invites(joining.digest_of(secret), time.time()):
             raise ControlError(
-                "the token has ended, or is another cluster's: `aurora-mysql machine add` prints a new one"
+                "the token has ended, was revoked, or is another cluster's: `aurora-mysql machine add` prints a new one"
             )
         if op in _OF_WRITER and self._supervisor.writer() is None:
             return lambda: self._pass_on(op, args)

@@ -241,7 +241,7 @@ class InsertPlan:
         run.put_columns = self.put_columns
         if self.query is not None:
             await self._selected(run, params)
-            if self.update is not None:
+            if self.update is not None or self.writer.triggers:
                 run.last_id = 0  # as MySQL: only generated values are told then
         else:
             await self._given(run, params)

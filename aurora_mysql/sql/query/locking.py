@@ -61,13 +61,14 @@ def rows_to_lock(ast: exp.Select, wish: LockWish, pc: PlanContext) -> RowsSql | 
         source.copy(),
         ast.args.get("where"),
         ast.args.get("order") if plain and _by_columns(ast) else None,
-        None if wish.skip_locked or not plain or not _by_columns(ast) or ast.args.get("offset") else limit,
+        None if wish.skip_locked or not plain or not _by_columns(ast) else limit,
         [],
         pc,
         joins=ast.args.get("joins") or [],
         targets=wish.of or None,
         with_=ast.args.get("with_"),
         keys_only=True,
+        offset=ast.args.get("offset"),
     )
     return made if made.targets else None
 

@@ -20,6 +20,9 @@ from aurora_mysql.sql.query.output import OutputColumn, Query, item_of
 from aurora_mysql.sql.query.scope import Relation, Scope
 from aurora_mysql.sql.query.select import SelectSql, finished, new_translator
 
+#: DuckDB refuses a larger LIMIT.
+_MAX_LIMIT = 2**62 - 1
+
 
 @dataclass(slots=True)
 class Target:
@@ -67,6 +70,7 @@ def translate_rows_query(
     with_: exp.Expression | None = None,
     keys_only: bool = False,
     only: Sequence[str] | None = None,
+    offset: exp.Expression | None = None,
 ) -> RowsSql:
     """Each row of `source` (an exp.Table with its own joins, or exp.From) and `joins` that matches: all columns of the
     target tables as storage values (catalog order; TIMESTAMP in UTC), then `extra_items` as values for clients (a
@@ -74,8 +78,8 @@ def translate_rows_query(
 
     `targets` are table names or aliases, None for every base table of the FROM clause; a target that an outer join left
     without a row has NULL in all columns. `where` is a condition or exp.Where, `order` an exp.Order, `limit` an
-    exp.Limit. `keys_only` gives only the key columns of the targets, `only` the columns that it names. No privileges
-    beyond SELECT on what is read are recorded.
+    exp.Limit. The rows that an `offset` skips are included. `keys_only` gives only the key columns of the targets,
+    `only` the columns that it names. No privileges beyond SELECT on what is read are recorded.
 
     Raises:
         MySQLError: 1109 for a target that is not in the FROM clause, 1288 for one that is no base table; as SELECT.
@@ -125,7 +129,10 @@ def translate_rows_query(
             sql += f" ORDER BY {', '.join(terms)}"
     elif limit is not None and (terms := key_order(tr, scope)):
         sql += f" ORDER BY {', '.join(terms)}"
-    if limit is not None:
+    if limit is not None and offset is not None:
+        total = f"CAST({selects.row_count(limit)} AS HUGEINT) + {selects.row_count(offset)}"
+        sql += f" LIMIT CAST(least({total}, {_MAX_LIMIT}) AS BIGINT)"
+    elif limit is not None:
         sql += selects.limit(exp.Select(limit=limit))
     made = finished(selects, Query(sql, columns))
     searched = searched_ranges(where, out[0].table, out[0].alias) if len(scope.relations) == len(out) == 1 else None

@@ -369,23 +369,21 @@ class SelectTranslator:
         return texts, columns, exes
 
     def limit(self, node: exp.Expression) -> str:
-        text = ""
-        for key, word in (("limit", "LIMIT"), ("offset", "OFFSET")):
-            part = node.args.get(key)
-            if part is None:
-                continue
-            value = part.args.get("expression")
-            if isinstance(part, exp.Fetch) or part.args.get("expressions"):
-                raise mysql_error(1064, "LIMIT", 1)
-            if not isinstance(value, exp.Literal) or value.is_string or not str(value.this).isdigit():
-                raise mysql_error(1064, "" if value is None else value.sql(dialect="mysql"), 1)
-            index = value.meta.get("param")
-            if index is None or self.b.baking:
-                self.b.bake(value)
-                text += f" {word} {limit_value(value.this)}"
-            else:
-                text += f" {word} CAST({self.b.param(Converted(index, limit_value))} AS BIGINT)"
-        return text
+        parts = {"LIMIT": node.args.get("limit"), "OFFSET": node.args.get("offset")}
+        return "".join(f" {word} {self.row_count(part)}" for word, part in parts.items() if part is not None)
+
+    def row_count(self, part: exp.Expression) -> str:
+        """Return the number of a LIMIT or OFFSET clause as DuckDB SQL."""
+        value = part.args.get("expression")
+        if isinstance(part, exp.Fetch) or part.args.get("expressions"):
+            raise mysql_error(1064, "LIMIT", 1)
+        if not isinstance(value, exp.Literal) or value.is_string or not str(value.this).isdigit():
+            raise mysql_error(1064, "" if value is None else value.sql(dialect="mysql"), 1)
+        index = value.meta.get("param")
+        if index is None or self.b.baking:
+            self.b.bake(value)
+            return str(limit_value(value.this))
+        return f"CAST({self.b.param(Converted(index, limit_value))} AS BIGINT)"
 
     def ordered(self, query: Query, node: exp.Expression, parent: Scope | None) -> Query:
         """`query` with ORDER BY and LIMIT of `node` around it."""

@@ -79,3 +79,14 @@ def test_no_insert_id_without_a_written_row(tmp_path: Path) -> None:
         "INSERT INTO t VALUES (5, 1) ON DUPLICATE KEY UPDATE v = 2",
     ]
     assert [outcome[1] for _, outcome, _ in outcomes_of(tmp_path, statements)[1:]] == [5, 0, 0, 0, 5]
+
+
+def test_insert_select_with_a_trigger_reports_only_generated_ids(tmp_path: Path) -> None:
+    statements = [
+        "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY)",
+        "INSERT INTO t SELECT 5",
+        "CREATE TRIGGER g AFTER DELETE ON t FOR EACH ROW SET @x = 1",
+        "INSERT INTO t SELECT 6",
+        "INSERT INTO t SELECT NULL",
+    ]
+    assert [outcome[1] for _, outcome, _ in outcomes_of(tmp_path, statements)[1:]] == [5, 0, 0, 7]
