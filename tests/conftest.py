@@ -10,11 +10,22 @@ pytest_plugins = ["tests.support.skips"]
 
 #: Folders whose tests start clusters. Two at a time would disturb each other: they wait for things with deadlines.
 LIVE = ("tests/clients/", "tests/cluster/", "tests/faults/", "tests/machines/")
+#: Files in those folders that only compare answers. They have no tight deadlines, so either process may run them.
+UNTIMED = (
+    "tests/clients/test_sqlalchemy_suite.py",
+    "tests/clients/test_tpch.py",
+    "tests/cluster/test_released.py",
+    "tests/cluster/test_stateful.py",
+)
+
+
+def is_live(nodeid: str) -> bool:
+    return nodeid.startswith(LIVE) and not nodeid.startswith(UNTIMED)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Live tests take longer than all others, so that a run ends soonest if they begin at once."""
-    items.sort(key=lambda item: not item.nodeid.startswith(LIVE))
+    items.sort(key=lambda item: not is_live(item.nodeid))
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -26,6 +37,6 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
 
     class Lanes(LoadFileScheduling):  # type: ignore[misc]
         def _split_scope(self, nodeid: str) -> str:
-            return "live" if nodeid.startswith(LIVE) else str(super()._split_scope(nodeid))
+            return "live" if is_live(nodeid) else str(super()._split_scope(nodeid))
 
     return Lanes(config, log)

@@ -192,7 +192,7 @@ def test_certificates_made_by_plain_openssl(tmp_path: Path, monkeypatch: pytest.
     flags = f"--cert-file={unnamed[0]}", f"--key-file={unnamed[1]}", f"--trusted-ca-file={ca}", "--client-cert-auth"
     with running_etcd(tmp_path, *flags, tls=tls) as etcd:
         retried(agreement(etcd.url, etcd_ca=ca, etcd_cert=named[0], etcd_key=named[1]).look)
-        with pytest.raises(NoAgreementError, match="certificate verify failed"):
+        with pytest.raises(NoAgreementError, match="certificate is not trusted"):
             retried(agreement(etcd.url, etcd_ca=certificate(tmp_path, "other", "/CN=other")[0]).look)
         etcd.enable_authentication()
         url = f"https://root:{ENCODED_PASSWORD}@{etcd.address}"

@@ -65,6 +65,7 @@ async def everything(path: Path) -> list[Family]:
             *measurements.of_reader(2.5, 3),
             *measurements.of_followers([1, 2]),
             *of_volume(),
+            *measurements.of_certificate(1e9),
             *of_machines(machines={"a": True}, etcd_available=True, etcd_members={"a": False}),
             *measurements.of_past(Kept(100.0, 10, 2, 80, 190.0), vdl=90, window_s=3600, now_s=200.0),
         ]
