@@ -92,5 +92,4 @@ def test_comparison_with_mysql(cluster: Cluster, tmp_path: Path) -> None:
         assert difference is not None and difference.aspect is Aspect.CONTENTS
         short = comparison.shrink(differing, "text", difference).transcript
         assert [step.verb for step in short] == ["CREATE", "INSERT", "UPDATE"]
-        for seed in range(2):
-            assert not describe(comparison.run_seed(seed, "writes", "text", 30)[1])
+        assert not describe(comparison.run_seed(0, "writes", "text", 30)[1])

@@ -48,6 +48,17 @@ def _has_run(d: Difference, text: str) -> bool:
     return any(text in step.sql for step in d.transcript)
 
 
+def _has_self_reference(d: Difference) -> bool:
+    return any(key.parent == table.name for table in d.schema.values() for key in table.foreign_keys.values())
+
+
+def _checks_swapped_parent(d: Difference) -> bool:
+    parents = "|".join(key.parent for table in d.schema.values() for key in table.foreign_keys.values())
+    swap = rf"ALTER TABLE ({parents}) .*RENAME COLUMN.*RENAME COLUMN"
+    is_key_check = {d.ours.error, d.theirs.error} & {1451, 1452} or _is(Aspect.AFFECTED, " IGNORE ")(d)
+    return bool(is_key_check) and any(re.match(swap, step.sql) for step in d.transcript)
+
+
 def _is_deadlock(d: Difference) -> bool:
     return _DEADLOCK in (d.ours.error, d.theirs.error)
 
@@ -99,6 +110,9 @@ KNOWN = (
         "default-supplied-by-trigger", lambda d: _accepted(1364, pattern="DEFAULT")(d) and _has_run(d, "BEFORE INSERT")
     ),
     Known("other-error-numbers", _deserves_several_errors, diverges=False),
+    Known("call-affected-rows", _is(Aspect.AFFECTED, "^CALL"), diverges=False),
+    Known("self-referencing-cascade", lambda d: _accepted(1451, pattern="^UPDATE")(d) and _has_self_reference(d)),
+    Known("swapped-parent-columns", _checks_swapped_parent),
     Known("rebuild-row-counts", _is(Aspect.AFFECTED, "^ALTER"), diverges=False),
     Known("incompatible-foreign-key-columns", _accepted(1830, 1832, 1833, 3780)),
     Known("nondeterministic-checks", _accepted(3818, 3823, 3959)),

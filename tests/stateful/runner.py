@@ -135,8 +135,8 @@ class Runner:
 
     def _roll_back_all(self) -> None:
         self._transcript += [Step(session, "ROLLBACK") for session in self._theirs.sessions]
-        for server in (self._ours, self._theirs):
-            server.roll_back_all()
+        if not all([self._ours.roll_back_all(), self._theirs.roll_back_all()]):
+            raise _Stop(None)
         self._locking_reads.clear()
         self._last_contents = None
         self._align_counters()

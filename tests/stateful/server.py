@@ -92,15 +92,18 @@ class Server:
         ended = [number for number, future in self._running.items() if future.done()]
         return {number: self._running.pop(number).result() for number in ended}
 
-    def roll_back_all(self) -> None:
-        """Cancel the waiting statements and roll every transaction back."""
+    def roll_back_all(self) -> bool:
+        """Cancel the waiting statements and roll every transaction back. Return False if a statement escaped.
+
+        A cancelled statement releases locks, so another one may run, and even commit, before its own KILL arrives.
+        """
         for number in self._running:
             self.query(f"KILL QUERY {self._sessions[number].connection.thread_id()}")
-        # A cancelled statement releases locks, so another statement may end before its own KILL arrives.
-        wait(self._running.values())
+        errors = [future.result().error for future in self._running.values()]
         self._running.clear()
         for number in self.sessions:
             self.query("ROLLBACK", number)
+        return all(errors)
 
     def read_counters(self) -> dict[str, int]:
         """Return the next AUTO_INCREMENT value of each table that has one."""

@@ -303,10 +303,14 @@ class Rebuild:
                 text = f"Incorrect {column.type.name} value: '{zero}' for column '{column.name}' at row 1"
                 raise MySQLError(1292, "22007", text)
 
+    def _stamps_nulls(self, column: Column) -> bool:
+        """Return True if NULL becomes the current time in the newly NOT NULL `column`, in every mode."""
+        return column.type.name == "timestamp" and column.name not in self._altered.table.key_columns
+
     def _refuse_nulls(self, cursor: duckdb.DuckDBPyConnection, source: Column, column: Column) -> None:
         """1138 when a column that becomes NOT NULL holds NULL; without strict mode, warnings (see :meth:`_item`)."""
-        if column.type.name == "timestamp":
-            return  # NULL becomes the current time in every mode.
+        if self._stamps_nulls(column):
+            return
         rows = cursor.execute(
             f"SELECT n FROM (SELECT row_number() OVER (ORDER BY {self._order}) AS n, {quote(source.name)} AS v "
             f"FROM {self._from}) WHERE v IS NULL ORDER BY n LIMIT 1024"
@@ -350,7 +354,7 @@ class Rebuild:
         item = self.value(column)
         is_computed = column.generated is not None or column.auto_increment
         if source is not None and source.nullable and not column.nullable and not is_computed:
-            value = self._current_timestamp(column) if column.type.name == "timestamp" else implicit_default(column)
+            value = self._current_timestamp(column) if self._stamps_nulls(column) else implicit_default(column)
             item = f"coalesce({item}, {literal(value, duckdb_type(column.type))})"
         return item
 
