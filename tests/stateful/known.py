@@ -114,7 +114,7 @@ KNOWN = (
     Known("self-referencing-cascade", lambda d: _accepted(1451, pattern="^UPDATE")(d) and _has_self_reference(d)),
     Known("swapped-parent-columns", _checks_swapped_parent),
     Known("rebuild-row-counts", _is(Aspect.AFFECTED, "^ALTER"), diverges=False),
-    Known("incompatible-foreign-key-columns", _accepted(1830, 1832, 1833, 3780)),
+    Known("incompatible-foreign-key-columns", _accepted(1830, 1832, 1833, 3733, 3780)),
     Known("nondeterministic-checks", _accepted(3818, 3823, 3959)),
     Known("foreign-key-index-name", lambda d: _is(Aspect.SCHEMA, "FOREIGN KEY")(d) and d.detail.startswith("indexes")),
     Known("replace-through-filtered-view", _accepted(3059)),

@@ -44,6 +44,8 @@ class Server:
         if number not in self._sessions:
             session = self._sessions[number] = self._open_session()
             session.enter(self.database)
+            # A statement may wait for the rest of the script.
+            self.query("SET innodb_lock_wait_timeout = 3600", number)
             function = "PS_CURRENT_THREAD_ID" if self.is_mysql else "CONNECTION_ID"
             self._thread_ids[number] = self.query(f"SELECT {function}()", number)[0][0]
         return self._sessions[number]
