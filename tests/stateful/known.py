@@ -59,6 +59,17 @@ def _checks_swapped_parent(d: Difference) -> bool:
     return bool(is_key_check) and any(re.match(swap, step.sql) for step in d.transcript)
 
 
+def _changes_default_of_generated_id(d: Difference) -> object:
+    names = [c.name for table in d.schema.values() for c in table.columns.values() if c.auto_increment]
+    is_dropped = any(_has_run(d, f"ALTER {name} DROP DEFAULT") for name in names)
+    return _refused(1067, pattern="SET DEFAULT")(d) or (is_dropped and _accepted(1364)(d))
+
+
+def _keeps_index_prefix(d: Difference) -> object:
+    replaces_column = _is(Aspect.SCHEMA, r"(DROP|ADD) COLUMN (\w+)\b.*(DROP|ADD) COLUMN \2\b")
+    return replaces_column(d) and d.detail.startswith("indexes")
+
+
 def _is_deadlock(d: Difference) -> bool:
     return _DEADLOCK in (d.ours.error, d.theirs.error)
 
@@ -121,7 +132,8 @@ KNOWN = (
     Known("subquery-on-target-of-view", _accepted(1443)),
     Known("lenient-alter-clauses", _accepted(1054, 1089, 1091, 1846, 3855, pattern="^ALTER")),
     Known("lenient-default-expressions", _accepted(3107, 3766, 3767)),
-    Known("default-for-auto-increment", _refused(1067, pattern="SET DEFAULT")),
+    Known("default-for-auto-increment", _changes_default_of_generated_id),
+    Known("index-of-replaced-column", _keeps_index_prefix),
     Known("reorganize-keeps-rows", _refused(1526, pattern="REORGANIZE")),
 )
 
