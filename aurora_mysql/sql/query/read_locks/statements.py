@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import islice
 from typing import Any
 
 from sqlglot import exp
@@ -20,6 +21,9 @@ from aurora_mysql.sql.result import Result, Value
 
 #: In the meta of a query that computes one of an INSERT's values. It locks rows at READ COMMITTED too.
 IS_INSERT_VALUE = "insert_value"
+#: A single-table write with a larger condition locks only its rows. Such conditions list the keys of existing rows,
+#: and planning their gaps would take several times as long as planning the statement.
+_MAX_CONDITION_NODES = 500
 
 
 class LockingQuery:
@@ -83,12 +87,18 @@ def explicit_rules(query: exp.Expression, wish: LockWish, *, locks_subqueries: b
     )
 
 
+def _has_long_condition(statement: exp.Expression) -> bool:
+    where = statement.args.get("where")
+    return where is not None and next(islice(where.walk(), _MAX_CONDITION_NODES, None), None) is not None
+
+
 def plan_change_locks(
     statement: exp.Expression, source: exp.Table, query: RowsSql, pc: PlanContext
 ) -> ReadLocks | None:
     """Plan the locks of an UPDATE or DELETE of `source` (with its joins), beyond those that `query` leads to."""
     is_joined = bool(source.args.get("joins"))
-    if query.searched is not None and statement.args.get("limit") is None and statement.find(exp.Query) is None:
+    is_simple = not is_joined and statement.args.get("limit") is None and statement.find(exp.Query) is None
+    if is_simple and (query.searched is not None or _has_long_condition(statement)):
         return None
     first = source.copy()
     joins = first.args.pop("joins", None)
