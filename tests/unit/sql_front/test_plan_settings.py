@@ -22,7 +22,7 @@ from tests.support.schema_session import SchemaSession, with_session
 #: Attributes of a session that `Planning.environment` looks at, or whose plans are never kept.
 KEPT_BY = {"database", "temporary", "programs", "catalog_over", "connection_id"}
 #: What decides whether a SELECT takes shared locks, which is part of the environment, too.
-KEPT_BY |= {"autocommit", "transaction", "next_isolation", "transaction_isolation"}
+KEPT_BY |= {"autocommit", "transaction", "next_isolation", "transaction_isolation", "locks_program_reads"}
 
 
 class Notes(dict[str, Any]):
@@ -66,7 +66,11 @@ def test_no_planner_looks_at_anything_else(tmp_path: Path, monkeypatch: pytest.M
             ctx = SessionContext(1, schema.ctx.user)
             name = golden.database_name(path)
             for sql in (f"CREATE DATABASE {name}", f"USE {name}", *(s.sql for s in read(path))):
-                for statement in executor.planning.split(ctx, sql):
+                try:
+                    statements = executor.planning.split(ctx, sql)
+                except MySQLError:
+                    continue  # a recorded syntax error
+                for statement in statements:
                     try:
                         if statement.verb not in SHAPED:
                             await executor.run(ctx, statement)
