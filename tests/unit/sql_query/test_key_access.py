@@ -20,6 +20,7 @@ from aurora_mysql.sql.plan import Read
 from aurora_mysql.sql.query import plan_select
 from aurora_mysql.sql.query.memory import select as memory_select
 from aurora_mysql.sql.query.memory.select import MemorySelect, through_duckdb
+from aurora_mysql.sql.query.read_locks.statements import LockingQuery
 from aurora_mysql.sql.result import ResultSet
 from tests.support.query_session import (
     QuerySession,
@@ -239,6 +240,8 @@ def values_for(dice: random.Random) -> dict[str, Any]:
 
 def plan_of(q: QuerySession, sql: str) -> MemorySelect:
     plan = plan_select(parse(sql), q.context(sql))
+    if isinstance(plan, LockingQuery):
+        plan = plan._plan  # the gaps of a scan with LIMIT are locked before this plan runs
     assert isinstance(plan, MemorySelect), sql
     return plan
 
