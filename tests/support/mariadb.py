@@ -1,4 +1,4 @@
-"""Run a private MariaDB server: the second peer of benchmarks, and a source of dumps. It is no oracle."""
+"""Run a private MariaDB server: the second peer of benchmarks, and a source of dumps. It is not an oracle."""
 
 from __future__ import annotations
 

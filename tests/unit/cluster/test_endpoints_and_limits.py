@@ -1,4 +1,4 @@
-"""What the cluster derives from its configuration: printed endpoints and DuckDB's default memory limit."""
+"""Check the values derived from the configuration: printed endpoints and DuckDB's default memory limit."""
 
 from __future__ import annotations
 
