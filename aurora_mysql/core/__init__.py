@@ -1,0 +1,1 @@
+"""The native core: a Rust extension whose sources are in native/."""
