@@ -16,6 +16,7 @@ import pytest
 from aurora_mysql.cluster.state.instance_list import free_port
 from tests.support.cluster import ROOT, running_pids, wait_for
 from tests.support.doc_blocks import Block, Terminal, blocks
+from tests.support.installation import MATURIN, build_cargo_environment, copy_project, lock_build
 
 pytestmark = [
     pytest.mark.cluster,
@@ -59,16 +60,8 @@ class SimulatedUser:
     def __init__(self, home: Path) -> None:
         self._home = home
         self._checkout = home / "aurora-mysql"
-        self._checkout.mkdir()
-        for name in ("aurora_mysql", "replicas"):
-            shutil.copytree(ROOT / name, self._checkout / name, ignore=shutil.ignore_patterns("__pycache__"))
-        for name in ("pyproject.toml", "README.md"):
-            shutil.copy(ROOT / name, self._checkout)
-        (self._checkout / "scripts").mkdir()
-        for name in ("start", "prepare"):
-            shutil.copy(ROOT / "scripts" / name, self._checkout / "scripts")
+        copy_project(self._checkout)
         self._ports = {shown: str(free_port("127.0.0.1")) for shown in ("3306", "3307", "3308", "3309")}
-        (self._checkout / "conf").mkdir()
         settings = "[endpoints]\nport = {}\nreader_port = {}\nrouting_port = {}\n[manager]\nport = {}\n".format(
             *self._ports.values()
         )
@@ -157,10 +150,13 @@ def _environment(home: Path) -> dict[str, str]:
     for entry in Path(sysconfig.get_path("purelib")).iterdir():
         if not entry.name.startswith(("aurora_mysql", "__editable__", "pip")) and entry.suffix != ".pth":
             (packages / entry.name).symlink_to(entry)
+    (programs / "maturin").symlink_to(MATURIN)
+    cargo = build_cargo_environment()
     return {
+        **cargo,
         "HOME": str(home),
         "LANG": "C.UTF-8",
-        "PATH": f"{programs}:{os.environ['PATH']}",
+        "PATH": f"{programs}:{cargo['PATH']}",
         "PYTHONPATH": str(packages),
         "PIP_NO_DEPS": "1",
         "PIP_NO_INDEX": "1",
@@ -181,7 +177,8 @@ def reader(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SimulatedUser]:
 @pytest.mark.parametrize("page", PAGES)
 def test_documented_commands_work(reader: SimulatedUser, page: str) -> None:
     """The order matters: the tutorial continues from the README."""
-    reader.follow(ROOT / page)
+    with lock_build():
+        reader.follow(ROOT / page)
 
 
 @pytest.fixture(scope="module")

@@ -12,6 +12,7 @@ import pytest
 from tests.support.cluster import ROOT, wait_for
 from tests.support.container import Container, container
 from tests.support.doc_blocks import blocks
+from tests.support.installation import CARGO_HOME, CARGO_TARGET_DIR, MATURIN, copy_project, find_rust, lock_build
 
 pytestmark = [
     pytest.mark.cluster,
@@ -25,11 +26,11 @@ AS_OWNER = "cd /var/lib/aurora-mysql; sudo -u aurora-mysql aurora-mysql"
 
 def prepare(root: Path) -> None:
     """Create a checkout under `root`, and link the tests' packages so that installation needs no network."""
-    checkout = root / "srv/checkout"
-    for name in ("aurora_mysql", "replicas", "conf"):
-        shutil.copytree(ROOT / name, checkout / name, ignore=shutil.ignore_patterns("__pycache__"))
-    for name in ("pyproject.toml", "README.md"):
-        shutil.copy(ROOT / name, checkout)
+    copy_project(root / "srv/checkout")
+    shutil.copy(MATURIN, root / "usr/local/bin")
+    (root / "etc/cargo-environment").write_text(f"CARGO_HOME={CARGO_HOME}\nCARGO_NET_OFFLINE=true\n")
+    path = f"/usr/local/bin:{find_rust()}/bin:/usr/sbin:/usr/bin"
+    (root / "etc/sudoers.d/cargo").write_text(f'Defaults env_file=/etc/cargo-environment, secure_path="{path}"\n')
     site = root / f"opt/aurora-mysql/lib/python{sysconfig.get_python_version()}/site-packages"
     site.mkdir(parents=True)
     for entry in PACKAGES.iterdir():
@@ -49,9 +50,16 @@ def output(machine: Container, commands: str) -> str:
 
 def test_service_survives_crash_upgrade_and_reboot(tmp_path: Path) -> None:
     pages = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
-    packages, install, upgrade = (block.commands for page in pages for block in blocks(page) if block.mark == "root")
+    packages, install, upgrade = (
+        block.commands.replace("$PWD/build", str(CARGO_TARGET_DIR))
+        for page in pages
+        for block in blocks(page)
+        if block.mark == "root"
+    )
+    # Cargo reuses the checkout's build only if it finds everything at the same paths.
+    rust = {str(path): path for path in (CARGO_HOME, find_rust()) if not path.is_relative_to("/usr")}
     count = f"{AS_OWNER} client -- -Ne 'INSERT INTO d.t VALUES (1); SELECT COUNT(*) FROM d.t'"
-    with container(tmp_path, {"/opt/packages": PACKAGES}) as machine:
+    with lock_build(), container(tmp_path, {"/opt/packages": PACKAGES, **rust}, CARGO_TARGET_DIR) as machine:
         prepare(machine.root)
         machine.boot()
         assert "writer" in output(machine, f"chmod -R a+rX /opt/aurora-mysql; cd /srv/checkout\n{packages}{install}")

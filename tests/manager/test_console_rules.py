@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import tomllib
-
 import pytest
 
 from aurora_mysql.iam.identities import Identities
@@ -12,7 +10,6 @@ from aurora_mysql.manager.console.activity import build_chains, merge_digests
 from aurora_mysql.manager.console.formatting import compact_digest
 from aurora_mysql.manager.console.hosts import is_own_host
 from aurora_mysql.manager.core.errors import ApiError
-from tests.support.cluster import ROOT
 
 IDENTITIES = Identities(
     {
@@ -78,10 +75,3 @@ def test_digests_are_summed_over_instances():
 def test_digests_are_shown_as_people_write_them():
     text = "SELECT `p` . `a , b` , SUM ( `v` ) FROM `p` WHERE `id` IN (...) AND ABS ( ? )"
     assert compact_digest(text) == "SELECT p.`a , b`, SUM (v) FROM p WHERE id IN (...) AND ABS (?)"
-
-
-def test_all_files_are_packaged():
-    packaged = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]["package-data"]
-    package = ROOT / "aurora_mysql/manager/console"
-    listed = {path for pattern in packaged["aurora_mysql.manager.console"] for path in package.glob(pattern)}
-    assert listed == {path for path in package.glob("*/*") if path.suffix != ".pyc"}

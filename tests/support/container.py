@@ -17,10 +17,13 @@ _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Container:
-    """A container with its files in `root`, and read-only bind mounts of host directories by container path."""
+    """A container with its files in `root`, and bind mounts of host directories by container path.
 
-    def __init__(self, root: Path, mounts: Mapping[str, Path]) -> None:
-        self.root, self._mounts = root, mounts
+    The mounts are read-only. The host directory `writable` is mounted at its own path.
+    """
+
+    def __init__(self, root: Path, mounts: Mapping[str, Path], writable: Path) -> None:
+        self.root, self._mounts, self._writable = root, mounts, writable
         self._process: subprocess.Popen[bytes] | None = None
 
     def boot(self) -> None:
@@ -28,6 +31,7 @@ class Container:
         command = ["systemd-nspawn", "--boot", "--private-network", "--register=no", "--keep-unit", "--link-journal=no"]
         command += [f"--directory={self.root}", "--hostname=localhost", "--console=passive"]
         command += [f"--bind-ro={outside}:{inside}" for inside, outside in self._mounts.items()]
+        command.append(f"--bind={self._writable}")
         process = self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL)
 
         def is_up() -> bool:
@@ -61,7 +65,7 @@ class Container:
 
 
 @contextmanager
-def container(directory: Path, shown: Mapping[str, Path]) -> Iterator[Container]:
+def container(directory: Path, shown: Mapping[str, Path], writable: Path) -> Iterator[Container]:
     """Yield an unbooted container without the host's services. Skip the test if that is impossible."""
     if os.geteuid() != 0 or shutil.which("systemd-nspawn") is None:
         pytest.skip("a container needs root and systemd-nspawn")
@@ -81,6 +85,6 @@ def container(directory: Path, shown: Mapping[str, Path]) -> Iterator[Container]
         for enabled in (root / "etc/systemd/system").glob("*.wants"):
             shutil.rmtree(enabled)
         (root / "etc/machine-id").write_text(f"{os.urandom(16).hex()}\n")
-        found = Container(root, shown)
+        found = Container(root, shown, writable)
         stack.callback(found.shut_down)
         yield found

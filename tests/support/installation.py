@@ -2,18 +2,63 @@
 
 from __future__ import annotations
 
+import fcntl
+import functools
+import os
 import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from tests.support.cluster import ROOT
+from tests.support.prepare import CRATE, run_prepare
 
 LAST_RELEASE = "c48d5da73bcdfa2c28ca77dd240784c89616787e"
 _PROJECT_FILES = ("pyproject.toml", "README.md", "aurora_mysql", "replicas")
+MATURIN = Path(sys.executable).with_name("maturin")
+CARGO_HOME = Path(os.environ.get("CARGO_HOME") or Path.home() / ".cargo")
+CARGO_TARGET_DIR = ROOT / (os.environ.get("CARGO_TARGET_DIR") or CRATE / "target")
+
+
+def copy_project(checkout: Path) -> None:
+    """Copy the sources, with their modification times, by which Cargo recognises them as already compiled."""
+    generated = shutil.ignore_patterns("__pycache__", "target", "*.so")
+    checkout.mkdir(parents=True, exist_ok=True)
+    for name in (*_PROJECT_FILES, "conf", "scripts"):
+        if (ROOT / name).is_dir():
+            shutil.copytree(ROOT / name, checkout / name, symlinks=True, ignore=generated)
+        else:
+            shutil.copy2(ROOT / name, checkout)
+
+
+@functools.cache
+def find_rust() -> Path:
+    """Return the prefix of the Rust installation. Unlike rustup's proxies, its programs work with any $HOME."""
+    return Path(run_prepare('find_toolchain "$1"; rustc --print sysroot'))
+
+
+def build_cargo_environment() -> dict[str, str]:
+    """Return the variables with which a copy of the project reuses the checkout's build of the native core."""
+    return {
+        "PATH": run_prepare('find_toolchain "$1"; echo "$2/bin:$PATH"', find_rust()),
+        "CARGO_HOME": str(CARGO_HOME),
+        "CARGO_TARGET_DIR": str(CARGO_TARGET_DIR),
+        "CARGO_NET_OFFLINE": "true",
+    }
+
+
+@contextmanager
+def lock_build() -> Iterator[None]:
+    """Keep other test workers from building, because maturin moves the compiled library while it packages it."""
+    CARGO_TARGET_DIR.mkdir(parents=True, exist_ok=True)
+    with (CARGO_TARGET_DIR / "tests.lock").open("w") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield
 
 
 @pytest.fixture(scope="session")
@@ -28,14 +73,9 @@ def last_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="session")
 def working_tree(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return an installation of the working tree, built in a copy because setuptools leaves files in the source."""
-    with tempfile.TemporaryDirectory() as source:
-        for name in _PROJECT_FILES:
-            if (ROOT / name).is_dir():
-                shutil.copytree(ROOT / name, Path(source, name), ignore=shutil.ignore_patterns("__pycache__"))
-            else:
-                shutil.copy(ROOT / name, source)
-        return _build(Path(source), tmp_path_factory.mktemp("working-tree"))
+    """Return an installation of the working tree."""
+    with lock_build():
+        return _build(ROOT, tmp_path_factory.mktemp("working-tree"))
 
 
 def install(installation: Path, site: Path) -> None:
@@ -58,5 +98,6 @@ def _build(source: Path, directory: Path) -> Path:
 
 def _run_pip(command: str, *arguments: str) -> None:
     options = ("--no-deps", "--no-index", "--disable-pip-version-check")
-    done = subprocess.run([sys.executable, "-m", "pip", command, *options, *arguments], capture_output=True, text=True)
+    pip = [sys.executable, "-m", "pip", command, *options, *arguments]
+    done = subprocess.run(pip, env=os.environ | build_cargo_environment(), capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr

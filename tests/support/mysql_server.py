@@ -12,8 +12,8 @@ from pathlib import Path
 
 from tests.support.cluster import ROOT
 from tests.support.peer_server import WITHOUT_SYNCS, PeerServer
+from tests.support.prepare import run_prepare
 
-PACKAGES = ("mysql-server=8.0", "mysql-client=8.0")
 #: The reason for skipping a test that needs MySQL.
 MISSING = "needs MySQL 8.0: run scripts/test with micromamba on the PATH, or set MYSQL_PREFIX"
 _TIME_ZONES = Path("/usr/share/zoneinfo")
@@ -33,7 +33,7 @@ def find_programs() -> Path:
     if not (prefix / "bin" / "mysqld").exists():
         if shutil.which("micromamba") is None:
             raise RuntimeError(f"no MySQL in {prefix}: install micromamba, or set MYSQL_PREFIX to a MySQL 8.0")
-        subprocess.run(["micromamba", "create", "-qy", "-p", str(prefix), "-c", "conda-forge", *PACKAGES], check=True)
+        run_prepare('install_mysql "$2"', prefix)
     return prefix / "bin"
 
 

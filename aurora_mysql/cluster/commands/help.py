@@ -11,7 +11,7 @@ from typing import Any
 
 from aurora_mysql.cluster.commands.subcommands import walk_commands
 
-#: A symbolic link to conf/ in the repository, and a copy of its files in a wheel (see package-data in pyproject.toml).
+#: A symbolic link to conf/ in the repository, and a copy of its files in a wheel (see tool.maturin in pyproject.toml).
 _SAMPLE_DIR = Path(__file__).with_name("samples")
 SAMPLES = {
     "cluster.toml": "configuration file with every setting and its default",

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 import subprocess
-import tomllib
 from pathlib import Path
 
 import pytest
@@ -88,10 +87,8 @@ def test_bash_completion(typed: str, offered: str, capsys: pytest.CaptureFixture
     assert (done.stdout.strip(), done.stderr) == (offered, "")
 
 
-def test_every_file_of_conf_is_printed_and_packaged(capsys: pytest.CaptureFixture[str]) -> None:
-    packaged = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]["package-data"]
-    assert packaged["aurora_mysql.cluster.commands"] == [f"samples/{name}" for name in SAMPLES]
-    assert set(SAMPLES) == {path.name for path in (ROOT / "conf").iterdir()}
+def test_every_file_of_conf_is_printed(capsys: pytest.CaptureFixture[str]) -> None:
+    assert set(SAMPLES) == {path.name for path in (ROOT / "conf").iterdir() if path.name != "docker"}
     for name in SAMPLES:
         assert cli.main(["sample", name]) == 0
         assert capsys.readouterr().out == (ROOT / "conf" / name).read_text()
