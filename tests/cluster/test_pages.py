@@ -8,7 +8,7 @@ import signal
 import sys
 import sysconfig
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
 import pytest
@@ -24,8 +24,9 @@ pytestmark = [
     pytest.mark.skipif(shutil.which("mysql") is None, reason="the mysql command line client is not installed"),
 ]
 
+INSTALLING_PAGES = ["README.md", "docs/install.md"]
 #: Pages that start and stop their own clusters, in the order of a first use.
-PAGES = ["README.md", "docs/install.md", "docs/tutorial.md"]
+PAGES = [*INSTALLING_PAGES, "docs/tutorial.md"]
 #: Pages that assume a running cluster. The first two need all instances up, so they precede those that fail over.
 GUIDES = [
     "upgrades",
@@ -177,7 +178,7 @@ def reader(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SimulatedUser]:
 @pytest.mark.parametrize("page", PAGES)
 def test_documented_commands_work(reader: SimulatedUser, page: str) -> None:
     """The order matters: the tutorial continues from the README."""
-    with lock_build():
+    with lock_build() if page in INSTALLING_PAGES else nullcontext():
         reader.follow(ROOT / page)
 
 

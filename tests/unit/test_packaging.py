@@ -51,6 +51,13 @@ def test_distributions_have_every_source_file_and_nothing_else(tmp_path: Path, i
         assert packaged == {"PKG-INFO", "README.md", "pyproject.toml", *sources}
 
 
+def test_docker_build_gets_the_samples_and_no_other_file_of_conf() -> None:
+    rules = (ROOT / "conf/docker/Dockerfile.dockerignore").read_text().splitlines()
+    assert "*" in rules
+    admitted = {rule.removeprefix("!conf/") for rule in rules if rule.startswith("!conf")}
+    assert admitted == {*SAMPLES, "docker/cluster.toml", "docker/start-machine"}
+
+
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
     """Return a checkout with a minimal crate, at a path with a space."""
