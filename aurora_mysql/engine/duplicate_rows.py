@@ -1,6 +1,6 @@
 """Find rows that share a unique value. Earlier versions could store them when an AUTO_INCREMENT counter was too low.
 
-The row store never caches rows that share a key, so DuckDB serves them. Redo identifies a row by its key, so a write to
+The row store can't load a table with such keys, so DuckDB serves it. Redo identifies a row by its key, so a write to
 one of them would remove the others, and is refused.
 """
 

@@ -123,7 +123,7 @@ class Engine(EngineState):
         if commit.lsn > vdl:
             raise StorageError(f"record {commit.lsn} is beyond the VDL {vdl}")
         self.auto_increment.record_commit(commit)
-        self.row_store.install(commit.lsn, commit.changes)
+        self.row_store.install((commit,))
         self.apply_queue.add(commit)
         if commit.schema is None:
             self._make_visible(commit)
@@ -182,7 +182,7 @@ class Engine(EngineState):
             if commit.counters:
                 self.auto_increment.record_commit(commit)
             self.apply_queue.add(commit)
-        self.row_store.install_all([(item.commit.lsn, item.commit.changes) for item in items])
+        self.row_store.install([item.commit for item in items])
         self.visible_lsn = items[-1].commit.lsn
         self.last_commit_time_us = items[-1].commit.commit_time_us
         if self.on_durable is not None:
@@ -343,9 +343,8 @@ class Engine(EngineState):
         self.become_reader()
         if self.hydration is not None:
             await self.hydration.stop()
+        await self.row_store.close()
         await self.apply_queue.close()
-        self.loads.close()
         await self.abandoned_queries.wait()
         self.executor.shutdown(wait=True, cancel_futures=True)
-        self.row_store.file.close()
         self.column_store.close()

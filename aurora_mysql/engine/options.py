@@ -16,9 +16,9 @@ class EngineOptions:
         memory_limit_bytes: DuckDB's memory limit. Beyond it queries spill, then fail with 1041.
         query_threads: maximum number of concurrent short DuckDB calls.
         long_queries: a statement known to be slow waits while this many long calls run.
-        row_store_bytes: size of the evictable part of the row store (`innodb_buffer_pool_size`).
+        row_store_bytes: memory for the row store's page cache and memtables (`innodb_buffer_pool_size`).
         plan_cache_bytes: size of the caches of plans and statement texts.
-        cache_file_bytes: size of the file for rows evicted from the row store; 0 disables it.
+        cache_file_bytes: size limit of the row store's file; 0 keeps the file in memory.
         dirty_rows_limit: unapplied rows above which commits are throttled.
         apply_interval_s: how long a commit waits for the applier if no query needs it. A few times longer under
             heavy writes without DuckDB reads.
@@ -39,7 +39,7 @@ class EngineOptions:
     query_threads: int = 4
     long_queries: int = 2
     row_store_bytes: int = 128 << 20
-    cache_file_bytes: int = 4 << 30
+    cache_file_bytes: int = 1 << 40
     plan_cache_bytes: int = 64 << 20
     dirty_rows_limit: int = 400_000
     apply_interval_s: float = 1.0

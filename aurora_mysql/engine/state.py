@@ -27,9 +27,7 @@ from aurora_mysql.engine.locks.manager import LockManager, LockOwner
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
-from aurora_mysql.engine.rowstore.cache_file import CacheFile
 from aurora_mysql.engine.rowstore.row_store import RowStore
-from aurora_mysql.engine.rowstore.store_loads import StoreLoads
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Commit, Row
 from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
@@ -73,7 +71,7 @@ class ReadView(Protocol):
 class EngineState:
     """Owns the data and open transactions of an instance.
 
-    Invariants: `visible_lsn` >= `applied_lsn`; every commit in between is in `apply_queue` and its rows are pinned in
+    Invariants: `visible_lsn` >= `applied_lsn`; every commit in between is in `apply_queue` and installed in
     `row_store`; `catalog` is the catalog at `visible_lsn`.
     """
 
@@ -110,9 +108,6 @@ class EngineState:
         self.crashed = self._applier.crashed.ids
         self.visible_lsn = self._applier.applied_lsn
         self.last_commit_time_us = self._applier.applied_time_us
-        self.row_store = RowStore(
-            self._keys_of_id, options.row_store_bytes, CacheFile(directory, options.cache_file_bytes)
-        )
         self.locks = LockManager()
         self.global_read_lock = GlobalReadLock(self.locks)
         self.transactions: dict[int, OpenTransaction] = {}
@@ -137,12 +132,19 @@ class EngineState:
             on_failure=self._handle_failure,
         )
         self.hydration = None if hydrating is None else Hydration(hydrating, self.apply_queue, self._handle_failure)
-        self.loads = StoreLoads(self.row_store, self.column_store, self.executor, self.apply_queue)
+        self.row_store = RowStore(
+            directory,
+            options,
+            self.column_store,
+            self.apply_queue,
+            self.executor,
+            keys_of=self._keys_of_id,
+            get_horizon_lsn=self._get_horizon_lsn,
+        )
         #: The LSN that was visible before the last ingested schema change, and that change.
         self._last_schema_change: tuple[int, Commit] = 0, Commit()
         #: Transactions with a read view, by id.
         self.read_views: dict[int, ReadView] = {}
-        self.row_store.oldest_view_lsn = self._oldest_view_lsn
 
     @property
     def applied_lsn(self) -> int:
@@ -196,9 +198,9 @@ class EngineState:
     def next_transaction_id(self) -> int:
         return next(self._transaction_ids)
 
-    def _oldest_view_lsn(self) -> int | None:
+    def _get_horizon_lsn(self) -> int:
         views = self.read_views
-        return min([view.snapshot_lsn for view in views.values()]) if views else None
+        return min([view.snapshot_lsn for view in views.values()]) if views else self.visible_lsn
 
     async def _pin_views(self, lsn: int) -> None:
         """Open DuckDB snapshots for read views older than `lsn` that have only used the row store so far."""
@@ -225,8 +227,7 @@ class EngineState:
 
     def _handle_applied(self, batch: list[Commit]) -> None:
         self.crashed = self._applier.crashed.ids
-        for commit in batch:
-            self.row_store.applied(commit.lsn, commit.changes)
+        self.row_store.applied(batch)
 
     def _handle_failure(self, error: Exception) -> None:
         self.failure = error

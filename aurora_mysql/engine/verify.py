@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections import Counter
+from collections.abc import AsyncIterator
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import Key
-from aurora_mysql.engine.rowstore.row_store import TableRows
+from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.redo.record import Row
 
 _MAX_REPORTED = 100
+_BATCH_ROWS = 64
+_BUCKETS = 65_521
 
 
 async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table) -> list[Key]:
@@ -22,50 +24,44 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
     Raises:
         MySQLError: as a SELECT would.
     """
-    if table.temporary:
+    stored = engine.row_store.table(table.id)
+    if stored is None or stored.readable is None:
         return []
     tx, time_slice, mismatches = engine.begin(ctx, isolation="REPEATABLE-READ"), TimeSlice(ctx), list[Key]()
+    # Keeping every key would need as much memory as the table, so extra rows are found by counting keys per bucket.
+    counts: Counter[int] = Counter()
     try:
         names = ", ".join(quote(column.name) for column in table.columns)
         stream = await tx.query_stream(f"SELECT {names} FROM {table.physical_name}", tables=[table])
         try:
-            stored, lsn = engine.row_store.table(table.id), tx.snapshot_lsn
-            if stored is None:
-                return []
-            unseen = await _keys_in_memory(stored, time_slice)
             async for rows in stream:
                 for row in rows:
                     if time_slice.is_over():
                         await time_slice.yield_now()
                     key = stored.keys.row_key(row)
-                    unseen.discard(key)
-                    if len(mismatches) < _MAX_REPORTED and _contradicts(stored, key, lsn, row):
+                    found = stored.get(key, tx.snapshot_lsn)
+                    counts[hash(key) % _BUCKETS] += found is None or len(found)
+                    if found is not None and list(found) != [row] and len(mismatches) < _MAX_REPORTED:
                         mismatches.append(key)
         finally:
             await stream.aclose()
-        return [*mismatches, *(key for key in unseen if _contradicts(stored, key, lsn, None))][:_MAX_REPORTED]
+        async for key in _scan_keys(stored, tx.snapshot_lsn, time_slice):
+            counts[hash(key) % _BUCKETS] -= 1
+        if min(counts.values(), default=0) < 0:
+            async for key in _scan_keys(stored, tx.snapshot_lsn, time_slice):
+                is_suspect = counts[hash(key) % _BUCKETS] < 0 and len(mismatches) < _MAX_REPORTED
+                if is_suspect and await tx.get_from_duckdb(table, key) is None:
+                    mismatches.append(key)
+        return mismatches
     finally:
         await tx.rollback()
 
 
-async def _keys_in_memory(stored: TableRows, time_slice: TimeSlice) -> set[Key]:
-    keys = {*stored.dirty, *stored.clean}
-    pages: list[Any] = [] if stored.pages is None else list(stored.pages.pages.values())
-    for page in pages if stored.leaves is None else stored.leaves.all():
+async def _scan_keys(stored: TableRows, lsn: int, time_slice: TimeSlice) -> AsyncIterator[Key]:
+    """Yield the table's keys in the row store, for as long as the row store can read them at `lsn`."""
+    last: Key = ()
+    while rows := stored.scan(0, ((last, ()),), lsn, _BATCH_ROWS, offset=1 if last else 0):
+        for last in map(stored.keys.row_key, rows):
+            yield last
         if time_slice.is_over():
             await time_slice.yield_now()
-        keys.update(map(stored.keys.row_key, page.rows.values()))
-    return keys
-
-
-def _contradicts(stored: TableRows, key: Key, lsn: int, row: Row | None) -> bool:
-    """Return True if the row store has a version of `key` at `lsn` that differs from `row`."""
-    version = stored.find(key)
-    if version is not None and version.lsn <= lsn and version.row != row:
-        return True
-    known, cached = False, None
-    if stored.pages is not None and (page := stored.pages.find(key[0])) is not None:
-        known, cached = page.row_at(key[0], lsn)
-    elif stored.leaves is not None and stored.leaves.takes(key) and (leaf := stored.leaves.find(key)) is not None:
-        known, cached = leaf.row_at(key, lsn)
-    return known and cached != row

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, cast
@@ -11,10 +10,7 @@ import pytest
 from sqlglot import exp, parse_one
 
 import aurora_mysql.sql.syntax.dialect
-from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.rowstore import private_file
-from aurora_mysql.engine.rowstore.indexes import large_index, secondary
-from aurora_mysql.engine.rowstore.row_store import RowStore
+from aurora_mysql.engine.rowstore import loader, store_file
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.redo.record import Row
@@ -48,21 +44,10 @@ def encoder(positions: Sequence[int]) -> Callable[[Row], tuple[Any, ...]]:
     return lambda row: tuple(row[at] for at in positions)
 
 
-async def wait_for_indexes(schema: SchemaSession, tables: Iterable[Table]) -> None:
-    """Wait until no index in memory is being built."""
-    store = schema.engine.row_store
-    async with asyncio.timeout(20):
-        while any((stored := store.table(table.id)) is not None and stored.secondary.building for table in tables):
-            await asyncio.sleep(0.001)
-
-
-def only_large_indexes(patch: pytest.MonkeyPatch) -> None:
-    """Force every index to be a large on-disk index that spills new entries early."""
-    patch.setattr(RowStore, "most_index_rows", 0)
-    patch.setattr(secondary, "_USES_BEFORE", 1)
-    patch.setattr(secondary, "_USES_BEFORE_LARGE", 1)
-    patch.setattr(large_index, "_MANY_NEW", 25)
-    patch.setattr(private_file, "_RESERVED_SHARE", 0)  # however full the disk is
+def flush_constantly(patch: pytest.MonkeyPatch) -> None:
+    """Make the row store flush after every commit, and apply all but the smallest changes on a worker thread."""
+    patch.setattr(store_file, "_FLUSH_INTERVAL_S", 0)
+    patch.setattr(loader, "MAX_INLINE_ROWS", 3)
 
 
 class QuerySession:
@@ -99,7 +84,7 @@ async def slow_queries(q: QuerySession, queries: Iterable[str]) -> list[str]:
     """Return the `queries` that the row store's fast path cannot serve, even after repeated runs."""
     slow = []
     for sql in queries:
-        for _ in range(secondary._USES_BEFORE + 2):  # an index is built after this many uses
+        for _ in range(3):
             plan = plan_select(parse(sql), q.context(sql))
             read = cast(MemoryPlan, plan).reader(q.engine, encoder) if hasattr(plan, "reader") else None
             if read is not None and read(q.ctx, ()) is not None:
@@ -108,7 +93,7 @@ async def slow_queries(q: QuerySession, queries: Iterable[str]) -> list[str]:
             with contextlib.suppress(StalePlanError):  # the plan didn't know yet which characters the table has
                 await rows_of(plan, q.ctx, tx)
             await tx.rollback()
-            await wait_for_indexes(q.schema, q.engine.catalog.tables.values())
+            await q.engine.row_store.loader.wait_until_idle()
         else:
             slow.append(sql)
     return slow

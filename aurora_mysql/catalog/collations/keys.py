@@ -12,7 +12,7 @@ would slow down every ASCII key.
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import lru_cache, partial
 
 from aurora_mysql.catalog.collations import folded_keys, unicode14
@@ -153,6 +153,12 @@ _KEY_FUNCTIONS = _KeyFunctions()
 def collation_key(text: str, collation: str | None) -> str:
     """Return the key of `text` in `collation`. Keys are equal exactly when MySQL considers the strings equal."""
     return _KEY_FUNCTIONS[collation](text)
+
+
+def list_collation_keys(texts: Iterable[str | None], collation: str | None) -> list[str | None]:
+    """Return the :func:`collation_key` of each string. None stays None."""
+    key = _KEY_FUNCTIONS[collation]
+    return [None if text is None else key(text) for text in texts]
 
 
 def key_call(sql: str, collation: str | None) -> str:

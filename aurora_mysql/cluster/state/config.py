@@ -110,7 +110,7 @@ class ClusterConfig:
     duckdb_threads: int = 2
     memory_limit_bytes: int = 1 << 30
     row_store_bytes: int = 128 << 20
-    cache_file_bytes: int = 4 << 30
+    cache_file_bytes: int = 1 << 40
     plan_cache_bytes: int = 64 << 20
     query_threads: int = 4
     long_queries: int = 2

@@ -13,7 +13,6 @@ from typing import Any
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
-from aurora_mysql.engine.rows.memory_use import estimate_row_bytes
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row, TableChange
 
@@ -54,7 +53,7 @@ class TemporaryRows:
             key = self.keys.row_key(row)
             self._remove(key)
             self.rows[key] = row
-            self.size_bytes += estimate_row_bytes(row)
+            self.size_bytes += _estimate_row_bytes(row)
             for name, unique_of in self.keys.unique.items():
                 value = unique_of(row)
                 if value is not None:
@@ -64,7 +63,7 @@ class TemporaryRows:
         old = self.rows.pop(key, None)
         if old is None:
             return
-        self.size_bytes -= estimate_row_bytes(old)
+        self.size_bytes -= _estimate_row_bytes(old)
         for name, unique_of in self.keys.unique.items():
             value = unique_of(old)
             if value is not None and self._unique[name].get(value) == key:
@@ -128,7 +127,7 @@ class TemporaryTables:
 
     def check_capacity(self, images: Mapping[int, Iterable[Row]]) -> None:
         """Raise error 1114 if the new rows, given by table id, would exceed the session's limit."""
-        added_bytes = {table_id: sum(map(estimate_row_bytes, rows)) for table_id, rows in images.items()}
+        added_bytes = {table_id: sum(map(_estimate_row_bytes, rows)) for table_id, rows in images.items()}
         total = sum(rows.size_bytes for rows in self._rows.values()) + sum(added_bytes.values())
         if total > SESSION_LIMIT_BYTES:
             fullest = max(added_bytes, key=lambda table_id: added_bytes[table_id])
@@ -141,3 +140,12 @@ class TemporaryTables:
             rows = self._rows.get(change.table_id)
             if rows is not None:
                 rows.apply(change)
+
+
+def _estimate_row_bytes(row: Row) -> int:
+    """Estimate the memory of a row: its tuple, dict entries and values."""
+    total = 200 + 40 * len(row)
+    for value in row:
+        if isinstance(value, str | bytes):
+            total += len(value)
+    return total

@@ -1,1 +1,1 @@
-"""The row store, which caches rows by primary key for short statements."""
+"""The row store: loads tables into the native store, applies commits to them, and searches them."""

@@ -11,9 +11,11 @@ from typing import Any
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.locks.gaps import Entering, KeyRange, gap_resource
-from aurora_mysql.engine.rowstore.key_pages import NEWEST
-from aurora_mysql.engine.rowstore.lookup import MemoryTable
-from aurora_mysql.engine.rowstore.row_store import TableRows
+from aurora_mysql.engine.rowstore.lookup import (
+    TableView,
+)
+from aurora_mysql.engine.rowstore.store_file import NEWEST
+from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.transaction.row_needs import RowNeeds, checks_parents
 from aurora_mysql.engine.transaction.row_write import newest_in_memory
 from aurora_mysql.engine.transaction.unique_values import TransactionUnique
@@ -50,13 +52,12 @@ class TransactionAtOnce(TransactionUnique):
         normal = stored.keys.values_key(key)
         return self._latest_now(stored, normal) if self._lock_now(table, normal) else (False, None)
 
-    def memory_now(self, table: Table) -> MemoryTable | None:
-        """The newest committed and own rows of a table with a key of integers, with the locks on the table that a write
-        of a row needs; None as for :meth:`writable_now`, and for other tables."""
+    def memory_now(self, table: Table) -> TableView | None:
+        """Take a write's table locks and return the newest committed and own rows, or None to use the general path."""
         stored = self.writable_now(table)
-        if stored is None or (stored.pages is None and stored.leaves is None):
+        if stored is None or stored.readable is None:
             return None
-        return MemoryTable(stored, NEWEST, self.own_images(table))
+        return TableView(stored, NEWEST, self.own_images(table))
 
     def keep_ranges_now(self, table: Table, ranges: Sequence[KeyRange] | None) -> bool:
         """As :meth:`lock_ranges` for writing; False when something must be waited for. The caller has the locks on the
@@ -143,4 +144,4 @@ class TransactionAtOnce(TransactionUnique):
             written, own = self._buffer.find(stored.keys.table.id, normal)
             if written:
                 return True, own
-        return newest_in_memory(self._engine.row_store, stored, normal)
+        return newest_in_memory(stored, normal)

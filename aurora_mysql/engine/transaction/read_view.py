@@ -15,8 +15,8 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.abandoned_queries import InterruptibleCall
 from aurora_mysql.engine.columnstore.snapshot import Snapshot, open_snapshot, remove_overlay, reopen_snapshot
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
-from aurora_mysql.engine.rowstore.key_pages import NEWEST
-from aurora_mysql.engine.rowstore.row_store import TableRows
+from aurora_mysql.engine.rowstore.store_file import NEWEST
+from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.transaction.state import TransactionState
 from aurora_mysql.errors import StalePlanError, mysql_error
 
@@ -182,14 +182,17 @@ class TransactionView(TransactionState):
             raise mysql_error(1412)
         return snapshot
 
-    async def _settled(self, table: Table) -> TableRows:
-        """The row store's part of a table, when DuckDB has all that is not in it."""
-        store = self._engine.row_store.table(table.id)
-        if store is None:
+    def _get_stored(self, table: Table) -> TableRows:
+        stored = self._engine.row_store.table(table.id)
+        if stored is None:
             raise StalePlanError(table.name)
-        if store.bulk_lsn > self._engine.applied_lsn:
-            await self._engine.apply_queue.wait(store.bulk_lsn)
-        return store
+        return stored
+
+    async def _settled(self, table: Table) -> TableRows:
+        """Wait until DuckDB has the table's bulk changes, and return the table's state in the row store."""
+        while (stored := self._get_stored(table)).bulk_lsn > self._engine.applied_lsn:
+            await self._engine.apply_queue.wait(stored.bulk_lsn)
+        return stored
 
     def _leave_snapshot(self, snapshot: Snapshot) -> None:
         """A thread still uses its cursor: who reads on opens another one."""

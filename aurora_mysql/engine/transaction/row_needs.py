@@ -14,8 +14,10 @@ from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.keys import HASHED_TYPES
 from aurora_mysql.engine.locks.manager import LockOwner
 from aurora_mysql.engine.rows.buffer import RedoBuffer
-from aurora_mysql.engine.rowstore.indexes.hash_index import Positions
-from aurora_mysql.engine.rowstore.lookup import IndexColumns
+from aurora_mysql.engine.rowstore.layout import Positions
+from aurora_mysql.engine.rowstore.lookup import (
+    IndexColumns,
+)
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.row_write import newest_in_memory
 
@@ -75,12 +77,10 @@ class RowNeeds:
         if None in values:
             return True
         stored = engine.row_store.table(self._table.id)
-        if stored is None or (stored.pages is None and stored.leaves is None) or stored.bulk_lsn > engine.applied_lsn:
+        if stored is None:
             return False
         value = columns.normal(values)
         if own is not None and own.find_unique(stored.keys, name, value) is not None:
-            return False
-        if value in stored.dirty_unique.get(name, ()):
             return False
         return columns.surely_lack(stored, value) and engine.locks.try_acquire(
             owner, ("u", self._table.id, name, value), "X"
@@ -100,7 +100,7 @@ class RowNeeds:
         key = stored.keys.values_key(values)
         written, found = (False, None) if own is None else own.find(table.id, key)
         if not written:
-            written, found = newest_in_memory(engine.row_store, stored, key)
+            written, found = newest_in_memory(stored, key)
         acquire = engine.locks.try_acquire
         return (
             written

@@ -15,7 +15,8 @@ from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.locks.gaps import Entering, KeyRange, gap_resource
 from aurora_mysql.engine.locks.manager import LockOwner
-from aurora_mysql.engine.rowstore.row_store import RowStore, TableRows
+from aurora_mysql.engine.rowstore.store_file import NEWEST
+from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.redo.record import Commit, Row, TableChange
 
@@ -23,24 +24,10 @@ from aurora_mysql.redo.record import Commit, Row, TableChange
 Images = tuple[Row | None, Row | None]
 
 
-def newest_in_memory(store: RowStore, stored: TableRows, key: Key) -> tuple[bool, Row | None]:
-    """The newest committed row of a key (None: there is none), if memory knows."""
-    if stored.pages is not None:
-        if key[0].__class__ is int:
-            page = stored.pages.find(key[0])
-            if page is not None:
-                store.hits += 1
-                return True, page.rows.get(key[0])
-    elif stored.leaves is not None and stored.leaves.takes(key):
-        leaf = stored.leaves.find(key)
-        if leaf is not None:
-            store.hits += 1
-            return True, leaf.rows.get(key)
-    version = stored.find(key)
-    if version is None:
-        return stored.lacks(key), None
-    store.hits += 1
-    return True, version.row
+def newest_in_memory(stored: TableRows, key: Key) -> tuple[bool, Row | None]:
+    """Return whether the row store can answer, and the newest committed row with `key` if there is one."""
+    found = stored.get(key, NEWEST)
+    return found is not None, found[0] if found else None
 
 
 def is_writable_now(engine: EngineState, table: Table, key: Key) -> bool:

@@ -17,7 +17,7 @@ from aurora_mysql.engine.locks.manager import LockOwner
 from aurora_mysql.engine.rows.buffer import RedoBuffer
 from aurora_mysql.engine.rows.own_rows import NO_ROWS, OwnRows
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
-from aurora_mysql.engine.rowstore.row_store import TableRows
+from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.redo.record import Row

@@ -16,7 +16,10 @@ from aurora_mysql.engine.commit_log import ENCODE_ASIDE_ROWS, Done, is_large
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.buffer import RedoBuffer
 from aurora_mysql.engine.rows.temporary_tables import FIRST_ID
-from aurora_mysql.engine.rowstore.lookup import IndexColumns, NotIndexedError
+from aurora_mysql.engine.rowstore.lookup import (
+    IndexColumns,
+    NotLoadedError,
+)
 from aurora_mysql.engine.transaction.at_once import TransactionAtOnce
 from aurora_mysql.engine.transaction.bulk_rows import TransactionBulk
 from aurora_mysql.engine.transaction.queries import TransactionQueries
@@ -140,10 +143,11 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
             for own, parent, value in zip(key_collations(table, columns), collations, values, strict=True)
         )
         if indexed is not None and not index_may_miss:
-            with contextlib.suppress(NotIndexedError):
-                found = await self.rows_sought(table, indexed.having(indexed.normal(values)), latest=True)
+            with contextlib.suppress(NotLoadedError):
+                view = await self.open_table(table, latest=True)
+                found = None if view is None else view.rows(indexed.having(indexed.normal(values)))
                 if found is not None:
-                    return found
+                    return list(found)
         return await super().find_by_columns(table, columns, values, collations)
 
     async def commit(self) -> int:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Sequence
 from typing import Any
 
@@ -14,14 +13,12 @@ from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.keys import Key, TableKeys, make_normalizer, unique_key_function
 from aurora_mysql.engine.locks.gaps import gap_resource
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
-from aurora_mysql.engine.rowstore.indexes.ordered_index import KEY_ENDS
-from aurora_mysql.engine.rowstore.key_pages import NEWEST
-from aurora_mysql.engine.rowstore.lookup import IndexColumns, NotIndexedError
-from aurora_mysql.engine.rowstore.new_rows import FEW_VALUES, any_in_duckdb, distinct_values, surely_free
-from aurora_mysql.engine.rowstore.row_store import TableRows
-from aurora_mysql.engine.rowstore.rows_found import RowsFound
+from aurora_mysql.engine.rowstore.lookup import (
+    IndexColumns,
+)
+from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.transaction.locking import TransactionLocks
-from aurora_mysql.engine.transaction.rows import MAX_LOADS
+from aurora_mysql.engine.transaction.unique_batch import any_in_duckdb, any_in_row_store, any_unapplied, distinct_values
 from aurora_mysql.redo.record import Row
 
 #: Locks of one transaction beyond which bulk inserts ask for the whole table (a lock takes several hundred bytes).
@@ -108,7 +105,7 @@ class TransactionUnique(TransactionLocks):
             await self.use_table(table)
             stored = await self._settled(table)
             # Dirty rows are taken first: those that the applier reaches meanwhile are then in one of the two.
-            dirty = [version.row for version in stored.dirty.values() if version.row is not None]
+            dirty = [row for row in stored.unapplied.index_rows().values() if row is not None]
             sql = f"SELECT {', '.join(f'max({quote(name)})' for name in names)} FROM vol.main.{table.physical_name}"
             (applied,) = await self._with_cursor(lambda cursor: cursor.execute(sql).fetchall())
             for name, value in zip(names, applied, strict=True):
@@ -124,7 +121,7 @@ class TransactionUnique(TransactionLocks):
         stored = self._engine.row_store.table(table.id)
         if stored is None:
             return False
-        if stored.keys.is_integer and (any_size or not stored.duplicates_searched):
+        if stored.keys.is_integer and (any_size or not (stored.duplicates_searched or stored.readable)):
             await self._settled(table)
             name, key = f"vol.main.{table.physical_name}", quote(table.key_columns[0])
             columns = ", ".join(quote(column.name) for column in table.columns)
@@ -139,7 +136,10 @@ class TransactionUnique(TransactionLocks):
             found: dict[Key, list[Row]] = {}
             for row in await self._with_cursor(search):
                 found.setdefault(stored.keys.row_key(row), []).append(row)
-            stored.duplicates.update({value: rows for value, rows in found.items() if value not in stored.dirty})
+            if found:
+                recent = stored.unapplied.index_rows()
+                stored.duplicates.update({value: rows for value, rows in found.items() if value not in recent})
+                stored.unload()
             stored.duplicates_searched = True
         return bool(stored.duplicates)
 
@@ -176,23 +176,9 @@ class TransactionUnique(TransactionLocks):
                 if not engine.locks.acquire_free(self.owner, resources, "X"):
                     for resource in resources:
                         await self._acquire(resource, "X")
-        store = await self._settled(table)
         for index, values in wanted:
-            distinct = distinct_values(keys, index, values, self._buffer, store)
-            if distinct is None:
-                return False
-            with contextlib.suppress(NotIndexedError):
-                if index is table.key_index and store.pages is not None:
-                    self.need_index(store, KEY_ENDS)
-                elif len(distinct) <= FEW_VALUES:
-                    self.need_index(store, tuple(table.position[name.lower()] for name in index.columns))
-            if not surely_free(store, index, distinct) and await any_in_duckdb(
-                table,
-                index,
-                distinct,
-                self._with_cursor,
-                is_irregular=self._engine.irregular_values.has_strings(table.id),
-            ):
+            distinct = distinct_values(keys, index, values, self._buffer)
+            if distinct is None or await self._may_be_taken(table, index, distinct):
                 return False
         if keys.has_hidden_key:
             width = len(table.columns) - 1
@@ -206,6 +192,18 @@ class TransactionUnique(TransactionLocks):
             put(keys, row)
         return True
 
+    async def _may_be_taken(self, table: Table, index: Index, values: Sequence[Key]) -> bool:
+        """Return False if no committed row has any of the locked `values` in `index`."""
+        stored = self._get_stored(table)
+        await self._engine.row_store.load(stored)
+        is_taken = any_in_row_store(stored, index, values)
+        if is_taken is not None:
+            return is_taken
+        if any_unapplied(await self._settled(table), index, values):
+            return True
+        is_irregular = self._engine.irregular_values.has_strings(table.id)
+        return await any_in_duckdb(table, index, values, self._with_cursor, is_irregular=is_irregular)
+
     async def _find_unique_committed_or_own(self, keys: TableKeys, index: Index, value: Key) -> Row | None:
         table = keys.table
         own = self._buffer.find_unique(keys, index.name, value)
@@ -218,24 +216,22 @@ class TransactionUnique(TransactionLocks):
                 return None
             written, image = self._buffer.find(table.id, keys.row_key(stored))
             return stored if not written else image if image is not None and unique_of(image) == value else None
-        store = await self._settled(table)
+        for row in await self._find_committed(table, index, value):
+            written, image = self._buffer.find(table.id, keys.row_key(row))
+            current = image if written else row
+            if current is not None and unique_of(current) == value:
+                return current
+        return None
 
-        def dirty() -> tuple[bool, Row | None]:
-            """(True, the row or None) when a row that DuckDB may not have got yet has the value."""
-            candidate = store.dirty_unique.get(index.name, {}).get(value)
-            version = None if candidate is None else store.dirty.get(candidate)
-            if candidate is None or version is None or version.row is None or unique_of(version.row) != value:
-                return False, None
-            written, mine = self._buffer.find(table.id, candidate)
-            if not written:
-                return True, version.row
-            return True, mine if mine is not None and unique_of(mine) == value else None
-
-        known, row = dirty()
-        if not known:
-            known, row = await self._find_by_index(store, index, value)
-        if known:
-            return row
+    async def _find_committed(self, table: Table, index: Index, value: Key) -> Sequence[Row]:
+        """Return the newest committed rows that may have `value` in a unique secondary index."""
+        stored, columns = self._get_stored(table), IndexColumns.of_unique(table, index)
+        if columns is not None and await self._engine.row_store.load(stored):
+            found = columns.having(value).find(stored, NEWEST)
+            if found is not None:
+                return found
+        if (row := (await self._settled(table)).unapplied.find_unique(index.name, value)) is not None:
+            return (row,)
 
         def find(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
             is_irregular = self._engine.irregular_values.has_strings(table.id)
@@ -250,38 +246,8 @@ class TransactionUnique(TransactionLocks):
             sql = f"SELECT {names} FROM vol.main.{table.physical_name} WHERE {' AND '.join(conditions)}"
             return fetch_all(cursor.execute(parse_cached(cursor, sql), [to_duckdb_param(v) for v in value]))
 
-        while True:
-            applied_lsn = self._engine.applied_lsn
-            rows: list[Row] = await self._with_cursor(find)
-            # Rows that were dirty at the start may be in DuckDB alone by now, but not yet in what was read.
-            unmoved = self._engine.applied_lsn == applied_lsn and store.bulk_lsn <= applied_lsn
-            if unmoved or self._engine.row_store.last_lsn(table.id) <= applied_lsn:
-                break
-            store = await self._settled(table)
-        for row in rows:
-            key = keys.row_key(row)
-            found, mine = self._buffer.find(table.id, key)
-            current = mine if found else (store.dirty[key].row if key in store.dirty else row)
-            if current is not None and unique_of(current) == value:
-                return current
-        # Someone may have committed it while DuckDB was being asked.
-        return dirty()[1]
-
-    async def _find_by_index(self, stored: TableRows, index: Index, value: Key) -> tuple[bool, Row | None]:
-        """(True, the newest committed row with `value` or None) when an index in memory tells. No own row has it; those
-        that are changed here are not given. (They are not looked through: a bulk load asks for each of its rows.)"""
-        table = stored.keys.table
-        columns = IndexColumns.of_unique(table, index)
-        if columns is None or (stored.pages is None and stored.leaves is None):
-            return False, None
-        with contextlib.suppress(NotIndexedError):
-            self.need_index(stored, columns.positions)
-            sought = columns.having(value)
-            for _ in range(MAX_LOADS):
-                found = sought.find(stored, NEWEST)
-                if isinstance(found, RowsFound):
-                    of_row, written = stored.keys.row_key, self._buffer.find
-                    return True, next((row for row in found.rows() if not written(table.id, of_row(row))[0]), None)
-                if found is None or not await self.bring(stored, found):
-                    break
-        return False, None
+        stored, rows = await self._fetch_applied(table, find)
+        if (row := stored.unapplied.find_unique(index.name, value)) is not None:
+            return (row,)
+        recent = stored.unapplied.index_rows()
+        return [row for row in rows if stored.keys.row_key(row) not in recent]

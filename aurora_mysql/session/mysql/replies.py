@@ -6,14 +6,14 @@ What does not depend on the rows is made once: the packets that announce the col
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import lru_cache
-from itertools import accumulate
 from time import perf_counter
-from typing import Any, Final
+from typing import Final
 
 from aurora_mysql.catalog.collations.charsets import COLLATIONS
+from aurora_mysql.core._native import RowEncoder, join_packets
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.session.mysql.prepared_fast_path import ShortExecution, types_of
 from aurora_mysql.session.mysql.protocol import binary_encoding, server_packets, text_encoding
@@ -37,9 +37,6 @@ from aurora_mysql.util.memoize import bounded_cache
 
 #: An answer beyond this is written piece by piece, at the client's pace.
 _MAX_BYTES = 256 * 1024
-#: Sequence numbers of packets: a run of any start, as bytes.
-_NUMBERS = bytes(range(256)) * 10
-_MAX_ROWS = len(_NUMBERS) - 256
 
 
 class Reply:
@@ -78,21 +75,8 @@ class Reply:
         if count == 1:
             only = rows[0]
             return b"".join((ends[0], only, ends[2])) if len(only) <= _MAX_BYTES else None
-        if count > _MAX_ROWS:
-            return None
-        sizes = list(map(len, rows))
-        total = sum(sizes)
-        if total > _MAX_BYTES:
-            return None
-        data = bytearray().join(rows)
-        numbers = _NUMBERS[self._first : self._first + count]
-        size = sizes[0]
-        if total == size * count and sizes.count(size) == count:
-            data[3::size] = numbers
-        else:
-            for place, number in zip(accumulate(sizes, initial=3), numbers, strict=False):
-                data[place] = number
-        return b"".join((ends[0], data, self._end(status, count)))
+        data = join_packets(rows, self._first, _MAX_BYTES)
+        return None if data is None else b"".join((ends[0], data, self._end(status, count)))
 
     def _begin(self, status: int) -> bytes:
         if self._deprecate_eof:
@@ -122,8 +106,8 @@ class WireEncoding:
     def encoder_of(self, columns: Sequence[ResultColumn]) -> EncoderFactory:
         codec = codec_of(COLLATIONS[self._collation].charset)
         kinds = tuple((x.type_code, x.flags, x.length_bytes, x.decimals) for x in columns)
-        first, make = self._first(columns), _binary_encoder if self._binary else _text_encoder
-        return lambda positions: make(tuple(zip(positions, kinds, strict=True)), codec, first)
+        first = self._first(columns)
+        return lambda positions: _make_encoder(tuple(zip(positions, kinds, strict=True)), codec, first, self._binary)
 
     def finish(self, shortcut: Shortcut) -> Reply:
         announcement, _ = ResultEncoder(shortcut.columns, self._collation).encode_header(1)
@@ -132,7 +116,6 @@ class WireEncoding:
 
 #: Of each value: its position in the row, and its column's type code, flags, length and decimals.
 _Kinds = tuple[tuple[int, tuple[int, int, int, int]], ...]
-_Encode = Callable[[Sequence[Any]], bytes]
 
 
 def _column(kind: tuple[int, int, int, int]) -> ResultColumn:
@@ -140,45 +123,12 @@ def _column(kind: tuple[int, int, int, int]) -> ResultColumn:
     return ResultColumn("", type_code, 0, length_bytes, flags, decimals)
 
 
-@bounded_cache(
-    calls=4096, items=100_000
-)  # equal encoders are one: what they make is kept in pages under their identity
-def _text_encoder(kinds: _Kinds, codec: str, first: int) -> _Encode:
-    number = first << 24
-    parts = [(at, text_encoding.column_encoder(_column(kind), codec)) for at, kind in kinds]
-    if len(parts) == 1:
-        at, encode = parts[0]
-
-        def only(row: Sequence[Any]) -> bytes:
-            payload = encode(row[at])
-            return (len(payload) & 0xFFFFFF | number).to_bytes(4, "little") + payload
-
-        return only
-
-    def several(row: Sequence[Any]) -> bytes:
-        payload = b"".join([encode(row[at]) for at, encode in parts])
-        return (len(payload) & 0xFFFFFF | number).to_bytes(4, "little") + payload
-
-    return several
-
-
 @bounded_cache(calls=4096, items=100_000)
-def _binary_encoder(kinds: _Kinds, codec: str, first: int) -> _Encode:
-    number = first << 24
-    positions = [at for at, _ in kinds]
-    encoders = [binary_encoding.column_encoder(_column(kind), codec) for _, kind in kinds]
-
-    head = bytes(1 + (len(positions) + 9) // 8)
-
-    def encode(row: Sequence[Any]) -> bytes:
-        values = [row[at] for at in positions]
-        if None in values:
-            payload = binary_encoding.binary_row(values, encoders)
-        else:
-            payload = head + b"".join([encode(value) for encode, value in zip(encoders, values, strict=True)])
-        return (len(payload) & 0xFFFFFF | number).to_bytes(4, "little") + payload
-
-    return encode
+def _make_encoder(kinds: _Kinds, codec: str, first: int, is_binary: bool) -> RowEncoder:
+    protocol = binary_encoding if is_binary else text_encoding
+    columns = [(at, _column(kind)) for at, kind in kinds]
+    parts = [(at, protocol.choose_native_format(c, codec), protocol.column_encoder(c, codec)) for at, c in columns]
+    return RowEncoder(parts, is_binary, first)
 
 
 #: What stands for an answer that is written when its commit is durable.

@@ -13,7 +13,7 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
-from aurora_mysql.engine.memory_reads import PLAIN_LEVELS
+from aurora_mysql.engine.fast_reads import PLAIN_LEVELS
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.plan import EncoderFactory, FastRead, FastWrite, Later, ResultCallback
 from aurora_mysql.sql.context.services import InstanceServices

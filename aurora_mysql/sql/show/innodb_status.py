@@ -41,7 +41,7 @@ def innodb_status(services: InstanceServices) -> str:
         f"Last checkpoint at           {engine.apply_queue.checkpointed_lsn}",
         f"{len(engine.apply_queue.pending)} commits ({engine.apply_queue.pending_rows} rows) wait for the applier",
         *_heading("BUFFER POOL AND MEMORY"),
-        f"{engine.row_store.dirty_rows} rows newer than the columns; {engine.row_store.hits} hits, "
+        f"{engine.apply_queue.pending_rows} rows newer than the columns; {engine.row_store.hits} hits, "
         f"{engine.row_store.misses} misses",
         _rule("-"),
         "END OF INNODB MONITOR OUTPUT",

@@ -1,4 +1,12 @@
 //! The native core of aurora-mysql, which Python imports as `aurora_mysql.core._native`.
+//!
+//! Only the `python` module uses the interpreter. Everything else can run on any thread without the GIL.
 
-#[pyo3::pymodule]
-mod _native {}
+mod columns;
+mod error;
+mod key;
+mod packet;
+mod python;
+mod rows;
+mod store;
+mod value;

@@ -47,9 +47,7 @@ def column_encoder(column: ResultColumn, codec: str) -> BinaryEncoder:
     for any other value, that does not fit the column's type."""
     size = _INT_SIZES.get(column.type_code)
     if size is not None:
-        return _make_integer_encoder(
-            size, unsigned=bool(column.flags & constants.FLAG_UNSIGNED) or column.type_code == constants.TYPE_YEAR
-        )
+        return _make_integer_encoder(size, unsigned=_is_unsigned(column))
     if column.type_code == constants.TYPE_FLOAT:
         return lambda value: struct.pack("<f", _to_finite_float(value))
     if column.type_code == constants.TYPE_DOUBLE:
@@ -59,6 +57,20 @@ def column_encoder(column: ResultColumn, codec: str) -> BinaryEncoder:
     if column.type_code == constants.TYPE_TIME:
         return lambda value: _encode_time(value)
     return text_encoding.column_encoder(column, codec)
+
+
+def choose_native_format(column: ResultColumn, codec: str) -> str:
+    """Return the format in which the native core encodes the column's usual values."""
+    size = _INT_SIZES.get(column.type_code)
+    if size is not None:
+        return f"uint{size}" if _is_unsigned(column) else f"int{size}"
+    if column.type_code in (*_TEMPORAL, constants.TYPE_FLOAT, constants.TYPE_DOUBLE, constants.TYPE_TIME):
+        return "other"
+    return text_encoding.choose_native_format(column, codec)
+
+
+def _is_unsigned(column: ResultColumn) -> bool:
+    return bool(column.flags & constants.FLAG_UNSIGNED) or column.type_code == constants.TYPE_YEAR
 
 
 def _to_finite_float(value: Any) -> float:

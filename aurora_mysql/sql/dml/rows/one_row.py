@@ -19,7 +19,7 @@ from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT
 from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import Key
-from aurora_mysql.engine.rowstore.row_store import TableRows
+from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.transaction.row_needs import RowNeeds, checks_parents
 from aurora_mysql.engine.transaction.row_write import Images, RowWrite, is_writable_now, newest_in_memory
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -140,7 +140,7 @@ class OneRowUpdate(OneRowWrite):
         if stored is None or self._writer.checks:
             return None
         key = stored.keys.values_key(_key_of(self._keys, params))
-        known, old = newest_in_memory(engine.row_store, stored, key)
+        known, old = newest_in_memory(stored, key)
         if not known:
             return None
         ids = ctx.last_insert_id
@@ -215,7 +215,7 @@ class OneRowDelete(OneRowWrite):
         if stored is None:
             return None
         key = stored.keys.values_key(_key_of(self._keys, params))
-        known, row = newest_in_memory(engine.row_store, stored, key)
+        known, row = newest_in_memory(stored, key)
         if not known:
             return None
         if row is None:
@@ -351,7 +351,7 @@ class OneRowInsert(OneRowWrite):
             row.append(engine.auto_increment.next_hidden_key(table))
         new = tuple(row)
         key = keys.row_key(new)
-        if not keys.has_hidden_key and newest_in_memory(engine.row_store, stored, key) != (True, None):
+        if not keys.has_hidden_key and newest_in_memory(stored, key) != (True, None):
             return False
         change = TableChange(table.id, (new,), (), RowsBefore(None, ()))
         if not engine.locks.try_acquire(write, ("r", table.id, key), "X"):

@@ -1,7 +1,4 @@
-"""What is made of rows in memory: sort keys, what DISTINCT compares, aggregates.
-
-Pages keep what was made of their rows under the function that made it, so equal functions are one.
-"""
+"""Computes sort keys, DISTINCT keys and aggregates for the rows of a row store read."""
 
 from __future__ import annotations
 
@@ -9,19 +6,19 @@ import datetime as dt
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from decimal import Context, Decimal
-from functools import lru_cache, reduce
+from functools import reduce
 from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.collations.keys import collation_key
+from aurora_mysql.catalog.collations.keys import list_collation_keys
 from aurora_mysql.catalog.collations.sort_keys import sort_keys
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.values.wide_decimal import is_wide
 from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.core._native import RowEncoder, Rows
 from aurora_mysql.engine.keys import INTEGER_TYPES
-from aurora_mysql.engine.rowstore.key_pages import Derive
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.expressions.expression import CONNECTION_COLLATION
 from aurora_mysql.sql.expressions.types import SqlType
@@ -30,6 +27,8 @@ from aurora_mysql.sql.result import Value
 _TEXTS = frozenset(("char", "varchar", "tinytext", "text", "mediumtext", "longtext"))
 _SORTABLE = INTEGER_TYPES | _TEXTS | {"decimal", "date", "datetime", "timestamp"}
 
+#: Computes one value for each row.
+Derive = Callable[[Sequence[Row]], Sequence[Any]]
 #: A column, and where its value stands in a row.
 Place = tuple[Column, int]
 #: The column that a node is, if its value in memory is what a client gets.
@@ -113,9 +112,10 @@ _REDUCE: dict[str, Callable[[Sequence[Any]], Value]] = {
 _REDUCE_DECIMALS = _REDUCE | {"SUM": lambda numbers: reduce(_EXACT.add, numbers) if numbers else None}
 
 
-@lru_cache(4096)
 def each(encode: Callable[[Row], Any]) -> Derive:
-    """`encode` of every row."""
+    """Return a function that applies `encode` to every row."""
+    if isinstance(encode, RowEncoder):
+        return encode.encode_all
 
     def encode_rows(rows: Sequence[Row]) -> Sequence[Any]:
         return list(map(encode, rows))
@@ -123,16 +123,23 @@ def each(encode: Callable[[Row], Any]) -> Derive:
     return encode_rows
 
 
+def take_rows(rows: Sequence[Row], numbers: Sequence[int]) -> Sequence[Row]:
+    return rows.take(numbers) if type(rows) is Rows else [rows[number] for number in numbers]
+
+
+def _read_column(rows: Sequence[Row], position: int) -> list[Any]:
+    return rows.column(position) if type(rows) is Rows else [row[position] for row in rows]
+
+
 def _everything(rows: Sequence[Row]) -> Sequence[Any]:
     return rows
 
 
-@lru_cache(4096)
 def _values(position: int) -> Derive:
     """The values of a column."""
 
     def values(rows: Sequence[Row]) -> Sequence[Any]:
-        return [row[position] for row in rows]
+        return _read_column(rows, position)
 
     return values
 
@@ -154,10 +161,9 @@ def sort_keys_of(place: Place) -> Derive:
     return _sort_keys(position, collation, column.nullable, kind in ("date", "datetime", "timestamp"))
 
 
-@lru_cache(4096)
 def _sort_keys(position: int, collation: str | None, nullable: bool, temporal: bool) -> Derive:
     def keys(rows: Sequence[Row]) -> Sequence[Any]:
-        values: Sequence[Any] = [row[position] for row in rows]
+        values: Sequence[Any] = _read_column(rows, position)
         if collation is not None:
             values = sort_keys(values, collation)
         elif temporal:  # zero dates compare with others by their text
@@ -180,12 +186,11 @@ def row_keys_of(places: Sequence[Place]) -> Derive:
     return _row_keys(tuple(zip([position for _, position in places], collations, strict=True)))
 
 
-@lru_cache(4096)
 def _row_keys(parts: tuple[tuple[int, str | None], ...]) -> Derive:
     def keys(rows: Sequence[Row]) -> Sequence[Any]:
-        return [
-            tuple([v if (v := row[at]) is None or c is None else collation_key(v, c) for at, c in parts])
-            for row in rows
+        columns = [
+            _read_column(rows, at) if c is None else list_collation_keys(_read_column(rows, at), c) for at, c in parts
         ]
+        return list(zip(*columns, strict=True))
 
     return keys

@@ -18,7 +18,6 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
-from aurora_mysql.engine.rowstore.rows_found import RowsFound
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.evaluator.arithmetic import decimal_divider
@@ -68,9 +67,9 @@ class Groups:
         """Rows whose `keys` are equal are one group. Without this, all rows are."""
         self._keys = [key_of(key).run for key in keys]
 
-    def rows(self, found: RowsFound, params: Sequence[Value], ctx: SessionContext) -> list[Row]:
+    def rows(self, found: Sequence[Row], params: Sequence[Value], ctx: SessionContext) -> list[Row]:
         """One for each group."""
-        rows, keys = found.rows(), self._keys
+        rows, keys = list(found), self._keys
         if keys is None:
             return [self._row(rows, params, ctx)]
         groups: dict[Any, list[Row]] = {}

@@ -8,11 +8,15 @@ from operator import itemgetter
 from typing import Any
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.fast_reads import try_open_table
 from aurora_mysql.engine.keys import Key
-from aurora_mysql.engine.memory_reads import memory_at_once
-from aurora_mysql.engine.rowstore.indexes.ordered_index import GREATEST, KEY_ENDS
-from aurora_mysql.engine.rowstore.lookup import MAX_ROWS, IndexColumns, MemoryTable, Missing, Sought
-from aurora_mysql.engine.rowstore.rows_found import RowsFound
+from aurora_mysql.engine.rowstore.lookup import (
+    MAX_ROWS,
+    IndexColumns,
+    KeyLookup,
+    TableView,
+)
+from aurora_mysql.engine.rowstore.ordered_scan import MAX_FILTERED_ROWS, OrderedScan
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
@@ -21,13 +25,10 @@ from aurora_mysql.sql.evaluator.compiler import RowFunction
 from aurora_mysql.sql.query.memory.conjuncts import SeveralOf, Source
 from aurora_mysql.sql.query.memory.key_access import Access, FindAtOnce, span_of
 from aurora_mysql.sql.query.memory.key_sets import Bound
-from aurora_mysql.sql.query.memory.walk_access import rows_between
 from aurora_mysql.sql.result import Value
 
 #: Pairs of rows that a join looks at, beyond which DuckDB does it faster.
 _MAX_LOOKS = 4096
-#: Loads of one execution, beyond which DuckDB does the join; the next execution finds what they brought.
-_MAX_LOADS = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,13 +73,6 @@ class Step:
     after: list[RowFunction] = field(default_factory=list)
 
 
-class _Lacking(Exception):
-    """A step needs rows that are not in memory."""
-
-    def __init__(self, memory: MemoryTable, missing: Missing) -> None:
-        self.memory, self.missing = memory, missing
-
-
 class JoinAccess(Access):
     """Rows are those of the tables, one behind the other, as the statement names the tables; `steps` may be in another
     order."""
@@ -90,55 +84,37 @@ class JoinAccess(Access):
     async def _rows(
         self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], latest: bool, enough: int | None
     ) -> list[Row] | None:
-        for load in range(_MAX_LOADS + 1):
-            memories: list[MemoryTable | None] = []
-            for step in self._steps:
-                if step.rows is not None:
-                    memories.append(None)
-                    continue
-                memory = await tx.memory_of(step.table, latest=latest)
-                if memory is None:
+        views: list[TableView | None] = []
+        for step in self._steps:
+            view = None
+            if step.rows is None:
+                view = await tx.open_table(step.table, latest=latest, only_if_small=step.all_rows)
+                if view is None:
                     return None
-                if step.index is not None:
-                    tx.need_index(memory.stored, step.index.positions)
-                elif step.all_rows:
-                    tx.need_index(memory.stored, KEY_ENDS)
-                memories.append(memory)
-            try:
-                return self._joined(ctx, memories, params)
-            except _Lacking as lacking:
-                stored, missing = lacking.memory.stored, lacking.missing
-                if stored.pages is None:
-                    missing = Missing(missing.keys[:1])
-                if load == _MAX_LOADS or not await tx.bring(stored, missing):
-                    return None
-        return None
+            views.append(view)
+        return self._joined(ctx, views, params)
 
     def at_once(self, engine: EngineState) -> FindAtOnce:
         steps = self._steps
 
-        def find(ctx: SessionContext, params: Sequence[Value], _: int | None) -> RowsFound | None:
-            memories: list[MemoryTable | None] = []
+        def find(ctx: SessionContext, params: Sequence[Value], _: int | None) -> list[Row] | None:
+            memories: list[TableView | None] = []
             for step in steps:
                 if step.rows is not None:
                     memories.append(None)
                     continue
-                memory = memory_at_once(engine, ctx, step.table)
+                memory = try_open_table(engine, ctx, step.table)
                 if memory is None:
                     return None
                 memories.append(memory)
-            try:
-                rows = self._joined(ctx, memories, params)
-            except _Lacking:
-                return None
-            return None if rows is None else RowsFound.of(rows)
+            return self._joined(ctx, memories, params)
 
         return find
 
     def _joined(
-        self, ctx: SessionContext, memories: Sequence[MemoryTable | None], params: Sequence[Value]
+        self, ctx: SessionContext, memories: Sequence[TableView | None], params: Sequence[Value]
     ) -> list[Row] | None:
-        """None when memory can't tell, or there are very many. Raises _Lacking."""
+        """None when memory can't tell, or there are very many."""
         joined: list[list[Any]] = [[None] * self._width]
         looks = 0
         outer: list[list[Any]] = []
@@ -181,7 +157,7 @@ class JoinAccess(Access):
 
 
 def _finder(
-    step: Step, memory: MemoryTable | None, ctx: SessionContext, params: Sequence[Value]
+    step: Step, memory: TableView | None, ctx: SessionContext, params: Sequence[Value]
 ) -> Callable[[Sequence[Value]], Sequence[Row] | None]:
     """What finds the rows of a step that go with a joined row; each search is made once."""
     known: dict[tuple[Value, ...], Sequence[Row] | None] = {}
@@ -216,7 +192,8 @@ def _finder(
             given: Any = step.rows((), params, ctx)
             rows = given
         else:
-            rows = _rows(step, memory, values, params)
+            found = _rows(step, memory, values, params)
+            rows = None if found is None else list(found)
         if rest and rows:
             rows = [row for row in rows if all(test(row, params, ctx) for test in rest)]
         known[values] = rows
@@ -225,29 +202,13 @@ def _finder(
     return find if listed is None else find_each
 
 
-def _rows(step: Step, memory: MemoryTable | None, values: Row, params: Sequence[Value]) -> Sequence[Row] | None:
-    """Raises _Lacking."""
+def _rows(step: Step, memory: TableView | None, values: Row, params: Sequence[Value]) -> Sequence[Row] | None:
     assert memory is not None
     if step.all_rows:
-        rows = rows_between(memory, -GREATEST, GREATEST, None, None, backwards=False, tested=bool(step.rest))
-        if isinstance(rows, Missing):
-            raise _Lacking(memory, rows)
-        return rows
+        rows = OrderedScan(memory).by_key()
+        return None if step.rest and rows is not None and len(rows) > MAX_FILTERED_ROWS else rows
     if step.whole:
-        key = step.normal(values)
-        known, row = memory.row(key)
-        if known:
-            return () if row is None else (row,)
-        if memory.holds(key):
-            return None  # but not so far back
-        raise _Lacking(memory, Missing((key,)))
-    sought: Sought
+        return memory.get(step.normal(values))
     if step.index is not None:
-        sought = step.index.having(step.index.normal(values))
-    else:
-        keys = memory.stored.keys
-        sought = span_of(keys, step.normal(values), step.low, step.high, params)
-    found = memory.rows(sought)
-    if isinstance(found, Missing):
-        raise _Lacking(memory, found)
-    return None if found is None else found.rows()
+        return memory.rows(step.index.having(step.index.normal(values)))
+    return memory.rows(KeyLookup((span_of(step.normal(values), step.low, step.high, params),)))

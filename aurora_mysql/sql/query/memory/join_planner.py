@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.keys import HASHED_TYPES, INTEGER_TYPES, make_normalizer
+from aurora_mysql.engine.keys import HASHED_TYPES, make_normalizer
 from aurora_mysql.engine.rowstore.lookup import IndexColumns
 from aurora_mysql.sql.context.services import SystemTable
 from aurora_mysql.sql.evaluator.column_resolver import ColumnResolver
@@ -110,11 +110,6 @@ def _is_in_memory(table: Table) -> bool:
     return all(table.columns[position].type.name in HASHED_TYPES for position in table.key_positions)
 
 
-def _can_be_walked(table: Table) -> bool:
-    """All its rows can be found, if it is small."""
-    return len(table.key_columns) == 1 and table.columns[table.key_positions[0]].type.name in INTEGER_TYPES
-
-
 class _Values:
     """What some conjuncts say of columns' values: literals, and those of other tables. `used`: the conjuncts that
     searches need no more."""
@@ -202,11 +197,10 @@ class _Order:
                 search, number = max(found, key=lambda one: (one[1] not in self._matching, one[0].rank))
                 steps[number] = self._step(number, search)
             else:
-                small = [number for number in ready if number in derived or _can_be_walked(tables[number][1])]
-                if not small:
+                if not ready:
                     return None
                 number = max(
-                    small, key=lambda one: (one not in self._matching, one in derived, self._told_of(one), -one)
+                    ready, key=lambda one: (one not in self._matching, one in derived, self._told_of(one), -one)
                 )
                 table, start = tables[number][1], self._names.starts[number]
                 steps[number] = Step(table, start, [], all_rows=True, optional=number in self._matching)

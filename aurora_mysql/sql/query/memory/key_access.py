@@ -11,20 +11,17 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.fast_reads import try_open_table
 from aurora_mysql.engine.keys import HASHED_TYPES, INTEGER_TYPES, Key, TableKeys, make_normalizer
-from aurora_mysql.engine.memory_reads import rows_at_once
-from aurora_mysql.engine.rowstore.indexes.hash_index import Positions
-from aurora_mysql.engine.rowstore.key_leaves import after
 from aurora_mysql.engine.rowstore.lookup import (
     MAX_ROWS,
-    EachOf,
-    IndexedValues,
-    KeySpan,
-    MemoryTable,
-    NotIndexedError,
-    Sought,
+    IndexColumns,
+    KeyLookup,
+    Lookup,
+    NotLoadedError,
+    TableView,
+    ValueLookup,
 )
-from aurora_mysql.engine.rowstore.rows_found import RowsFound
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
@@ -37,7 +34,7 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.parentheses import conjuncts
 
 #: The rows of one execution without a wait; of many perhaps only the first (the third argument).
-FindAtOnce = Callable[[SessionContext, Sequence[Value], int | None], RowsFound | None]
+FindAtOnce = Callable[[SessionContext, Sequence[Value], int | None], Sequence[Row] | None]
 
 #: After so many executions in a row that memory could not answer, it is not asked for a while; at most for so many.
 _PATIENCE = 5
@@ -87,20 +84,20 @@ class Access(ABC):
             return None
         try:
             found = await self._rows(ctx, tx, params, latest, enough)
-        except NotIndexedError:
+        except NotLoadedError:
             return None  # there may be one the next time
         except FallbackToDuckDB:
             found = None
         self._patience.note(answered=found is not None)
-        return found
+        return None if found is None else list(found)
 
     @abstractmethod
     async def _rows(
         self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], latest: bool, enough: int | None
-    ) -> list[Row] | None: ...
+    ) -> Sequence[Row] | None: ...
 
     def now(
-        self, memory: MemoryTable, ctx: SessionContext, params: Sequence[Value], enough: int | None = None
+        self, memory: TableView, ctx: SessionContext, params: Sequence[Value], enough: int | None = None
     ) -> list[Row] | None:
         """The rows that a locking read or a write finds in `memory`; None when it can't tell. Raises Doubt."""
         return None
@@ -110,18 +107,53 @@ class Access(ABC):
         """What finds them for a plain read without waiting, inside a transaction or not. It may raise Doubt."""
 
 
+class TableAccess(Access):
+    """Finds rows of one table. `is_full_scan` means that the access is useful only while the table is small."""
+
+    is_full_scan = False
+
+    def __init__(self, table: Table) -> None:
+        super().__init__()
+        self.table = table
+
+    @abstractmethod
+    def find(
+        self, view: TableView, ctx: SessionContext, params: Sequence[Value], enough: int | None = None
+    ) -> Sequence[Row] | None:
+        """Return the rows, or at least the first `enough`. None or FallbackToDuckDB means that DuckDB must answer."""
+
+    async def _rows(
+        self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], latest: bool, enough: int | None
+    ) -> Sequence[Row] | None:
+        view = await tx.open_table(self.table, latest=latest, only_if_small=self.is_full_scan and enough is None)
+        return None if view is None else self.find(view, ctx, params, enough)
+
+    def now(
+        self, memory: TableView, ctx: SessionContext, params: Sequence[Value], enough: int | None = None
+    ) -> list[Row] | None:
+        found = self.find(memory, ctx, params, enough)
+        return None if found is None else list(found)
+
+    def at_once(self, engine: EngineState) -> FindAtOnce:
+        def find(ctx: SessionContext, params: Sequence[Value], enough: int | None) -> Sequence[Row] | None:
+            view = try_open_table(engine, ctx, self.table)
+            return None if view is None else self.find(view, ctx, params, enough)
+
+        return find
+
+
 class OneRow(Access):
     """Of a SELECT without tables."""
 
     async def _rows(
         self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], latest: bool, enough: int | None
-    ) -> list[Row] | None:
+    ) -> Sequence[Row] | None:
         return [()]
 
     def at_once(self, engine: EngineState) -> FindAtOnce:
-        def find(ctx: SessionContext, params: Sequence[Value], _: int | None) -> RowsFound | None:
+        def find(ctx: SessionContext, params: Sequence[Value], _: int | None) -> Sequence[Row] | None:
             # Without autocommit it begins a transaction.
-            return RowsFound.of([()]) if ctx.autocommit or ctx.transaction is not None else None
+            return [()] if ctx.autocommit or ctx.transaction is not None else None
 
         return find
 
@@ -131,7 +163,7 @@ class Search:
     """What the condition says of the leading columns of one index: `bind` makes the search of one execution, `used` are
     the conjuncts that it needs no more, `exact` how many columns are given. `is_whole`: they are the whole key."""
 
-    bind: Callable[[Sequence[Value]], Sought]
+    bind: Callable[[Sequence[Value]], Lookup]
     used: Sequence[Conjunct]
     exact: int
     is_whole: bool = False
@@ -142,52 +174,26 @@ class Search:
         return self.is_whole, all(said.several is None for said in self.used), self.exact
 
 
-class KeyAccess(Access):
+class KeyAccess(TableAccess):
     """By key, or by the columns of an index. `constant` are the columns (by position) in which all its rows are alike,
     `rest` is what else must be true of a row."""
 
     def __init__(
         self,
         table: Table,
-        bind: Callable[[Sequence[Value]], Sought],
+        bind: Callable[[Sequence[Value]], Lookup],
         constant: frozenset[int],
         rest: RowFunction | None = None,
     ) -> None:
-        super().__init__()
-        self.table, self.constant = table, constant
-        self._bind, self._rest = bind, rest
+        super().__init__(table)
+        self.constant, self._bind, self._rest = constant, bind, rest
 
-    async def _rows(
-        self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], latest: bool, enough: int | None
-    ) -> list[Row] | None:
+    def find(
+        self, view: TableView, ctx: SessionContext, params: Sequence[Value], enough: int | None = None
+    ) -> Sequence[Row] | None:
         rest = self._rest
-        found = await tx.rows_sought(
-            self.table, self._bind(params), latest=latest, enough=None if rest is not None else enough
-        )
-        if rest is None or found is None:
-            return found
-        return [row for row in found if rest(row, params, ctx)]
-
-    def now(
-        self, memory: MemoryTable, ctx: SessionContext, params: Sequence[Value], enough: int | None = None
-    ) -> list[Row] | None:
-        rest = self._rest
-        found = memory.rows(self._bind(params), None if rest is not None else enough)
-        if not isinstance(found, RowsFound):
-            return None
-        return found.rows() if rest is None else [row for row in found.rows() if rest(row, params, ctx)]
-
-    def at_once(self, engine: EngineState) -> FindAtOnce:
-        table, bind, rest = self.table, self._bind, self._rest
-        if rest is None:
-            return lambda ctx, params, enough: rows_at_once(engine, ctx, table, bind(params), enough)
-        test = rest
-
-        def find(ctx: SessionContext, params: Sequence[Value], enough: int | None) -> RowsFound | None:
-            found = rows_at_once(engine, ctx, table, bind(params))
-            return None if found is None else RowsFound.of([row for row in found.rows() if test(row, params, ctx)])
-
-        return find
+        found = view.rows(self._bind(params), enough if rest is None else None)
+        return found if rest is None or found is None else [row for row in found if rest(row, params, ctx)]
 
 
 def key_access(where: exp.Expression | None, c: RowCompiler) -> KeyAccess | None:
@@ -250,29 +256,31 @@ def _given(names: Sequence[str], equal: Mapping[str, Conjunct], listed: Mapping[
 
 
 def _by_values(table: Table, given: Sequence[Conjunct]) -> Search:
-    positions: Positions = tuple(table.position[said.column.name.lower()] for said in given)
-    normal = make_normalizer(table, [said.column.name for said in given])
-    return Search(_each(given, lambda values, _: IndexedValues(positions, normal(values), normal)), given, len(given))
+    columns = IndexColumns.of(table, [said.column.name for said in given])
+    assert columns is not None
+    bind = _make_binder(given, columns.normal)
+    return Search(lambda params: ValueLookup(columns, bind(params)), given, len(given))
 
 
-def _each(
-    given: Sequence[Conjunct], one: Callable[[Sequence[Any], Sequence[Value]], Sought]
-) -> Callable[[Sequence[Value]], Sought]:
-    """What binds the search that `one` makes of the values of `given`; where these are several, it is one for each."""
+def _make_binder(
+    given: Sequence[Conjunct], normal: Callable[[Sequence[Any]], Key]
+) -> Callable[[Sequence[Value]], Sequence[Key]]:
+    """Return a function that lists one execution's normalized values of the `given` columns, distinct and sorted."""
     several = next((said.several for said in given if said.several is not None), None)
-    sources = [said.source for said in given]
-    if several is None:
-        return lambda params: one([source(params) for source in sources if source is not None], params)
+    sources = [said.source for said in given if said.source is not None]
+    listed_at = next((number for number, said in enumerate(given) if said.source is None), 0)
 
-    def bind(params: Sequence[Value]) -> Sought:
+    def bind(params: Sequence[Value]) -> Sequence[Key]:
+        known = [source(params) for source in sources]
+        if None in known:
+            return ()
+        if several is None:
+            return (normal(known),)
         choices = several(params)
         if len(choices) > MAX_ROWS:
             raise FallbackToDuckDB
-        known = [None if source is None else source(params) for source in sources]
-        return EachOf(
-            one([choice if source is None else value for source, value in zip(sources, known, strict=True)], params)
-            for choice in choices
-        )
+        before, after = known[:listed_at], known[listed_at:]
+        return sorted({normal([*before, choice, *after]) for choice in choices if choice is not None})
 
     return bind
 
@@ -289,9 +297,9 @@ def _span(
         return None
     columns = [name.lower() for name in table.key_columns]
     prefix = _given(columns, equal, listed)
-    normal = make_normalizer(table, columns[: len(prefix)])
+    bind = _make_binder(prefix, make_normalizer(table, columns[: len(prefix)]))
     if len(prefix) == len(columns):
-        return Search(_each(prefix, lambda values, _: _one_key(normal(values))), prefix, len(prefix), True)
+        return Search(lambda params: KeyLookup([(key, key) for key in bind(params)]), prefix, len(prefix), True)
     low = high = None
     used = list(prefix)
     for said in known:
@@ -302,24 +310,14 @@ def _span(
                 used.append(said)
     if not prefix and (low is None or high is None):
         return None  # any number of rows
-
-    def span(values: Sequence[Any], params: Sequence[Value]) -> Sought:
-        return span_of(keys, normal(values), low, high, params)
-
-    return Search(_each(prefix, span), used, len(prefix))
+    return Search(
+        lambda params: KeyLookup([span_of(key, low, high, params) for key in bind(params)]), used, len(prefix)
+    )
 
 
-def _one_key(key: Key) -> KeySpan:
-    return KeySpan(key, key)
-
-
-def span_of(keys: TableKeys, prefix: Key, low: Bound | None, high: Bound | None, params: Sequence[Value]) -> KeySpan:
-    """The keys that begin with `prefix`, which is not all columns; of the next one `low` and `high`, if given."""
-    least = prefix if low is None else (*prefix, low(params))
-    if high is None:
-        return KeySpan(least, after(prefix))
-    most, last = high(params), len(prefix) + 1 == len(keys.table.key_columns)
-    return KeySpan(least, (*prefix, most if last else most + 1))
+def span_of(prefix: Key, low: Bound | None, high: Bound | None, params: Sequence[Value]) -> tuple[Key, Key]:
+    """Return the range of keys that start with `prefix`, and whose next column is from `low` to `high`."""
+    return prefix if low is None else (*prefix, low(params)), prefix if high is None else (*prefix, high(params))
 
 
 def all_true(tests: Sequence[RowFunction]) -> RowFunction:

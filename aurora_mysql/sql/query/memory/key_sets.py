@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from itertools import chain
 from operator import itemgetter
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.engine.keys import INTEGER_TYPES
-from aurora_mysql.engine.rowstore.key_ranges import Ranges, merged, ranges_of
+from aurora_mysql.engine.rowstore.lookup import (
+    MAX_ROWS,
+)
+from aurora_mysql.engine.rowstore.table_rows import KeyRanges
+from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB
 from aurora_mysql.sql.functions.compiled import parse_exact_integer
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.parser import LIST_PARAM
-
-#: Values of a list that are put in order beside the event loop.
-MANY_LISTED = 20_000
 
 #: A bound's value, of the statement's literals.
 Bound = Callable[[Sequence[Value]], int]
@@ -50,23 +50,24 @@ class KeySet:
     ranges: list[tuple[Bound, Bound]] = field(default_factory=list)
     lists: list[Callable[[Sequence[Value]], Sequence[int]]] = field(default_factory=list)
 
-    def bind(self, params: Sequence[Value]) -> Ranges:
-        """Ascending ranges without overlap, for one execution."""
-        found = [(value, value) for point in self.points for value in (point(params),)]
-        found += [(low(params), high(params)) for low, high in self.ranges]
-        listed = [ranges_of(several(params)) for several in self.lists]
-        if len(listed) == 1 and not found:
-            return listed[0]
-        return merged([*found, *chain.from_iterable(listed)])
-
-    def are_many(self, params: Sequence[Value]) -> bool:
-        """Whether :meth:`bind` takes tens of milliseconds."""
-        return any([len(several(params)) > MANY_LISTED for several in self.lists])
-
-    @property
-    def single(self) -> tuple[Bound, Bound] | None:
-        """The bounds when it is one range."""
-        return self.ranges[0] if len(self.ranges) == 1 and not (self.points or self.lists) else None
+    def bind(self, params: Sequence[Value]) -> KeyRanges:
+        """Return one execution's ranges, ascending and disjoint. Raises FallbackToDuckDB for a very long list."""
+        found = [(first(params), last(params)) for first, last in self.ranges]
+        for point in self.points:
+            found.append((point(params),) * 2)
+        for several in self.lists:
+            values = several(params)
+            if len(values) > 2 * MAX_ROWS:
+                raise FallbackToDuckDB
+            found += zip(values, values, strict=True)
+        found.sort()
+        merged: list[tuple[tuple[int], tuple[int]]] = []
+        for low, high in found:
+            if merged and low <= merged[-1][1][0] + 1:
+                merged[-1] = merged[-1][0], max(merged[-1][1], (high,))
+            elif low <= high:
+                merged.append(((low,), (high,)))
+        return merged
 
 
 def key_set(condition: exp.Expression, column_of: ColumnOf) -> KeySet | None:

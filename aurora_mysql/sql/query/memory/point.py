@@ -10,12 +10,13 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.memory_reads import UNKNOWN, row_at_once
+from aurora_mysql.engine.fast_reads import try_open_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.plan import EncoderFactory, FastRead, PlanContext
 from aurora_mysql.sql.context.required_privileges import STARRED
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.query.locking import LockClause
+from aurora_mysql.sql.query.memory.derived import each
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import table_column
 from aurora_mysql.sql.syntax.sql_mode import SqlMode
@@ -44,7 +45,7 @@ class PointSelect:
         if self.columns is None or (lock is not None and (lock.implied or lock.mode != "X")):
             return None
         table, encode = self.table, encoder(self.positions)
-        keys = self.keys
+        keys, encode_all = self.keys, each(encode)
         only = keys[0] if len(keys) == 1 and isinstance(keys[0], int) else None
 
         def read_locking(ctx: SessionContext, params: Sequence[Value]) -> Sequence[Any] | None:
@@ -64,10 +65,9 @@ class PointSelect:
                 key: tuple[Any, ...] = (params[only],)
             else:
                 key = tuple([params[k] if isinstance(k, int) else k[0] for k in keys])
-            row = row_at_once(engine, ctx, table, key)
-            if row is None:
-                return ()
-            return None if row is UNKNOWN else (encode(row),)
+            view = try_open_table(engine, ctx, table)
+            rows = None if view is None else view.get(view.stored.keys.values_key(key))
+            return None if rows is None else encode_all(rows)
 
         return read if lock is None else read_locking
 

@@ -139,17 +139,7 @@ class EachRow:
 
 def as_they_are(positions: Sequence[int]) -> Callable[[Row], Row]:
     """An encoder of rows that nobody sends yet."""
-    return _Picker(tuple(positions))
-
-
-@dataclass(frozen=True, slots=True)
-class _Picker:
-    """Equal ones are one, so that pages keep what they make."""
-
-    positions: tuple[int, ...]
-
-    def __call__(self, row: Row) -> Row:
-        return tuple([row[at] for at in self.positions])
+    return lambda row: tuple([row[at] for at in positions])
 
 
 _: EncoderFactory = as_they_are

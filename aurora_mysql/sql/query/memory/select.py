@@ -9,9 +9,7 @@ from time import thread_time
 from typing import Any
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.memory_reads import PLAIN_LEVELS
-from aurora_mysql.engine.rowstore.key_pages import Derive
-from aurora_mysql.engine.rowstore.rows_found import RowsFound
+from aurora_mysql.engine.fast_reads import PLAIN_LEVELS
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -23,7 +21,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.evaluator.compiler import Constants, FallbackToDuckDB, RowFunction
 from aurora_mysql.sql.query.locking import MAX_ROUNDS, LockClause
 from aurora_mysql.sql.query.memory.base import MemoryFirst
-from aurora_mysql.sql.query.memory.derived import Fold, each, picker
+from aurora_mysql.sql.query.memory.derived import Derive, Fold, each, picker, take_rows
 from aurora_mysql.sql.query.memory.groups import Groups
 from aurora_mysql.sql.query.memory.key_access import Access, FindAtOnce, Patience
 from aurora_mysql.sql.query.memory.key_sets import Bound
@@ -171,7 +169,7 @@ class MemorySelect(MemoryFirst):
         if self.groups is not None or self.sorting:
             raise FallbackToDuckDB
         arranged = self.locking is not None and self.limit is not None
-        given = rows if arranged else self._arranged(RowsFound.of(rows), list, params)
+        given = rows if arranged else self._arranged(rows, list, params)
         turn, values = TimeSlice(ctx), list[Any]()
         for row in given:
             if turn.is_over():
@@ -181,23 +179,22 @@ class MemorySelect(MemoryFirst):
 
     def _values(self, rows: list[Row], ctx: SessionContext, params: Sequence[Value]) -> list[Any]:
         """The answer that is made of the rows found."""
-        found = RowsFound.of(rows)
         if self.folds:
-            return [self._folded(found)]
+            return [self._folded(rows)]
         given: Sequence[Row] = rows
         if self.locking is not None and self.limit is not None:
             pass  # they are arranged already
         elif self.computed:
-            given = self._given(found, ctx, params)
+            given = self._given(rows, ctx, params)
         else:
-            return list(self._arranged(found, picker(self.positions), params))
+            return list(self._arranged(rows, picker(self.positions), params))
         return self._computed(given, ctx, params) if self.computed else list(picker(self.positions)(given))
 
-    def _given(self, found: RowsFound, ctx: SessionContext, params: Sequence[Value]) -> Sequence[Row]:
+    def _given(self, found: Sequence[Row], ctx: SessionContext, params: Sequence[Value]) -> Sequence[Row]:
         """The rows that the answer is computed of."""
         if self.groups is None and not self.sorting:
             return self._arranged(found, list, params)
-        rows = found.rows() if self.groups is None else self.groups.rows(found, params, ctx)
+        rows = list(found) if self.groups is None else self.groups.rows(found, params, ctx)
         having = self.having
         if having is not None:
             rows = [row for row in rows if having(row, params, ctx)]
@@ -231,7 +228,7 @@ class MemorySelect(MemoryFirst):
             if rows is None:
                 return None
             if self.limit is not None:
-                rows = list(self._arranged(RowsFound.of(rows), list, params))
+                rows = list(self._arranged(rows, list, params))
             keys = [tuple([row[at] for at in key_at]) for row in rows]
             fresh = [key for key in keys if key not in locked]
             if not fresh:
@@ -246,13 +243,12 @@ class MemorySelect(MemoryFirst):
         if locking.wish.mode != "X":
             return None
 
-        def find(ctx: SessionContext, params: Sequence[Value], enough: int | None) -> RowsFound | None:
+        def find(ctx: SessionContext, params: Sequence[Value], enough: int | None) -> Sequence[Row] | None:
             transaction = ctx.transaction
             if transaction is None:
                 return None
             if self.limit is None:
-                rows = locked_now(table, self.access, searched, ctx, transaction, params)
-                return None if rows is None else RowsFound.of(rows)
+                return locked_now(table, self.access, searched, ctx, transaction, params)
             memory = transaction.memory_now(table)
             if memory is None:
                 return None
@@ -261,12 +257,12 @@ class MemorySelect(MemoryFirst):
             found = self.access.now(memory, ctx, params, enough)
             if found is None:
                 return None
-            wanted = self._arranged(RowsFound.of(found), list, params)
+            wanted = self._arranged(found, list, params)
             if not transaction.lock_rows_now(table, wanted):
                 return None
             # As they were found: they are arranged when they are encoded.
             kept = set(map(id, wanted))
-            return RowsFound.of([row for row in found if id(row) in kept])
+            return [row for row in found if id(row) in kept]
 
         return find
 
@@ -281,21 +277,21 @@ class MemorySelect(MemoryFirst):
         if self.folds:
             encode = encoder(range(len(self.folds)))
 
-            def answer(found: RowsFound, ctx: SessionContext, params: Sequence[Value]) -> Sequence[Any]:
+            def answer(found: Sequence[Row], ctx: SessionContext, params: Sequence[Value]) -> Sequence[Any]:
                 return (encode(self._folded(found)),)
 
         elif self.computed:
             encode = encoder(range(len(self.computed)))
 
-            def answer(found: RowsFound, ctx: SessionContext, params: Sequence[Value]) -> Sequence[Any]:
-                if self.steps * found.count > _MAX_STEPS:
+            def answer(found: Sequence[Row], ctx: SessionContext, params: Sequence[Value]) -> Sequence[Any]:
+                if self.steps * len(found) > _MAX_STEPS:
                     raise FallbackToDuckDB
                 return list(map(encode, self._computed(self._given(found, ctx, params), ctx, params)))
 
         else:
             encode_rows = each(encoder(self.positions))
 
-            def answer(found: RowsFound, ctx: SessionContext, params: Sequence[Value]) -> Sequence[Any]:
+            def answer(found: Sequence[Row], ctx: SessionContext, params: Sequence[Value]) -> Sequence[Any]:
                 return self._arranged(found, encode_rows, params)
 
         # Another way through memory.
@@ -331,32 +327,22 @@ class MemorySelect(MemoryFirst):
             return None
         return self.limit(params) + (0 if self.offset is None else self.offset(params))
 
-    def _folded(self, found: RowsFound) -> tuple[Value, ...]:
-        rows = found.rows()
+    def _folded(self, rows: Sequence[Row]) -> tuple[Value, ...]:
         return tuple([fold.reduce(fold.values(rows)) for fold in self.folds])
 
-    def _arranged(self, found: RowsFound, make: Derive, params: Sequence[Value]) -> Sequence[Any]:
-        """What `make` makes of the rows, sorted, without duplicates and cut as the statement wants."""
-        enough = None if self.order else self._enough(params)
-        if enough is not None:
-            found = found.head(enough)
+    def _arranged(self, rows: Sequence[Row], make: Derive, params: Sequence[Value]) -> Sequence[Any]:
+        """Apply DISTINCT, ORDER BY and LIMIT to `rows`, and then `make`."""
         if self.backwards:
-            if self.limit is not None:
-                found = found.tail(self.limit(params) + (0 if self.offset is None else self.offset(params)))
-            items: Sequence[Any] = found.gather(make)[::-1]
-        else:
-            items = found.gather(make)
-        if self.order or self.distinct is not None:
-            places: Sequence[int] = range(len(items))
+            rows = rows[::-1]
+        if (self.order or self.distinct is not None) and len(rows) > 1:
+            numbers: Sequence[int] = range(len(rows))
             if self.distinct is not None:
-                first: dict[Any, int] = {}
-                for place, same in enumerate(found.gather(self.distinct)):
-                    first.setdefault(same, place)
-                places = list(first.values())
+                # In reverse, so that the first of equal rows is the one that stays in the dictionary.
+                numbers = sorted(dict(zip(self.distinct(rows)[::-1], numbers[::-1], strict=True)).values())
             for keys_of, descending in reversed(self.order):
-                places = sorted(places, key=found.gather(keys_of).__getitem__, reverse=descending)
-            items = [items[place] for place in places]
-        return self._cut(items, params)
+                numbers = sorted(numbers, key=keys_of(rows).__getitem__, reverse=descending)
+            rows = take_rows(rows, numbers)
+        return make(self._cut(rows, params))
 
 
 def locked_now(

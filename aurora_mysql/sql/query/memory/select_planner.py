@@ -165,7 +165,7 @@ def _plan(
     if not _take_limit(ast, plan) or not _take_items(ast, plan, c):
         return None
     plan.steps = c.steps
-    if isinstance(access, KeyWalk) and not access.looks_at_all and plan.gives_rows_as_found:
+    if isinstance(access, KeyWalk) and not access.has_filter and plan.gives_rows_as_found:
         access.skip, plan.offset = plan.offset, None
     if lock is not None:
         if lock.skip_locked or lock.of or plan.distinct is not None or plan.offset is not None or plan.page:
@@ -488,6 +488,8 @@ def _natural(access: Access, wanted: list[tuple[Place, bool]], key: list[Place])
     if isinstance(access, KeyAccess):
         natural = [place for place in natural if place[1] not in access.constant]
         wanted = [(place, descends) for place, descends in wanted if place[1] not in access.constant]
+    if any(column.type.collation not in (None, "binary") for (column, _), _ in wanted):
+        return None  # the row store orders strings by their equality keys, which don't sort like the collation
     for descending in (False, True):
         if wanted == [(place, descending) for place in natural[: len(wanted)]]:
             return descending and bool(wanted)

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from aurora_mysql.engine.rowstore.key_pages import Derive
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
@@ -14,6 +13,7 @@ from aurora_mysql.sql.context.plan import EncoderFactory, FastRead, ReadPlan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.compiled import FallbackToDuckDB
 from aurora_mysql.sql.query.memory.base import MemoryFirst
+from aurora_mysql.sql.query.memory.derived import Derive
 from aurora_mysql.sql.query.memory.questions import as_they_are
 from aurora_mysql.sql.query.memory.select import MemorySelect
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value

@@ -15,12 +15,11 @@ from aurora_mysql.catalog.collations.keys import is_accent_sensitive, list_contr
 from aurora_mysql.catalog.collations.sort_keys import SORT_PREFIX_BYTES, sort_prefix, text_sort_key
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.engine.keys import HASHED_TYPES, INTEGER_TYPES
-from aurora_mysql.engine.rowstore.indexes.ordered_index import (
-    GREATEST,
-    KEY_ENDS,
+from aurora_mysql.engine.rowstore.layout import list_stored_columns
+from aurora_mysql.engine.rowstore.ordinals import (
+    MAX_ORDINAL,
     NULL_ORDINAL,
     NoOrderError,
-    OrderedBy,
     has_order,
     is_coarse,
     ordinal_of,
@@ -68,6 +67,8 @@ class _Way:
     prefix: list[Conjunct] = field(default_factory=list)
     bounds: list[_Bound] = field(default_factory=list)
     is_key: bool = False
+    #: Rows with the same value of `by` are in key order.
+    has_key_order: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +88,8 @@ def walk_access(
     table = c.names.tables[0][1]
     key = _walked_key(table)
     if key is None:
-        return None
+        scan = small_table_access(ast.args.get("where"), c)
+        return None if scan is None else Walk(scan, False)
     extreme = _extreme(ast, c)
     most = None
     if extreme is not None:
@@ -116,12 +118,12 @@ def walk_access(
     rest_test = all_true(tests) if tests else None
     span = partial(_span, tuple(way.bounds), most is not None)
     if way.is_key:
-        walk = KeyWalk(table, KEY_ENDS, span, order or [], rest_test, None if order is None else most)
+        walk = KeyWalk(table, span if way.bounds else None, order or [], rest_test, None if order is None else most)
         return Walk(walk, rank[0] and rank[1])
     positions = tuple(table.position[said.column.name.lower()] for said in way.prefix)
-    name = OrderedBy(positions, table.position[way.by.name.lower()])
+    columns = (*positions, table.position[way.by.name.lower()])
     sources = [said.source for said in way.prefix if said.source is not None]
-    along = IndexWalk(sources, table, name, span, order or [], rest_test, most, is_rough=is_rough)
+    along = IndexWalk(table, columns, sources, span, order or [], rest_test, most, is_rough=is_rough)
     return Walk(along, rank[0] and rank[1])
 
 
@@ -129,17 +131,17 @@ def small_table_access(where: exp.Expression | None, c: RowCompiler) -> KeyWalk 
     """How to look through the rows of the only table of `c`, as long as it is small."""
     table = c.names.tables[0][1]
     key = _walked_key(table)
-    if key is None:
+    if table.temporary or any(table.columns[at].type.name not in HASHED_TYPES for at in table.key_positions):
         return None
     parts = conjuncts(where)
-    bounds = [bound for part in parts for bound in _bounds(part, key, c)]
+    bounds = [] if key is None else [bound for part in parts for bound in _bounds(part, key, c)]
     exact = [bound.node for bound in bounds if bound.is_exact]
     rest = [part for part in parts if not any(part is node for node in exact)]
     tests = [test for part in rest if (test := c.try_compile_condition(part)) is not None]
     if len(tests) < len(rest):
         return None
     span = partial(_span, tuple(bounds), False)
-    return KeyWalk(table, KEY_ENDS, span, [], all_true(tests) if tests else None, None)
+    return KeyWalk(table, span if bounds else None, [], all_true(tests) if tests else None)
 
 
 def _walked_key(table: Table) -> Column | None:
@@ -156,7 +158,7 @@ def _span(
     params: Sequence[Value],
     ctx: SessionContext,
 ) -> tuple[int, int]:
-    low, high = NULL_ORDINAL + (1 if bounds or without_null else 0), GREATEST
+    low, high = NULL_ORDINAL + (1 if bounds or without_null else 0), MAX_ORDINAL
     for bound in bounds:
         ordinal: Any = bound.ordinal((), params, ctx)
         if ordinal is None:
@@ -196,7 +198,8 @@ def _ways(table: Table, key: Column, parts: Sequence[exp.Expression], c: RowComp
                 prefix.append(equal[column.name.lower()])
                 continue
             if has_order(column):
-                found.append(_Way(column, prefix))
+                later = list_stored_columns(table, index)[len(prefix) + 1 :]
+                found.append(_Way(column, prefix, has_key_order=later in ((), table.key_positions)))
             break
     for way in found:
         way.bounds = [bound for part in parts for bound in _bounds(part, way.by, c)]
@@ -318,7 +321,7 @@ def _order(
     given = {table.position[said.column.name.lower()] for said in way.prefix}
     asked = [(position, descends) for (_, position), descends in wanted if position not in given]
     places = [table.position[way.by.name.lower()]]
-    if not way.is_key:
+    if way.has_key_order:
         places.append(table.position[key.name.lower()])
     descends = bool(asked) and asked[0][1]
     order = [(place, descends) for place in places]

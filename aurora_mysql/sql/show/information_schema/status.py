@@ -24,10 +24,10 @@ _PAGE_BYTES: int = VARIABLES["innodb_page_size"].default
 def _engine_status(engine: Engine) -> dict[str, int]:
     """Return InnoDB's counters. The row store takes the place of the buffer pool."""
     locks, store, log = engine.locks, engine.row_store, engine.log
-    total_pages, used_pages = store.use.limit_bytes // _PAGE_BYTES, store.use.bytes // _PAGE_BYTES
+    total_pages, used_pages = engine.options.row_store_bytes // _PAGE_BYTES, store.file.memory_bytes // _PAGE_BYTES
     return {
         "Innodb_page_size": _PAGE_BYTES,
-        "Innodb_buffer_pool_bytes_data": store.use.bytes,
+        "Innodb_buffer_pool_bytes_data": store.file.memory_bytes,
         "Innodb_buffer_pool_pages_total": total_pages,
         "Innodb_buffer_pool_pages_data": used_pages,
         "Innodb_buffer_pool_pages_free": max(total_pages - used_pages, 0),

@@ -17,7 +17,7 @@ from aurora_mysql.sql.query.memory.base import through_duckdb
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.select_plan import SelectPlan
 from tests.support.engine_world import until
-from tests.support.query_session import QuerySession, parse
+from tests.support.query_session import QuerySession, parse, rows_of
 from tests.support.schema_session import SchemaSession, with_session
 
 
@@ -166,7 +166,9 @@ def test_short_query_runs_while_long_queries_fill_their_slots(tmp_path: Path) ->
         tasks = [asyncio.create_task(endless(ctx)) for ctx in sessions]
         try:
             await until(lambda: all(ctx.on_kill for ctx in sessions), "both to run")
-            assert await q.select("SELECT COUNT(*), MAX(a) FROM t WHERE a > 2") == [(228, 6)]
+            sql = "SELECT COUNT(*), MAX(a) FROM t WHERE a > 2"
+            short = through_duckdb(plan_select(parse(sql), q.context(sql)))
+            assert await rows_of(short, q.ctx, q.engine.begin(q.ctx, autocommit=True)) == [(228, 6)]
             assert not any(task.done() for task in tasks)
         finally:
             for ctx in sessions:

@@ -11,13 +11,13 @@ from aurora_mysql.backup.redo_diff import RedoDiff
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.buffer import RedoBuffer
-from aurora_mysql.engine.rowstore import row_store
+from aurora_mysql.engine.rowstore import loader
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.codec import CommitAssembler, encode_commit
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
 from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
 from tests.support.column_rows import to_columns
-from tests.support.engine_world import ITEMS, World, until, with_world
+from tests.support.engine_world import ITEMS, World, with_world
 
 KEYS = TableKeys(ITEMS)
 LAYOUT = ArrowLayout(ITEMS)
@@ -126,18 +126,17 @@ def test_changes_are_applied_isolated_and_reversible(tmp_path: Path) -> None:
     with_world(tmp_path, work)
 
 
-@pytest.mark.parametrize("most", [0, 2000])
-def test_in_memory_indexes_are_updated_or_dropped(most: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An index survives if its columns are unchanged or few rows change; otherwise it is dropped."""
-    monkeypatch.setattr(row_store, "_NOTED_ROWS", most)
+@pytest.mark.parametrize("inline_rows", [1, 2000])
+def test_row_store_follows_columnar_changes(inline_rows: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(loader, "MAX_INLINE_ROWS", inline_rows)
 
     async def work(w: World) -> None:
         await w.put(ITEMS, *(old(key) for key in range(1, 9)))
         await w.engine.apply_queue.wait(w.engine.visible_lsn)
         stored = w.engine.row_store.table(1)
         assert stored is not None
-        w.engine.loads.index(stored, 2)
-        await until(lambda: stored.secondary.get(2) is not None, "the index")
+        await w.engine.row_store.load(stored)
+        await w.engine.row_store.loader.wait_until_idle()
 
         async def change(rows: ColumnRows, before: ColumnsBefore) -> None:
             tx = w.begin()
@@ -147,14 +146,11 @@ def test_in_memory_indexes_are_updated_or_dropped(most: int, tmp_path: Path, mon
 
         named = to_columns(LAYOUT, [(key, f"other {key}", key) for key in (3, 4)])
         await change(named, ColumnsBefore([1], to_columns(LAYOUT, [old(3), old(4)]).table.select([1])))
-        assert stored.secondary.get(2) is not None
         await change(*changed(1, 2))
-        assert (stored.secondary.get(2) is not None) == bool(most)
-        if most:
-            tx = w.begin()
-            assert await tx.rows_in(ITEMS, [(4, 200)], 2) == [(4, "other 4", 4), *map(old, range(5, 9)), new(1), new(2)]
-            assert await tx.rows_in(ITEMS, [(1, 2)], 2) == []
-            await tx.rollback()
+        await w.engine.row_store.loader.wait_until_idle()
+        expected = [new(1), new(2), (3, "other 3", 3), (4, "other 4", 4), *map(old, range(5, 9))]
+        for index in range(len(stored.layout.indexes)):
+            assert list(stored.scan(index, [((), ())], w.engine.visible_lsn, 99, sort_by_key=True)) == expected
 
     with_world(tmp_path, work)
 

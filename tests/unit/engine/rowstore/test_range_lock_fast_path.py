@@ -35,6 +35,7 @@ def test_fast_range_lock_declines_if_the_range_has_uncommitted_rows(tmp_path: Pa
         await world.create(LINES)
         await world.put(LINES, (1, 1, 0))
         keeper, writer = world.begin(), world.begin()
+        await writer.get(LINES, (1, 1))
         await insert(writer, LINES, (1, 3, 0))
         assert keeper.memory_now(LINES) is not None
         assert keeper.keep_ranges_now(LINES, [key_range(LINES, ("a",), (2,), (2,))])

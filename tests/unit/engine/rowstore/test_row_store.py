@@ -1,219 +1,197 @@
-"""Test the row store: dirty and clean rows, eviction, and commits during reads."""
+"""Test how tables enter and leave the row store, and that DuckDB answers correctly while they are out."""
 
-from __future__ import annotations
-
-from dataclasses import replace
+import datetime as dt
+import random
+import threading
+from decimal import Decimal
 
 import pytest
 
-from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.engine.keys import TableKeys
-from aurora_mysql.engine.rowstore.row_store import BULK_ROWS, RowStore, TableRows, estimate_row_bytes, with_bulk
-from aurora_mysql.redo.record import Row, TableChange
-from tests.support.engine_world import ITEMS
+from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.core._native import StoreError
+from aurora_mysql.engine.rowstore import load_policy, loader
+from aurora_mysql.engine.rowstore.store_file import NEWEST
+from tests.support.engine_world import ITEMS, until, with_world
+from tests.support.query_session import QuerySession, flush_constantly, slow_queries
+from tests.support.schema_session import with_session
 
-#: A table with a non-integer key, whose clean rows are cached individually instead of in pages.
-LOOSE = replace(ITEMS, columns=(replace(ITEMS.columns[0], type=ColumnType("double")), *ITEMS.columns[1:]))
-OTHER = replace(LOOSE, id=2, name="other")
-
-
-def store(limit_bytes: int = 1 << 20) -> RowStore:
-    keys = {1: TableKeys(LOOSE), 2: TableKeys(OTHER)}
-    return RowStore(keys.get, limit_bytes)
-
-
-def table(rows: RowStore, table_id: int = 1) -> TableRows:
-    found = rows.table(table_id)
-    assert found is not None
-    return found
-
-
-def upserts(*rows: Row, table_id: int = 1) -> list[TableChange]:
-    return [TableChange(table_id, list(rows))]
+VALUES = {
+    "BIGINT": [-(2**63), 0, 2**63 - 1],
+    "BIGINT UNSIGNED": [0, 2**64 - 1],
+    "FLOAT": [-1.5, 0.0],
+    "DOUBLE": [-1e308, 5e-324],
+    "DECIMAL(10,2)": [Decimal("-0.05"), Decimal("0.00"), Decimal("99999999.90")],
+    "DECIMAL(18,12)": [Decimal("0E-12"), Decimal("-1E-12")],
+    "DECIMAL(65,30)": [Decimal("1E-30"), Decimal("9" * 35 + "." + "9" * 30)],
+    "VARCHAR(9)": ["", "A\0b", "ß😀"],
+    "VARBINARY(9)": [b"", b"\0", b"\xff"],
+    "DATE": [dt.date.min, dt.date.max, ZeroDate(0, 0, 0), ZeroDate(2024, 0, 15)],
+    "DATETIME(6)": [dt.datetime.min, dt.datetime.max, ZeroDate(0, 0, 0, 0), ZeroDate(2024, 2, 31, 5)],
+    "TIME(6)": [dt.timedelta(hours=-838), dt.timedelta(microseconds=-1), dt.timedelta(hours=838)],
+}
 
 
-def deletes(*ids: int) -> list[TableChange]:
-    return [TableChange(1, (), [(i,) for i in ids])]
+def items(keys, v=0):
+    return [(key, f"code {key}", v) for key in keys]
 
 
-def cached_row(rows: RowStore, key: int) -> Row | None:
-    version = table(rows).find((key,))
-    return None if version is None else version.row
+async def load(engine, table=ITEMS):
+    stored = engine.row_store.table(table.id)
+    await engine.row_store.load(stored)
+    await engine.row_store.loader.wait_until_idle()
+    return stored
 
 
-@pytest.mark.parametrize(
-    ("sizes", "passing_by"),
-    [
-        ([BULK_ROWS], [False]),
-        ([BULK_ROWS + 1], [True]),
-        ([BULK_ROWS // 2] * 2, [False, False]),
-        ([BULK_ROWS, 1000, 1000, 1000, 500], [True, False, False, True, False]),
-    ],
-)
-def test_bulk_commit_bypasses_the_row_store(sizes: list[int], passing_by: list[bool]) -> None:
-    """Bulk changes bypass the row store and are read from DuckDB once applied."""
-    changes = [TableChange(1, [(number, "a", 1) for number in range(size)]) for size in sizes]
-    assert [is_bulk for _, is_bulk in with_bulk(changes)] == passing_by
-    rows = store()
-    rows.install(5, changes)
-    assert (table(rows).bulk_lsn == 5) == any(passing_by)
-    rows.applied(5, changes)
-    assert rows.dirty_rows == 0
+async def update(w, rows):
+    tx = w.begin()
+    for row in rows:
+        tx.update(ITEMS, await tx.get_for_update(ITEMS, row[:1]), row)
+    await tx.commit()
 
 
-def test_dirty_until_applied_then_clean() -> None:
-    rows = store()
-    rows.install(5, upserts((1, "a", 1)))
-    assert rows.dirty_rows == 1 and list(table(rows).dirty) == [(1,)]
-    rows.applied(5, upserts((1, "a", 1)))
-    assert rows.dirty_rows == 0 and list(table(rows).clean) == [(1,)]
-    assert cached_row(rows, 1) == (1, "a", 1)
-    assert rows.last_lsn(1) == 5
+async def get(w, key):
+    tx = w.begin(autocommit=True)
+    try:
+        return await tx.get(ITEMS, (key,))
+    finally:
+        await tx.rollback()
 
 
-def test_only_the_newest_commit_makes_a_row_clean() -> None:
-    rows = store()
-    rows.install(5, upserts((1, "a", 1)))
-    rows.install(6, upserts((1, "a", 2)))
-    rows.applied(5, upserts((1, "a", 1)))
-    assert cached_row(rows, 1) == (1, "a", 2) and rows.dirty_rows == 1
-    rows.applied(6, upserts((1, "a", 2)))
-    assert rows.dirty_rows == 0 and cached_row(rows, 1) == (1, "a", 2)
+def test_every_type_is_the_same_from_a_commit_and_from_duckdb(tmp_path):
+    async def work(schema):
+        engine = schema.engine
+        for number, (kind, values) in enumerate(VALUES.items()):
+            await schema.run(f"CREATE TABLE t{number} (k {kind} PRIMARY KEY, a {kind}, b {kind}, KEY (a), KEY (b))")
+            table, rows = engine.catalog.tables["d", f"t{number}"], [(value, value, None) for value in values]
+            await load(engine, table)
+            await schema.rows(table.name, rows)
+            for _ in ("committed", "loaded"):
+                stored = await load(engine, table)
+                assert repr([stored.get(stored.keys.row_key(row), NEWEST)[0] for row in rows]) == repr(rows)
+                await engine.apply_queue.wait(engine.visible_lsn)
+                stored.unload()
+
+    with_session(tmp_path, work)
 
 
-def test_a_tombstone_lasts_until_it_is_applied() -> None:
-    rows = store()
-    rows.install(5, upserts((1, "a", 1)))
-    rows.applied(5, upserts((1, "a", 1)))
-    rows.install(6, deletes(1))
-    version = table(rows).find((1,))
-    assert version is not None and version.row is None
-    rows.applied(6, deletes(1))
-    assert table(rows).find((1,)) is None and rows.dirty_rows == 0
+def test_large_table_is_loaded_on_demand_while_it_changes(tmp_path, monkeypatch):
+    flush_constantly(monkeypatch)
+    monkeypatch.setattr(load_policy, "SMALL_TABLE_ROWS", 10)
+    monkeypatch.setattr(load_policy, "_ROWS_PER_MISS", 1000)
+    monkeypatch.setattr(loader, "_LOAD_BYTES", 1)
+    monkeypatch.setattr(loader, "_FETCH_ROWS", 50)
+
+    async def work(w):
+        rows, rng = items(range(5000)), random.Random(1)
+        await w.put(ITEMS, *rows)
+        await w.rows()
+        stored = await load(w.engine)
+        assert stored.native is None
+        while stored.readable is None:
+            changed = items(rng.sample(range(5000), rng.choice([1, 5])), rng.randrange(100))
+            await update(w, changed)
+            for row in changed:
+                rows[row[0]] = row
+        for index in range(len(stored.layout.indexes)):
+            assert list(stored.scan(index, [((), ())], NEWEST, 9999, sort_by_key=True)) == rows
+
+    with_world(tmp_path, work, apply_interval_s=0.01)
 
 
-def test_eviction_counts_the_bytes_of_each_row() -> None:
-    """The limit is in bytes, so a small first row must not be the estimate for later large ones."""
-    limit = 100_000
-    rows = store(limit)
-    rows.install(1, upserts((1, "x", 1)))
-    rows.applied(1, upserts((1, "x", 1)))
-    for number in range(2, 40):
-        wide = (number, "y" * 10_000, number)
-        rows.install(number, upserts(wide))
-        rows.applied(number, upserts(wide))
-        kept = sum(estimate_row_bytes(v.row or ()) for v in table(rows).clean.values())
-        assert kept <= limit
-    assert cached_row(rows, 39) is not None and cached_row(rows, 2) is None, "the oldest go first"
+def test_unloaded_table_sees_keys_and_unique_values_that_duckdb_lacks(tmp_path):
+    async def work(w):
+        w.engine.row_store.table(ITEMS.id).suspend("test")
+        await w.put(ITEMS, (1, "a", 0), (2, "b", 0))
+        await w.rows()
+        await update(w, [(2, "a", 1), (1, "c", 1)])
+        for _ in ("unapplied", "applied"):
+            tx = w.begin()
+            found = [await tx.find_unique(ITEMS, ITEMS.indexes[1], [code]) for code in "ABC"]
+            assert found == [(2, "a", 1), None, (1, "c", 1)]
+            assert not await tx.put_new(ITEMS, [(3, "C", 0)], ITEMS.indexes)
+            assert await get(w, 2) == (2, "a", 1)
+            await tx.rollback()
+            await w.rows()
+        assert not w.engine.row_store.table(ITEMS.id).unapplied.index_rows()
+
+    with_world(tmp_path, work, apply_interval_s=100.0)
 
 
-def test_eviction_reaches_the_other_table() -> None:
-    rows = store(10_000)
-    for number in range(8):
-        changes = upserts((number, "y" * 1000, 1))
-        rows.install(number + 1, changes)
-        rows.applied(number + 1, changes)
-    wide = upserts((1, "z" * 5_000, 1), table_id=2)
-    rows.install(20, wide)
-    rows.applied(20, wide)
-    assert list(table(rows, 2).clean) == [(1,)]
-    assert 0 < len(table(rows).clean) < 7, "the other table made room, no more than needed"
+def test_old_snapshot_cannot_make_the_memtable_grow(tmp_path):
+    async def work(w):
+        await w.put(ITEMS, *items(range(500)))
+        stored, old = await load(w.engine), w.begin()
+        assert await old.get(ITEMS, (1,)) == (1, "code 1", 0)
+        for v in range(1, 5):
+            await update(w, items(range(500), v))
+        await until(lambda: stored.native.memtable_bytes < 1 << 17, "the flush")
+        assert stored.get((1,), old.snapshot_lsn) is None
+        assert await old.get(ITEMS, (1,)) == (1, "code 1", 0)
+
+    with_world(tmp_path, work, row_store_bytes=1 << 20)
 
 
-def test_memory_accounting_returns_to_zero() -> None:
-    rows = store()
-    for lsn in range(1, 30):
-        changes = upserts((lsn % 5, "v" * lsn, lsn), (100 + lsn, "w" * lsn, lsn))
-        rows.install(lsn, changes)
-        rows.applied(lsn, changes)
-    rows.forget_table(1)
-    assert rows.use.bytes == 0 and rows.dirty_rows == 0
+def test_commits_continue_while_a_flush_is_stuck(tmp_path):
+    async def work(w):
+        stored, file, resume = await load(w.engine), w.engine.row_store.file, threading.Event()
+        file.flush, file.overload_bytes = lambda *_: resume.wait(30), 1 << 19
+        for start in range(0, 2000, 500):
+            await w.put(ITEMS, *items(range(start, start + 500)))
+        del file.flush
+        resume.set()
+        assert stored.native is None
+        assert await get(w, 1999) == (1999, "code 1999", 0)
+
+    with_world(tmp_path, work, row_store_bytes=1 << 20)
 
 
-def test_read_result_is_cached() -> None:
-    rows = store()
-    read = rows.begin_read(table(rows), (1,))
-    rows.end_read(table(rows), (1,), read, 3, (1, "a", 1))
-    assert cached_row(rows, 1) == (1, "a", 1)
-    assert not table(rows).reading
+def test_full_file_leaves_the_table_to_duckdb(tmp_path, caplog):
+    async def work(w):
+        stored = await load(w.engine)
+        await w.put(ITEMS, *[(key, f"{key:01000}", 0) for key in range(1000)])
+        await until(lambda: stored.native is None, "the failed flush")
+        assert (await get(w, 999))[0] == 999
+        assert "size limit" in caplog.text and w.engine.row_store.file.size_bytes == 0
+
+    with_world(tmp_path, work, row_store_bytes=1 << 20, cache_file_bytes=0)
 
 
-def test_commit_invalidates_a_read_in_progress() -> None:
-    rows = store()
-    read = rows.begin_read(table(rows), (1,))
-    rows.install(9, upserts((1, "a", 2)))
-    rows.applied(9, upserts((1, "a", 2)))
-    rows.end_read(table(rows), (1,), read, 3, (1, "a", 1))
-    assert not read.valid and read.latest == (1, "a", 2)
-    assert cached_row(rows, 1) == (1, "a", 2)
+def test_damaged_file_is_rebuilt(tmp_path):
+    class Damaged:
+        def get(self, *_):
+            raise StoreError("page 1 is damaged")
+
+    async def work(w):
+        await w.put(ITEMS, (1, "a", 0))
+        stored = await load(w.engine)
+        damaged_store, stored.readable = w.engine.row_store.file.store, Damaged()
+        assert await get(w, 1) == (1, "a", 0)
+        stored.policy = load_policy.LoadPolicy()
+        assert list((await load(w.engine)).get((1,), NEWEST)) == [(1, "a", 0)]
+        assert w.engine.row_store.file.store is not damaged_store
+
+    with_world(tmp_path, work)
 
 
-def test_delete_invalidates_a_read_in_progress() -> None:
-    rows = store()
-    read = rows.begin_read(table(rows), (1,))
-    rows.install(9, deletes(1))
-    rows.applied(9, deletes(1))
-    rows.end_read(table(rows), (1,), read, 3, (1, "a", 1))
-    assert not read.valid and read.latest is None
-    assert cached_row(rows, 1) is None
+def test_oversized_row_is_read_from_duckdb(tmp_path):
+    async def work(schema):
+        await schema.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, body LONGTEXT, KEY (k))")
+        rows, q = [(1, 1, "x" * (2 << 20)), (2, 2, "small")], QuerySession(schema)
+        await schema.rows("t", rows)
+        queries = [f"SELECT * FROM t WHERE {name} = {value}" for value in (1, 2) for name in ("id", "k")]
+        assert [await q.select(sql) for sql in queries] == [rows[:1], rows[:1], rows[1:], rows[1:]]
+        assert await slow_queries(q, queries) == queries[:2]
+
+    with_session(tmp_path, work)
 
 
-def test_commit_invalidates_two_reads_of_one_key() -> None:
-    """Both reads must be invalidated, or a stale row would stay cached forever."""
-    rows = store()
-    first = rows.begin_read(table(rows), (1,))
-    second = rows.begin_read(table(rows), (1,))
-    rows.install(9, deletes(1))
-    rows.applied(9, deletes(1))
-    for read in (first, second):
-        rows.end_read(table(rows), (1,), read, 3, (1, "a", 1))
-        assert not read.valid
-    assert cached_row(rows, 1) is None and not table(rows).reading
+@pytest.mark.parametrize("condition", ["a = 1", "a + 0 = 1"])
+def test_string_keys_are_sorted_by_their_collation(condition, tmp_path):
+    async def work(schema):
+        await schema.run("CREATE TABLE t (a INT, b VARCHAR(9), PRIMARY KEY (a, b))")
+        await schema.rows("t", [(1, "x1"), (1, "x~"), (1, "x_"), (1, "xa")])
+        q, sql = QuerySession(schema), f"SELECT b FROM t WHERE {condition} ORDER BY b"
+        assert await slow_queries(q, [sql]) == []
+        assert await q.select(sql) == [("x_",), ("x~",), ("x1",), ("xa",)]
 
-
-def test_a_read_of_a_forgotten_table_is_not_kept() -> None:
-    rows = store()
-    before = table(rows)
-    read = rows.begin_read(before, (1,))
-    rows.forget_table(1)
-    rows.end_read(before, (1,), read, 3, (1, "a", 1))
-    assert not table(rows).clean and not before.clean
-
-
-def test_unique_values_of_dirty_rows() -> None:
-    rows = store()
-    rows.install(1, upserts((1, "A", 1)))
-    rows.install(2, upserts((1, "B", 1)))
-    rows.install(3, upserts((2, "A", 1)))
-    unique = table(rows).dirty_unique["code"]
-    assert unique[("a",)] == (2,) and unique[("b",)] == (1,)
-    rows.applied(1, upserts((1, "A", 1)))
-    assert unique[("a",)] == (2,), "row 2 has it now, and is not applied yet"
-    rows.applied(2, upserts((1, "B", 1)))
-    rows.applied(3, upserts((2, "A", 1)))
-    assert unique == {}
-
-
-def test_unique_value_is_released_and_reused() -> None:
-    rows = store()
-    steps = [(1, "A"), (1, "B"), (1, "A")]
-    for lsn, (key, code) in enumerate(steps, 1):
-        rows.install(lsn, upserts((key, code, lsn)))
-    unique = table(rows).dirty_unique["code"]
-    for lsn, (key, code) in enumerate(steps[:2], 1):
-        rows.applied(lsn, upserts((key, code, lsn)))
-        assert unique.get(("a",)) == (1,)
-    rows.applied(3, upserts((1, "A", 3)))
-    assert unique == {}
-
-
-def test_a_dropped_table_is_known_as_long_as_an_older_view_is_open() -> None:
-    rows = store()
-    rows.oldest_view_lsn = lambda: 1
-    rows.install(2, upserts((1, "a", 1)))
-    rows.table_ended(1, 3)
-    rows.table_ended(2, 4)
-    assert rows.changed_since(1) == {1}
-    rows.oldest_view_lsn = lambda: 3
-    rows.table_ended(3, 5)
-    assert rows.changed_since(0) == set()
+    with_session(tmp_path, work)

@@ -12,6 +12,7 @@ import duckdb
 import pytest
 
 from aurora_mysql.catalog.model import Column, ColumnType
+from aurora_mysql.engine.transaction import rows as transaction_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, StalePlanError
 from tests.support.engine_world import ITEMS, World, insert, until, waiting, with_world
@@ -213,7 +214,10 @@ def test_a_stale_unique_value_is_no_duplicate(tmp_path: Path) -> None:
     with_world(tmp_path, work, apply_interval_s=100.0)
 
 
-def test_point_read_discards_a_concurrently_deleted_row(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_loading", [True, False])
+def test_point_read_discards_a_concurrently_deleted_row(
+    is_loading: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The row is deleted, and the delete applied, while DuckDB is reading it."""
 
     async def work(w: World) -> None:
@@ -221,18 +225,21 @@ def test_point_read_discards_a_concurrently_deleted_row(tmp_path: Path) -> None:
         await w.engine.apply_queue.wait(w.engine.visible_lsn)
         rows = w.engine.row_store.table(1)
         assert rows is not None
-        w.engine.row_store.forget_table(1)
+        if not is_loading:
+            rows.suspend("test")
         reader = w.begin(isolation="READ-COMMITTED")
-        plain, overtaken = w.engine.loads._read_stretches, threading.Event()
+        target = (rows.layout, "to_batch") if is_loading else (transaction_rows, "_fetch_key")
+        plain, was_read, overtaken = getattr(*target), threading.Event(), threading.Event()
 
         def slow(*arguments: Any) -> Any:
             found = plain(*arguments)
+            was_read.set()
             assert overtaken.wait(10)
             return found
 
-        w.engine.loads._read_stretches = slow  # type: ignore[method-assign]
+        monkeypatch.setattr(*target, slow)
         reading = asyncio.create_task(reader.get(ITEMS, (1,)))
-        await until(lambda: (found := w.engine.row_store.table(1)) is not None and found.pages.loading, "the load")
+        await until(was_read.is_set, "the read")
         deleter = w.begin()
         await deleter.lock_keys(ITEMS, [(1,)])
         deleter.delete(ITEMS, (1, "a", 1))

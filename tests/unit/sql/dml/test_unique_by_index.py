@@ -8,14 +8,12 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.engine.rowstore.lookup import IndexedValues
-from aurora_mysql.engine.rowstore.row_store import TableRows
-from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.rowstore.load_policy import LoadPolicy
+from aurora_mysql.engine.rowstore.lookup import ValueLookup
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.execution.executor import Executor
 from aurora_mysql.sql.result import Ok, ResultSet
-from tests.support.query_session import wait_for_indexes
 from tests.support.schema_session import SchemaSession, with_session
 
 CREATE = (
@@ -75,12 +73,11 @@ def outcomes(path: Path, seed: int) -> list[Any]:
 
         for sql in CREATE:
             await schema.run(sql)
-        tables = [schema.engine.catalog.tables["d", name] for name in ("t", "s", "k")]
         found = []
         for _ in range(250):
             sql = random_statement(rng)
             found.append((sql, await outcome(sql)))
-            await wait_for_indexes(schema, tables)
+            await schema.engine.row_store.loader.wait_until_idle()
             if rng.random() < 0.1:
                 await schema.engine.apply_queue.wait(schema.engine.visible_lsn)
         await outcome("COMMIT")
@@ -92,39 +89,25 @@ def outcomes(path: Path, seed: int) -> list[Any]:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_index_uniqueness_checks_match_duckdb(seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    answered = absent = 0
-    lacks = TableRows.lacks
+    answered, find = 0, ValueLookup.find
 
-    def counting_absent(self: TableRows, *arguments: Any) -> bool:
-        nonlocal absent
-        found = lacks(self, *arguments)
-        absent += found
-        return found
-
-    monkeypatch.setattr(TableRows, "lacks", counting_absent)
-    by_index = Transaction._find_by_index
-
-    async def counting(self: Transaction, *arguments: Any) -> Any:
+    def counting(self: ValueLookup, *arguments: Any) -> Any:
         nonlocal answered
-        found = await by_index(self, *arguments)
-        answered += found[0]
-        return found
+        rows = find(self, *arguments)
+        answered += rows is not None
+        return rows
 
-    async def never(self: Transaction, *arguments: Any) -> Any:
-        return False, None
-
-    monkeypatch.setattr(Transaction, "_find_by_index", counting)
+    monkeypatch.setattr(ValueLookup, "find", counting)
     found = outcomes(tmp_path / "index", seed)
-    monkeypatch.setattr(Transaction, "_find_by_index", never)
-    monkeypatch.setattr(TableRows, "lacks", lambda self, *arguments: False)
+    assert answered > 30
+    monkeypatch.setattr(LoadPolicy, "should_load", lambda *_: False)
     assert found == outcomes(tmp_path / "duckdb", seed)
-    assert answered > 30 and absent > 5
 
 
 def test_write_set_is_not_scanned(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A scan would make a transaction of many rows take quadratic time."""
 
-    def among(self: IndexedValues, own: Any) -> Any:
+    def among(self: ValueLookup, own: Any) -> Any:
         raise AssertionError(f"{len(own)} own rows were compared")
 
     async def main(schema: SchemaSession) -> None:
@@ -138,8 +121,8 @@ def test_write_set_is_not_scanned(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
         await schema.run(CREATE[0])
         await run("INSERT INTO t (mail) VALUES ('a'), ('b')")
         await run("REPLACE INTO t (mail) VALUES ('x')")  # requests the index
-        await wait_for_indexes(schema, [schema.engine.catalog.tables["d", "t"]])
-        monkeypatch.setattr(IndexedValues, "among", among)
+        await schema.engine.row_store.loader.wait_until_idle()
+        monkeypatch.setattr(ValueLookup, "find_own", among)
         await run("BEGIN")
         for mail in "cde":
             await run(f"REPLACE INTO t (mail) VALUES ('{mail}')")

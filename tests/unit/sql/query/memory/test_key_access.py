@@ -13,11 +13,9 @@ import pytest
 
 from aurora_mysql.catalog.model import Table, User
 from aurora_mysql.engine.rowstore import row_store
-from aurora_mysql.engine.rowstore.private_file import PrivateFile
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.plan import FastRead
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.query.memory import select as memory_select
 from aurora_mysql.sql.query.memory.base import through_duckdb
 from aurora_mysql.sql.query.memory.select import MemorySelect
 from aurora_mysql.sql.query.planner import plan_select
@@ -27,11 +25,10 @@ from tests.support.exhaustive import mark_seeds
 from tests.support.query_session import (
     QuerySession,
     encoder,
-    only_large_indexes,
+    flush_constantly,
     parse,
     rows_of,
     slow_queries,
-    wait_for_indexes,
 )
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -254,10 +251,9 @@ def test_row_store_matches_duckdb_under_random_writes(
 ) -> None:
     rng = random.Random(seed)
     if seed > 7:
-        only_large_indexes(monkeypatch)
+        flush_constantly(monkeypatch)
     if seed in (4, 9):  # part of a multi-table commit then bypasses the row store
         monkeypatch.setattr(row_store, "BULK_ROWS", 3)
-        monkeypatch.setattr(row_store, "_ROWS_OF_LARGE", 2)
 
     async def main(schema: SchemaSession) -> None:
         await fill(schema, rng)
@@ -307,7 +303,7 @@ def test_row_store_matches_duckdb_under_random_writes(
                     assert list(short) == general, sql
                 if ctx.transaction is None:
                     await tx.rollback()
-                await wait_for_indexes(schema, tables.values())
+                await schema.engine.row_store.loader.wait_until_idle()
         for ctx in sessions:
             if ctx.transaction is not None:
                 await ctx.transaction.rollback()
@@ -364,7 +360,7 @@ def test_locking_reads_return_and_lock_expected_rows(text: str, tmp_path: Path) 
                     await write_random_rows(tx, tables, random.Random(seed))
                 for _ in range(4):  # so that an index is built
                     result: Any = await way(ctx, tx, ())
-                    await wait_for_indexes(schema, tables.values())
+                    await schema.engine.row_store.loader.wait_until_idle()
                     if result is not None:
                         break
                 assert plan.locking is not None
@@ -381,38 +377,6 @@ def test_locking_reads_return_and_lock_expected_rows(text: str, tmp_path: Path) 
                 at_once += 1
                 assert shortest == general, sql
         assert from_memory and (at_once or "SHARE" in text or "BETWEEN" in text)
-
-    with_session(tmp_path, main)
-
-
-def test_join_waits_for_index_data_on_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    only_large_indexes(monkeypatch)
-    fetch, warm = PrivateFile.fetch, set[int]()
-
-    def cold_at_first(file: PrivateFile, at: int, size: int, *, wait: bool) -> bytearray | None:
-        if wait:
-            warm.add(at)
-        return fetch(file, at, size, wait=wait) if at in warm else None
-
-    monkeypatch.setattr(PrivateFile, "fetch", cold_at_first)
-    monkeypatch.setattr(memory_select, "MAX_WORK_S", 60.0)  # however slow the machine is
-
-    async def main(schema: SchemaSession) -> None:
-        await schema.run(CREATE[2])
-        await schema.rows("item", [(i, "a", i % 2, None) for i in range(11)])
-        q, tables = QuerySession(schema), [schema.engine.catalog.tables["d", "item"]]
-        plan = plan_of(q, "SELECT b.i FROM item a JOIN item b ON b.grp = a.grp WHERE a.i = 3 ORDER BY b.i")
-        tx = schema.engine.begin(schema.ctx, autocommit=True)
-        general = await rows_of(through_duckdb(plan), schema.ctx, tx)
-        for _ in range(3):
-            assert not warm
-            found = await plan._from_memory(schema.ctx, tx, ())
-            await wait_for_indexes(schema, tables)
-            if found is not None:
-                break
-        await tx.rollback()
-        assert found is not None and [tuple(row) for row in found.rows] == general and general
-        assert warm
 
     with_session(tmp_path, main)
 
@@ -461,14 +425,10 @@ def test_distinct_rows_sorted_by_unselected_column(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "sql",
     [
-        "SELECT * FROM line WHERE w = 1 OR d = 1",
-        "SELECT * FROM line WHERE d = 1 AND o = 2",
         "SELECT * FROM line WHERE w = 1 AND s REGEXP 'a'",
-        "SELECT * FROM line WHERE w = 1.5",
         "SELECT o FROM line WHERE w = 1 AND d = 1 LIMIT 1, 1 FOR UPDATE",
         "SELECT o FROM line WHERE w = 1 AND d = 1 FOR UPDATE SKIP LOCKED",
         "SELECT q FROM stock RIGHT JOIN item ON item.i = stock.i WHERE stock.w = 1 AND stock.i = 3",
-        "SELECT q FROM stock, line WHERE stock.w = 1 AND stock.i = 3 AND line.s > 'a'",
     ],
 )
 def test_unsupported_queries_fall_back_to_duckdb(sql: str, tmp_path: Path) -> None:

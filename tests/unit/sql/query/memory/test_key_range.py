@@ -14,7 +14,7 @@ from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.query.memory.base import through_duckdb
 from aurora_mysql.sql.query.memory.select import MemorySelect
 from aurora_mysql.sql.query.planner import plan_select
-from tests.support.query_session import QuerySession, only_large_indexes, parse, wait_for_indexes
+from tests.support.query_session import QuerySession, flush_constantly, parse
 from tests.support.schema_session import SchemaSession, with_session
 
 CREATE = """CREATE TABLE r (id INT PRIMARY KEY, k INT, s VARCHAR(20), t CHAR(9) COLLATE utf8mb4_bin NOT NULL,
@@ -82,7 +82,7 @@ async def answer(q: QuerySession, plan: Plan) -> list[tuple[Any, ...]]:
 def test_row_store_matches_duckdb(query: str, large: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     rng = random.Random(query)
     if large:
-        only_large_indexes(monkeypatch)
+        flush_constantly(monkeypatch)
 
     async def main(schema: SchemaSession) -> None:
         await schema.run(CREATE)
@@ -98,7 +98,7 @@ def test_row_store_matches_duckdb(query: str, large: bool, tmp_path: Path, monke
             for _ in range(4):  # the row store is cold, then warm
                 found = await answer(q, plan)
                 assert are_rows_equal(found, general, sql)
-                await wait_for_indexes(schema, [table])
+                await schema.engine.row_store.loader.wait_until_idle()
             short = try_fast_path(q, plan)
             assert short is not None and are_rows_equal(short, general, sql), sql
             tx = schema.engine.begin(schema.ctx)

@@ -1,9 +1,7 @@
-"""Test that very long key lists are sorted off the event loop and find the same rows as short lists."""
+"""Test that very long key lists are left to DuckDB, and find the same rows as short lists."""
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -17,15 +15,7 @@ from tests.support.query_session import rows_in
 from tests.support.schema_session import SchemaSession, with_session
 
 
-def test_many_keys_are_sorted_off_the_event_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    ordered_on: list[int] = []
-    ranges_of = key_sets.ranges_of
-
-    def noted(values: Sequence[int]) -> Any:
-        ordered_on.append(threading.get_ident())
-        return ranges_of(values)
-
-    monkeypatch.setattr(key_sets, "ranges_of", noted)
+def test_many_keys_are_left_to_duckdb(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(list_rewrite, "LIST_THRESHOLD", 3)
 
     async def work(schema: SchemaSession) -> None:
@@ -46,10 +36,10 @@ def test_many_keys_are_sorted_off_the_event_loop(tmp_path: Path, monkeypatch: py
         await schema.run("CREATE TABLE t (id INT PRIMARY KEY, v INT)")
         few = await found()
         assert few == [[(1, 1), (2, 2), (9, 9)], [(1, 0), (7, 7), (9, 0)]]
-        assert set(ordered_on) == {threading.get_ident()}
-        ordered_on.clear()
-        monkeypatch.setattr(key_sets, "MANY_LISTED", 3)
+        monkeypatch.setattr(key_sets, "MAX_ROWS", 1)
         assert await found() == few
-        assert ordered_on and threading.get_ident() not in ordered_on
+        ctx.used_duckdb = False
+        await run("SELECT * FROM t WHERE id IN (9, 2, 1, 5) FOR UPDATE")
+        assert ctx.used_duckdb
 
     with_session(tmp_path, work)

@@ -25,11 +25,10 @@ from tests.support.exhaustive import mark_seeds
 from tests.support.query_session import (
     QuerySession,
     encoder,
-    only_large_indexes,
+    flush_constantly,
     parse,
     rows_of,
     slow_queries,
-    wait_for_indexes,
 )
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -157,7 +156,7 @@ def test_ordered_scans_match_duckdb_under_random_writes(
 ) -> None:
     rng = random.Random(seed)
     if seed > 7:
-        only_large_indexes(monkeypatch)
+        flush_constantly(monkeypatch)
         if seed > 11:  # many commits then bypass the row store
             monkeypatch.setattr(row_store, "BULK_ROWS", 8)
 
@@ -189,7 +188,7 @@ def test_ordered_scans_match_duckdb_under_random_writes(
                 plan, expected = await plan_and_run(q, sql, ctx, tx)
                 assert await rows_of(plan, ctx, tx) == expected, sql
                 if rng.random() < 0.7:  # else rows change while an index is built
-                    await wait_for_indexes(schema, [table])
+                    await schema.engine.row_store.loader.wait_until_idle()
                 read = plan.reader(schema.engine, encoder)
                 short = None if read is None else read(ctx, ())
                 if short is not None:
@@ -228,29 +227,27 @@ def test_irregular_dates_fall_back_to_duckdb(tmp_path: Path) -> None:
                 assert await q.select("SELECT id FROM z ORDER BY d LIMIT 9") == [(4,), (0,), (3,), (1,), (2,)]
             except StalePlanError:  # the table's irregular dates were not known yet
                 assert round_ == 0
-            table = schema.engine.catalog.tables["d", "z"]
-            await wait_for_indexes(schema, [table])
+            await schema.engine.row_store.loader.wait_until_idle()
 
     with_session(tmp_path, main)
 
 
-def test_large_table_sorts_rows_found_by_index(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A large table has no index in the order of the other column."""
-    only_large_indexes(monkeypatch)
+def test_second_index_column_is_scanned_backwards(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    flush_constantly(monkeypatch)
     rng = random.Random(1)
 
     async def main(schema: SchemaSession) -> None:
         await schema.run(CREATE.format(key="INT", kind="VARCHAR"))
         event = schema.engine.catalog.tables["d", "event"]
         await schema.rows("event", [random_event(rng, key, event) for key in range(KEYS)])
-        q, table = QuerySession(schema), schema.engine.catalog.tables["d", "event"]
+        q = QuerySession(schema)
         sql = "SELECT id FROM event WHERE kind = 'New' AND at > '2024-01-01 01:00' ORDER BY at DESC, id DESC LIMIT 5"
         tx = schema.engine.begin(schema.ctx, autocommit=True)
         plan, expected = await plan_and_run(q, sql, schema.ctx, tx)
         read = plan.reader(schema.engine, encoder)
         for _ in range(3):
             assert await rows_of(plan, schema.ctx, tx) == expected
-            await wait_for_indexes(schema, [table])
+            await schema.engine.row_store.loader.wait_until_idle()
         await tx.rollback()
         found = None if read is None else read(schema.ctx, ())
         assert found is not None and list(found) == expected and len(expected) == 5
@@ -279,7 +276,7 @@ def test_full_64_bit_keys_fall_back_to_duckdb(tmp_path: Path) -> None:
                 short = None if read is None else read(schema.ctx, ())
                 assert short is None or list(short) == expected, sql
                 await tx.rollback()
-            await wait_for_indexes(schema, [table])
+            await schema.engine.row_store.loader.wait_until_idle()
 
     async def main(schema: SchemaSession) -> None:
         great = 2**64 - 1

@@ -1,0 +1,82 @@
+from collections.abc import Callable, Iterable, Sequence
+from typing import IO, Any, TypeAlias, final, overload
+
+_Row: TypeAlias = tuple[Any, ...]
+#: A row count, and each column's Arrow buffers: validity, fixed-width values or offsets, and string data.
+_Batch: TypeAlias = tuple[int, list[tuple[bytes, bytes, bytes]]]
+
+class StoreError(Exception):
+    """The store's file is full, damaged or unreadable. The whole store must be replaced."""
+
+class UnstorableError(Exception):
+    """The store can't hold one table's rows."""
+
+def register_zero_dates(zero_date: type[Any], decode: Callable[[int, int | None], Any]) -> None:
+    """Set the class of zero dates, and the function that builds one from a day number and a time of day."""
+
+@final
+class Rows(Sequence[_Row]):
+    """Holds the encoded rows that a scan found. Each access creates new tuples."""
+
+    def __len__(self) -> int: ...
+    @overload
+    def __getitem__(self, index: int) -> _Row: ...
+    @overload
+    def __getitem__(self, index: slice) -> Rows: ...
+    def column(self, position: int) -> list[Any]: ...
+    def take(self, numbers: Sequence[int]) -> Rows: ...
+
+@final
+class Store:
+    """Keeps tables in an empty temporary `file`. Any thread may call the methods of a store and of its tables."""
+
+    memtable_bytes: int
+    cache_bytes: int
+    file_bytes: int
+    pages_read: int
+
+    def __init__(self, file: IO[bytes], cache_bytes: int, limit_bytes: int) -> None: ...
+    def create_table(self, kinds: Sequence[str], width: int, indexes: Sequence[Sequence[int]]) -> Table:
+        """Add a table. Values after the first `width` occur only in `indexes`, of which the first is the key."""
+    def flush(self, horizon_lsn: int) -> int:
+        """Move the row versions up to `horizon_lsn` to the file, and return the number of bytes freed."""
+    def set_file_limit(self, limit_bytes: int) -> None: ...
+
+@final
+class Table:
+    """Reads return None if `lsn` is too old, a key has the wrong type, or they would take too long."""
+
+    memtable_bytes: int
+
+    def get(self, key: _Row, lsn: int) -> Rows | None: ...
+    def scan(
+        self,
+        index: int,
+        ranges: Sequence[tuple[_Row, _Row]],
+        lsn: int,
+        limit: int,
+        offset: int,
+        backwards: bool,
+        sort_by_key: bool,
+    ) -> Rows | None:
+        """Read `ranges` of an index. Both bounds are inclusive, and may be prefixes of a key."""
+    def apply(self, deleted: Iterable[_Row], rows: Iterable[_Row], lsn: int, horizon_lsn: int) -> None:
+        """Add the commit `lsn` without I/O. No open snapshot is older than `horizon_lsn`."""
+    def apply_batch(self, batch: _Batch, lsn: int, horizon_lsn: int) -> None: ...
+    def load(self, batches: Sequence[_Batch]) -> None:
+        """Write initial rows to the file. They never replace rows of commits."""
+    def finish_load(self, min_lsn: int) -> None: ...
+    def drop(self) -> None: ...
+
+@final
+class RowEncoder:
+    """Encodes rows as packets. A column is its position, its format, and an encoder for values of other types."""
+
+    def __init__(
+        self, columns: Sequence[tuple[int, str, Callable[[Any], bytes]]], is_binary: bool, sequence: int
+    ) -> None: ...
+    def __call__(self, row: Sequence[Any]) -> bytes: ...
+    def encode_all(self, rows: Sequence[_Row]) -> list[bytes]: ...
+
+def join_packets(packets: Sequence[bytes], sequence: int, max_bytes: int) -> bytes | None:
+    """Concatenate packets and number them from `sequence`. Return None if they exceed `max_bytes`."""

@@ -1,0 +1,36 @@
+//! The Python interface. `_native.pyi` has its types and documentation.
+
+mod convert;
+mod encoder;
+mod rows;
+mod store;
+
+use pyo3::create_exception;
+use pyo3::exceptions::PyException;
+use pyo3::prelude::*;
+
+use crate::error::Error;
+
+create_exception!(_native, StoreError, PyException);
+create_exception!(_native, UnstorableError, PyException);
+
+impl From<Error> for PyErr {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Storage(message) => StoreError::new_err(message),
+            Error::Unstorable(message) => UnstorableError::new_err(message),
+        }
+    }
+}
+
+#[pymodule]
+mod _native {
+    #[pymodule_export]
+    use super::{
+        StoreError, UnstorableError,
+        convert::register_zero_dates,
+        encoder::{RowEncoder, join_packets},
+        rows::Rows,
+        store::{Store, Table},
+    };
+}

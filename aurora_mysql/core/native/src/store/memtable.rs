@@ -1,0 +1,88 @@
+//! The recent row versions of one table, which readers consult before the file.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use super::record::{Bytes, Record, join_entry};
+
+/// The approximate cost of a map entry and its allocations.
+const ENTRY_BYTES: usize = 96;
+
+#[derive(Clone)]
+pub struct Version {
+    pub lsn: u64,
+    pub record: Bytes,
+}
+
+/// Returns the newest of the ascending `versions` that a snapshot at `lsn` sees.
+pub fn find_visible(versions: &[Version], lsn: u64) -> Option<&Version> {
+    versions[..versions.partition_point(|version| version.lsn <= lsn)].last()
+}
+
+/// The entries of a secondary index, each with the number of versions that have it.
+type Index = BTreeMap<Box<[u8]>, usize>;
+
+pub struct Memtable {
+    pub rows: BTreeMap<Bytes, Vec<Version>>,
+    pub indexes: Vec<Index>,
+    pub size_bytes: usize,
+    /// An older snapshot can't be served, because a version that it needs may be gone.
+    pub min_lsn: u64,
+}
+
+impl Memtable {
+    pub fn new(secondary_indexes: usize) -> Self {
+        Self { rows: BTreeMap::new(), indexes: vec![Index::new(); secondary_indexes], size_bytes: 0, min_lsn: 0 }
+    }
+
+    /// Adds the newest version of a row, and drops those that no snapshot at or after `horizon_lsn` sees.
+    pub fn insert(&mut self, key: Bytes, version: Version, horizon_lsn: u64) {
+        self.size_bytes += estimate_bytes(&key, &version);
+        for (index, index_key) in self.indexes.iter_mut().zip(Record(&version.record).index_keys()) {
+            *index.entry(join_entry(index_key, &key)).or_default() += 1;
+        }
+        let versions = self.rows.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
+        versions.push(version);
+        let obsolete = versions.partition_point(|version| version.lsn <= horizon_lsn).saturating_sub(1);
+        if obsolete > 0 {
+            self.min_lsn = self.min_lsn.max(versions[obsolete].lsn);
+            self.size_bytes -= release(&mut self.indexes, &key, versions.drain(..obsolete));
+        }
+    }
+
+    /// Drops a version that the file now has, and all older ones.
+    pub fn remove_flushed(&mut self, key: &Bytes, record: &Bytes) {
+        let Entry::Occupied(mut entry) = self.rows.entry(key.clone()) else { return };
+        let versions = entry.get_mut();
+        if let Some(last) = versions.iter().position(|version| Arc::ptr_eq(&version.record, record)) {
+            self.size_bytes -= release(&mut self.indexes, key, versions.drain(..=last));
+        }
+        if versions.is_empty() {
+            entry.remove();
+        }
+    }
+}
+
+/// Removes the index entries of dropped versions, and returns the memory that the versions used.
+fn release(indexes: &mut [Index], key: &[u8], versions: impl Iterator<Item = Version>) -> usize {
+    let mut size_bytes = 0;
+    for version in versions {
+        size_bytes += estimate_bytes(key, &version);
+        for (index, index_key) in indexes.iter_mut().zip(Record(&version.record).index_keys()) {
+            let Entry::Occupied(mut count) = index.entry(join_entry(index_key, key)) else {
+                unreachable!("every version has its index entries")
+            };
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+    }
+    size_bytes
+}
+
+fn estimate_bytes(key: &[u8], version: &Version) -> usize {
+    let entries = Record(&version.record).index_keys().map(|index_key| ENTRY_BYTES + index_key.len() + key.len());
+    2 * ENTRY_BYTES + key.len() + version.record.len() + entries.sum::<usize>()
+}

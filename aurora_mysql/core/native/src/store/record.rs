@@ -1,0 +1,112 @@
+//! A record is a row together with its keys in the secondary indexes.
+//!
+//! Keeping those keys with the row has two uses. A commit need not read the old row, because the flush finds the
+//! outdated index entries in the record that it replaces. Until then, a scan recognizes them by comparing bytes.
+//!
+//! Layout: flags, the number of index keys, each key after its 16-bit length, and the encoded row.
+
+use std::sync::Arc;
+
+use crate::error::{Error, Result};
+use crate::key;
+use crate::value::{Kind, Value};
+
+/// The record of a larger row has only the keys, and DuckDB serves the row.
+const MAX_ROW_BYTES: usize = 1 << 20;
+const DELETED: u8 = 1;
+const OVERSIZED: u8 = 2;
+/// The record comes from the table's initial load, not from a commit.
+const LOADED: u8 = 4;
+
+pub type Bytes = Arc<[u8]>;
+
+/// A primary key and its new record.
+pub type Write = (Bytes, Bytes);
+
+#[derive(Clone, Copy)]
+pub struct Record<'a>(pub &'a [u8]);
+
+impl<'a> Record<'a> {
+    pub const TOMBSTONE: Record<'static> = Record(&[DELETED, 0]);
+
+    pub fn is_deleted(self) -> bool {
+        self.0[0] & DELETED != 0
+    }
+
+    pub fn is_loaded(self) -> bool {
+        self.0[0] & LOADED != 0
+    }
+
+    pub fn index_keys(self) -> impl Iterator<Item = &'a [u8]> {
+        let mut rest = &self.0[2..];
+        (0..self.0[1]).map(move |_| {
+            let key;
+            (key, rest) = rest[2..].split_at(u16::from_le_bytes([rest[0], rest[1]]).into());
+            key
+        })
+    }
+
+    /// Returns the encoded row, or `None` if it was too large to store.
+    pub fn row(self) -> Option<&'a [u8]> {
+        let start = 2 + self.index_keys().map(|key| 2 + key.len()).sum::<usize>();
+        (self.0[0] & OVERSIZED == 0).then(|| &self.0[start..])
+    }
+}
+
+/// Returns an entry of a secondary index: the index key, the primary key, and the length of the former.
+pub fn join_entry(index_key: &[u8], primary_key: &[u8]) -> Box<[u8]> {
+    [index_key, primary_key, &(index_key.len() as u16).to_le_bytes()].concat().into()
+}
+
+/// Returns the index key and the primary key of an entry.
+pub fn split_entry(entry: &[u8]) -> (&[u8], &[u8]) {
+    let (keys, length) = entry.split_last_chunk().expect("an index entry ends with a length");
+    keys.split_at(u16::from_le_bytes(*length).into())
+}
+
+/// Describes the input rows of a table. Values after the first `width` occur only in keys, such as collation keys.
+pub struct Schema {
+    pub kinds: Vec<Kind>,
+    pub width: usize,
+    /// The positions of each index's values. Index 0 is the primary key.
+    pub indexes: Vec<Vec<usize>>,
+}
+
+impl Schema {
+    /// Appends a key of an index, or a prefix of one.
+    pub fn append_key<'a>(
+        &self,
+        out: &mut Vec<u8>,
+        index: usize,
+        values: impl Iterator<Item = Value<'a>>,
+    ) -> Result<()> {
+        self.indexes[index].iter().zip(values).try_for_each(|(&at, value)| key::append(out, self.kinds[at], value))
+    }
+
+    pub fn encode(&self, values: &[Value], is_loaded: bool, scratch: &mut Vec<u8>) -> Result<Write> {
+        if values.len() != self.kinds.len() {
+            return Err(Error::Unstorable("a row has the wrong number of columns"));
+        }
+        let pick = |index: usize| self.indexes[index].iter().map(|&at| values[at]);
+        scratch.clear();
+        self.append_key(scratch, 0, pick(0))?;
+        let primary_key = Bytes::from(&scratch[..]);
+        let count = u8::try_from(self.indexes.len() - 1).map_err(|_| Error::Unstorable("it has too many indexes"))?;
+        scratch.clear();
+        scratch.extend([if is_loaded { LOADED } else { 0 }, count]);
+        for index in 1..self.indexes.len() {
+            scratch.extend([0, 0]);
+            let start = scratch.len();
+            self.append_key(scratch, index, pick(index))?;
+            let length = u16::try_from(scratch.len() - start).map_err(|_| Error::Unstorable("a key is too long"))?;
+            scratch[start - 2..start].copy_from_slice(&length.to_le_bytes());
+        }
+        let start = scratch.len();
+        values[..self.width].iter().for_each(|value| value.write(scratch));
+        if scratch.len() - start > MAX_ROW_BYTES {
+            scratch.truncate(start);
+            scratch[0] |= OVERSIZED;
+        }
+        Ok((primary_key, Bytes::from(&scratch[..])))
+    }
+}

@@ -1,0 +1,185 @@
+//! Reads ranges of an index as of an LSN, by merging the memtable with the file.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::ops::{Bound, Range};
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use redb::ReadableTable;
+
+use super::file::READ_TIME;
+use super::memtable::{Memtable, find_visible};
+use super::record::{Record, split_entry};
+use super::trees::{Tree, TreeId};
+use super::{Store, Table};
+use crate::error::{Error, Result};
+use crate::rows::RowSet;
+
+// A scan declines beyond these limits, because other sessions wait while it runs.
+const MAX_ENTRIES: usize = 200_000;
+const MAX_RESULT_BYTES: usize = 8 << 20;
+const MAX_READ_TIME: Duration = Duration::from_millis(50);
+
+pub enum KeyRange {
+    /// One whole primary key.
+    Point(Vec<u8>),
+    /// The entries from the first key up to, but excluding, the second.
+    Between(Vec<u8>, Vec<u8>),
+}
+
+#[derive(Default)]
+pub struct Scan<'a> {
+    pub index: usize,
+    pub ranges: &'a [KeyRange],
+    pub lsn: u64,
+    pub offset: usize,
+    pub limit: usize,
+    pub backwards: bool,
+    /// Sort the result by primary key, after `limit` was applied in the order of the index.
+    pub sort_by_key: bool,
+}
+
+/// Why a scan ends before the end of its ranges.
+enum Stop {
+    LimitReached,
+    Declined,
+    Failed(Error),
+}
+
+impl From<redb::StorageError> for Stop {
+    fn from(error: redb::StorageError) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+type Step = std::result::Result<(), Stop>;
+
+impl Store {
+    /// Returns the rows in the scan's ranges, or `None` if the snapshot is too old or the scan too expensive.
+    pub fn scan(&self, table: &Table, scan: &Scan) -> Result<Option<RowSet>> {
+        let memtable = table.memtable.read().unwrap();
+        if scan.lsn < memtable.min_lsn || table.is_loading.load(SeqCst) || table.is_dropped.load(SeqCst) {
+            return Ok(None);
+        }
+        let snapshot = self.snapshot.read().unwrap().clone();
+        let rows = snapshot.tree(TreeId(table.id, 0))?;
+        let index = if scan.index == 0 { None } else { snapshot.tree(TreeId(table.id, scan.index))? };
+        let mut reader = Reader {
+            scan,
+            memtable: &memtable,
+            rows: rows.as_deref(),
+            index: index.as_deref(),
+            data: Vec::new(),
+            found: Vec::new(),
+            examined: 0,
+            skipped: 0,
+            max_read_time: READ_TIME.get() + MAX_READ_TIME,
+        };
+        let ranges = if scan.limit == 0 { &[] } else { scan.ranges };
+        match ranges.iter().try_for_each(|range| reader.read(range)) {
+            Ok(()) | Err(Stop::LimitReached) => Ok(Some(reader.finish())),
+            Err(Stop::Declined) => Ok(None),
+            Err(Stop::Failed(error)) => Err(error),
+        }
+    }
+}
+
+struct Reader<'a> {
+    scan: &'a Scan<'a>,
+    memtable: &'a Memtable,
+    rows: Option<&'a Tree>,
+    index: Option<&'a Tree>,
+    data: Vec<u8>,
+    /// For each result row, where its primary key starts in `data`, and the row that follows the key.
+    found: Vec<(usize, Range<usize>)>,
+    examined: usize,
+    skipped: usize,
+    max_read_time: Duration,
+}
+
+impl Reader<'_> {
+    fn read(&mut self, range: &KeyRange) -> Step {
+        let (scan, memtable) = (self.scan, self.memtable);
+        match range {
+            KeyRange::Point(key) => self.look_up(key, None),
+            KeyRange::Between(low, high) if low >= high => Ok(()),
+            KeyRange::Between(low, high) if scan.index == 0 => {
+                merge(&memtable.rows, self.rows, low..high, scan.backwards, |key, versions, stored| {
+                    let recent = versions.and_then(|versions| find_visible(versions, scan.lsn));
+                    self.examine(key, recent.map(|version| &*version.record).or(stored), None)
+                })
+            }
+            KeyRange::Between(low, high) => {
+                merge(&memtable.indexes[scan.index - 1], self.index, low..high, scan.backwards, |entry, _, _| {
+                    let (index_key, key) = split_entry(entry);
+                    self.look_up(key, Some(index_key))
+                })
+            }
+        }
+    }
+
+    fn look_up(&mut self, key: &[u8], index_key: Option<&[u8]>) -> Step {
+        if let Some(version) = self.memtable.rows.get(key).and_then(|versions| find_visible(versions, self.scan.lsn)) {
+            return self.examine(key, Some(&version.record), index_key);
+        }
+        let stored = self.rows.map(|rows| rows.get(key)).transpose()?.flatten();
+        self.examine(key, stored.as_ref().map(|record| record.value()), index_key)
+    }
+
+    /// Adds a record to the result, unless it is deleted or was reached through the entry of another version.
+    fn examine(&mut self, key: &[u8], record: Option<&[u8]>, index_key: Option<&[u8]>) -> Step {
+        self.examined += 1;
+        if self.examined > MAX_ENTRIES || self.data.len() > MAX_RESULT_BYTES || READ_TIME.get() > self.max_read_time {
+            return Err(Stop::Declined);
+        }
+        let record = record.map_or(Record::TOMBSTONE, Record);
+        if record.is_deleted() || (index_key.is_some() && record.index_keys().nth(self.scan.index - 1) != index_key) {
+            return Ok(());
+        }
+        if self.skipped < self.scan.offset {
+            self.skipped += 1;
+            return Ok(());
+        }
+        let (row, start) = (record.row().ok_or(Stop::Declined)?, self.data.len());
+        if self.scan.sort_by_key {
+            self.data.extend_from_slice(key);
+        }
+        self.found.push((start, self.data.len()..self.data.len() + row.len()));
+        self.data.extend_from_slice(row);
+        if self.found.len() < self.scan.limit { Ok(()) } else { Err(Stop::LimitReached) }
+    }
+
+    fn finish(mut self) -> RowSet {
+        if self.scan.sort_by_key {
+            self.found.sort_by_key(|(start, row)| &self.data[*start..row.start]);
+        }
+        RowSet::new(self.data, self.found.into_iter().map(|(_, row)| row).collect())
+    }
+}
+
+/// Visits each key in `range` once, with its values in `recent` and in `tree`.
+fn merge<K: Ord + std::borrow::Borrow<[u8]>, V>(
+    recent: &BTreeMap<K, V>,
+    tree: Option<&Tree>,
+    range: Range<&[u8]>,
+    backwards: bool,
+    mut visit: impl FnMut(&[u8], Option<&V>, Option<&[u8]>) -> Step,
+) -> Step {
+    let mut recent = recent.range::<[u8], _>((Bound::Included(range.start), Bound::Excluded(range.end)));
+    let mut recent = std::iter::from_fn(|| if backwards { recent.next_back() } else { recent.next() }).peekable();
+    let earlier = if backwards { Ordering::Greater } else { Ordering::Less };
+    if let Some(tree) = tree {
+        let mut stored = tree.range(range)?;
+        while let Some(entry) = if backwards { stored.next_back() } else { stored.next() } {
+            let (key, value) = entry?;
+            let key = key.value();
+            while let Some((other, value)) = recent.next_if(|&(other, _)| K::borrow(other).cmp(key) == earlier) {
+                visit(other.borrow(), Some(value), None)?;
+            }
+            let same = recent.next_if(|&(other, _)| K::borrow(other) == key);
+            visit(key, same.map(|(_, value)| value), Some(value.value()))?;
+        }
+    }
+    recent.try_for_each(|(key, value)| visit(key.borrow(), Some(value), None))
+}

@@ -1,0 +1,144 @@
+//! The B-trees in the store's file: one for each index of each table.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::{Arc, Mutex};
+
+use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, TableDefinition, TableError, WriteTransaction};
+
+use super::record::{Record, Write, join_entry};
+use crate::error::{Error, Result};
+
+type Slice = &'static [u8];
+pub type Tree = ReadOnlyTable<Slice, Slice>;
+type TreeMut<'a> = redb::Table<'a, Slice, Slice>;
+
+/// A table's number in the store, and the number of one of its indexes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TreeId(pub u64, pub usize);
+
+impl TreeId {
+    fn with_definition<T>(self, action: impl FnOnce(TableDefinition<Slice, Slice>) -> T) -> T {
+        action(TableDefinition::new(&format!("{}.{}", self.0, self.1)))
+    }
+
+    fn open(self, transaction: &WriteTransaction) -> Result<TreeMut<'_>> {
+        Ok(self.with_definition(|definition| transaction.open_table(definition))?)
+    }
+
+    pub fn delete(self, transaction: &WriteTransaction) -> Result<()> {
+        self.with_definition(|definition| transaction.delete_table(definition))?;
+        Ok(())
+    }
+}
+
+/// The file as of one write. All readers share it, so that a statement opens no redb transaction.
+pub struct Snapshot {
+    transaction: ReadTransaction,
+    trees: Mutex<BTreeMap<TreeId, Option<Arc<Tree>>>>,
+}
+
+impl Snapshot {
+    pub fn new(transaction: ReadTransaction) -> Arc<Self> {
+        Arc::new(Self { transaction, trees: Mutex::default() })
+    }
+
+    /// Returns a tree, or `None` if nothing was ever written to it.
+    pub fn tree(&self, id: TreeId) -> Result<Option<Arc<Tree>>> {
+        let mut trees = self.trees.lock().unwrap();
+        if let Some(tree) = trees.get(&id) {
+            return Ok(tree.clone());
+        }
+        let tree = match id.with_definition(|definition| self.transaction.open_table(definition)) {
+            Err(TableError::TableDoesNotExist(_)) => None,
+            opened => Some(Arc::new(opened?)),
+        };
+        trees.insert(id, tree.clone());
+        Ok(tree)
+    }
+}
+
+/// An index entry, and whether it is inserted rather than removed.
+type EntryChange = (Box<[u8]>, bool);
+
+/// Collects the changes to a table's secondary indexes, to write them in key order.
+struct IndexChanges(Vec<Vec<EntryChange>>);
+
+impl IndexChanges {
+    fn replace(&mut self, key: &[u8], old: Record, new: Record) {
+        let (mut old_keys, mut new_keys) = (old.index_keys(), new.index_keys());
+        for changes in &mut self.0 {
+            let (old_key, new_key) = (old_keys.next(), new_keys.next());
+            if old_key != new_key {
+                changes.extend(old_key.map(|index_key| (join_entry(index_key, key), false)));
+                changes.extend(new_key.map(|index_key| (join_entry(index_key, key), true)));
+            }
+        }
+    }
+
+    fn write(self, transaction: &WriteTransaction, table: u64) -> Result<()> {
+        for (mut changes, index) in self.0.into_iter().zip(1..).filter(|(changes, _)| !changes.is_empty()) {
+            changes.sort_unstable();
+            let mut tree = TreeId(table, index).open(transaction)?;
+            let (inside, after) = split_at_end(&tree, &changes, |change| &change.0)?;
+            for (entry, is_inserted) in inside {
+                if *is_inserted {
+                    tree.insert(&**entry, &[][..])?;
+                } else {
+                    tree.remove(&**entry)?;
+                }
+            }
+            append(&mut tree, after.iter().map(|(entry, _)| (&**entry, &[][..])))?;
+        }
+        Ok(())
+    }
+}
+
+/// Splits sorted items into those up to the tree's last key and those after it, which are cheaper to append.
+fn split_at_end<'a, T>(tree: &TreeMut, items: &'a [T], key: impl Fn(&T) -> &[u8]) -> Result<(&'a [T], &'a [T])> {
+    let count = tree.last()?.map_or(0, |(last, _)| items.partition_point(|item| key(item) <= last.value()));
+    Ok(items.split_at(count))
+}
+
+fn append<'a>(tree: &mut TreeMut, entries: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Result<()> {
+    let mut cursor = tree.upper_bound_mut(Bound::<&[u8]>::Unbounded)?;
+    for (key, value) in entries {
+        cursor.insert_before(key, value)?;
+    }
+    Ok(cursor.close()?)
+}
+
+pub const DUPLICATE_KEY: Error = Error::Unstorable("several rows have the same primary key");
+
+/// Writes records with distinct, ascending keys, and updates the secondary indexes.
+///
+/// A loaded record never replaces a committed one. While `is_loading`, deleted rows leave tombstones for that purpose.
+pub fn write_records(
+    transaction: &WriteTransaction,
+    table: u64,
+    secondary_indexes: usize,
+    writes: &[Write],
+    is_loading: bool,
+) -> Result<()> {
+    let mut rows = TreeId(table, 0).open(transaction)?;
+    let mut changes = IndexChanges(vec![Vec::new(); secondary_indexes]);
+    let is_stored = |record: &[u8]| is_loading || !Record(record).is_deleted();
+    let (inside, after) = split_at_end(&rows, writes, |write| &write.0)?;
+    for (key, record) in inside {
+        if Record(record).is_loaded()
+            && let Some(existing) = rows.get(&**key)?
+        {
+            if Record(existing.value()).is_loaded() {
+                return Err(DUPLICATE_KEY);
+            }
+            continue;
+        }
+        let old = if is_stored(record) { rows.insert(&**key, &**record)? } else { rows.remove(&**key)? };
+        changes.replace(key, old.as_ref().map_or(Record::TOMBSTONE, |old| Record(old.value())), Record(record));
+    }
+    for (key, record) in after {
+        changes.replace(key, Record::TOMBSTONE, Record(record));
+    }
+    append(&mut rows, after.iter().map(|(key, record)| (&**key, &**record)).filter(|(_, record)| is_stored(record)))?;
+    changes.write(transaction, table)
+}

@@ -1,0 +1,144 @@
+//! Column values, and the encoding of a row as a sequence of tagged values.
+//!
+//! Encoded rows never outlive the process, so the encoding may change between releases.
+
+pub const DAY_US: i64 = 86_400_000_000;
+/// The days from 0001-01-01 to 9999-12-31, counted from 1970-01-01. Other days stand for MySQL's zero dates.
+const CALENDAR_DAYS: std::ops::RangeInclusive<i64> = -719_162..=2_932_896;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Value<'a> {
+    Null,
+    Int(i128),
+    Float(f64),
+    /// UTF-8 text.
+    Text(&'a [u8]),
+    Bytes(&'a [u8]),
+    /// The digits of a decimal, without an exponent.
+    Decimal(&'a [u8]),
+    /// Days since 1970-01-01.
+    Date(i64),
+    /// Microseconds since 1970-01-01.
+    DateTime(i64),
+    /// A duration in microseconds.
+    Time(i64),
+}
+
+/// The storage type of a column.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Kind {
+    Int,
+    Unsigned,
+    Float,
+    Text,
+    Bytes,
+    Decimal,
+    Date,
+    DateTime,
+    Time,
+}
+
+impl Kind {
+    pub fn parse(name: &str) -> Option<Self> {
+        Some(match name {
+            "int" => Self::Int,
+            "unsigned" => Self::Unsigned,
+            "float" => Self::Float,
+            "text" => Self::Text,
+            "bytes" => Self::Bytes,
+            "decimal" => Self::Decimal,
+            "date" => Self::Date,
+            "datetime" => Self::DateTime,
+            "time" => Self::Time,
+            _ => return None,
+        })
+    }
+}
+
+impl Value<'_> {
+    /// Appends the value to an encoded row.
+    pub fn write(self, row: &mut Vec<u8>) {
+        let (tag, number, data): (u8, i128, &[u8]) = match self {
+            Self::Null => (0, 0, &[]),
+            Self::Int(number) => (1, number, &[]),
+            Self::Float(number) => (2, number.to_bits().into(), &[]),
+            Self::Date(days) => (3, days.into(), &[]),
+            Self::DateTime(time_us) => (4, time_us.into(), &[]),
+            Self::Time(time_us) => (5, time_us.into(), &[]),
+            Self::Text(data) => (6, data.len() as i128, data),
+            Self::Bytes(data) => (7, data.len() as i128, data),
+            Self::Decimal(data) => (8, data.len() as i128, data),
+        };
+        row.push(tag);
+        let mut zigzag = ((number << 1) ^ (number >> 127)) as u128;
+        while zigzag >= 0x80 {
+            row.push(zigzag as u8 | 0x80);
+            zigzag >>= 7;
+        }
+        row.push(zigzag as u8);
+        row.extend_from_slice(data);
+    }
+}
+
+/// Iterates over the values of an encoded row.
+pub struct Values<'a>(pub &'a [u8]);
+
+impl<'a> Values<'a> {
+    fn take(&mut self, length: usize) -> &'a [u8] {
+        let (data, rest) = self.0.split_at(length);
+        self.0 = rest;
+        data
+    }
+}
+
+impl<'a> Iterator for Values<'a> {
+    type Item = Value<'a>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Value<'a>> {
+        let tag = *self.0.split_off_first()?;
+        let (mut zigzag, mut shift) = (0u128, 0);
+        loop {
+            let byte = self.take(1)[0];
+            zigzag |= u128::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                break;
+            }
+            shift += 7;
+        }
+        let number = (zigzag >> 1) as i128 ^ -((zigzag & 1) as i128);
+        Some(match tag {
+            0 => Value::Null,
+            1 => Value::Int(number),
+            2 => Value::Float(f64::from_bits(number as u64)),
+            3 => Value::Date(number as i64),
+            4 => Value::DateTime(number as i64),
+            5 => Value::Time(number as i64),
+            6 => Value::Text(self.take(number as usize)),
+            7 => Value::Bytes(self.take(number as usize)),
+            8 => Value::Decimal(self.take(number as usize)),
+            _ => unreachable!("a row has the unknown tag {tag}"),
+        })
+    }
+}
+
+/// Returns false for the day numbers that stand for zero dates.
+pub fn is_calendar_day(days: i64) -> bool {
+    CALENDAR_DAYS.contains(&days)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_survive_encoding() {
+        let long = [7; 300];
+        let mut values = vec![Value::Null, Value::Float(-0.5), Value::Text(b""), Value::Bytes(&long)];
+        values.extend([Value::Decimal(b"-1.50"), Value::Date(-720_162), Value::DateTime(i64::MAX), Value::Time(-1)]);
+        values.extend([0, -1, 63, 64, i128::MIN, i128::MAX].map(Value::Int));
+        let mut row = Vec::new();
+        values.iter().for_each(|value| value.write(&mut row));
+        assert_eq!(Values(&row).collect::<Vec<_>>(), values);
+    }
+}

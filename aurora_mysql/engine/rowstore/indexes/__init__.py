@@ -1,1 +1,0 @@
-"""Secondary indexes of the row store."""

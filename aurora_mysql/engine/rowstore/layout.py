@@ -1,0 +1,186 @@
+"""Maps a table definition to the native store's columns and indexes, and converts rows to that layout.
+
+The store compares bytes and integers only. Collation keys and ordinals are therefore computed here, and passed as
+derived values after a row's own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from itertools import takewhile
+from typing import Any
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from aurora_mysql.catalog.collations.sort_keys import sort_prefixes
+from aurora_mysql.catalog.duckdb_schema import duckdb_type, key_collation, needs_collation_key, physical_key, quote
+from aurora_mysql.catalog.model import Column, Index, Table
+from aurora_mysql.catalog.values.wide_decimal import from_bignum, is_wide
+from aurora_mysql.catalog.values.zero_date import ZeroDate, decode_day_number
+from aurora_mysql.core._native import register_zero_dates
+from aurora_mysql.engine.keys import HASHED_TYPES, TableKeys
+from aurora_mysql.engine.rows.arrow_rows import arrow_type, collation_keys
+from aurora_mysql.engine.rowstore.ordinals import has_order, is_coarse, ordinal_of
+from aurora_mysql.redo.record import Row
+
+register_zero_dates(ZeroDate, decode_day_number)
+
+#: Columns, by their positions in the row.
+Positions = tuple[int, ...]
+#: Rows for the native store: their number, and the buffers of each column.
+Batch = tuple[int, list[tuple[bytes, bytes, bytes]]]
+
+_KINDS = {
+    "BIGINT": "int", "UBIGINT": "unsigned", "FLOAT": "float", "DOUBLE": "float", "VARCHAR": "text", "BLOB": "bytes",
+    "DECIMAL": "decimal", "BIGNUM": "decimal", "DATE": "date", "TIMESTAMP": "datetime", "INTERVAL": "time",
+}  # fmt: skip
+_BUFFER_TYPES = {
+    "int": pa.int64(), "unsigned": pa.uint64(), "float": pa.float64(), "text": pa.large_string(),
+    "bytes": pa.large_binary(), "decimal": pa.large_string(), "date": pa.date32(), "datetime": pa.timestamp("us"),
+    "time": pa.int64(),
+}  # fmt: skip
+#: Arrow prints small decimals of a larger scale with an exponent.
+_MAX_PLAIN_SCALE = 6
+
+
+@dataclass(frozen=True, slots=True)
+class StoredIndex:
+    """Identifies the index for a search. `is_exact` means that rows with equal searched values are in key order."""
+
+    number: int
+    is_exact: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _Derived:
+    position: int
+    of_value: Callable[[Any], Any]
+    of_array: Callable[[Any], Any]
+
+
+def list_stored_columns(table: Table, index: Index) -> Positions:
+    """Return the leading columns of a secondary index that the store can search. Prefix lengths are ignored."""
+    if index.kind not in ("BTREE", "HASH") or index is table.key_index:
+        return ()
+    declared = [table.position[name.lower()] for name in index.columns]
+    return tuple(
+        takewhile(lambda at: table.columns[at].type.name in HASHED_TYPES or has_order(table.columns[at]), declared)
+    )
+
+
+class StoreLayout:
+    """Describes one table in the native store.
+
+    `by_values` has the index that finds given values in some columns. `by_order` has the index that finds given values
+    in all but the last of them, in the order of the last column's ordinals.
+    """
+
+    def __init__(self, keys: TableKeys) -> None:
+        table = self._table = keys.table
+        self.kinds = [_KINDS[duckdb_type(column.type).partition("(")[0]] for column in table.columns]
+        self._derived: dict[tuple[int, str], _Derived] = {}
+        key = tuple(table.key_positions)
+        self.indexes: list[Positions] = [tuple(map(self._add_normalized, key))]
+        self.by_values = {key[:count]: StoredIndex(0, True) for count in range(1, len(key) + 1)}
+        self.by_order: dict[Positions, StoredIndex] = {}
+        for index in table.indexes:
+            self._add_index(list_stored_columns(table, index), orders_strings=keys.is_integer)
+
+    def _add_index(self, positions: Positions, *, orders_strings: bool) -> None:
+        columns = [self._table.columns[at] for at in positions]
+        parts = tuple(
+            self._add_ordinal(at) if column.type.name == "decimal" else self._add_normalized(at)
+            for at, column in zip(positions, columns, strict=True)
+        )
+        for count, column in enumerate(columns, 1):
+            searched, is_exact = positions[:count], positions[count:] in ((), self._table.key_positions)
+            if not is_coarse(column):
+                self._register(self.by_order, searched, parts, is_exact)
+            elif orders_strings:
+                # Collation keys decide equality but not order, so ordered scans need an index of their own.
+                self._register(self.by_order, searched, (*parts[: count - 1], self._add_ordinal(searched[-1])), True)
+            if column.type.name not in HASHED_TYPES:
+                break
+            self._register(self.by_values, searched, parts, is_exact)
+
+    def _register(
+        self, choices: dict[Positions, StoredIndex], searched: Positions, parts: Positions, is_exact: bool
+    ) -> None:
+        if searched not in choices or is_exact > choices[searched].is_exact:
+            if parts not in self.indexes:
+                self.indexes.append(parts)
+            choices[searched] = StoredIndex(self.indexes.index(parts), is_exact)
+
+    def _add_normalized(self, position: int) -> int:
+        """Return the position of a column's normalized value."""
+        column = self._table.columns[position]
+        if not needs_collation_key(column):
+            return position
+        collation = key_collation(self._table, column)
+        of_array = partial(collation_keys, collation=collation)
+        return self._add_derived("text", _Derived(position, lambda value: physical_key(value, collation), of_array))
+
+    def _add_ordinal(self, position: int) -> int:
+        """Return the position of the ordinal of a string or decimal column."""
+        column = self._table.columns[position]
+        return self._add_derived("int", _Derived(position, ordinal_of(column), partial(_compute_ordinals, column)))
+
+    def _add_derived(self, kind: str, derived: _Derived) -> int:
+        if self._derived.setdefault((derived.position, kind), derived) is derived:
+            self.kinds.append(kind)
+        return len(self._table.columns) + list(self._derived).index((derived.position, kind))
+
+    def extend(self, rows: Sequence[Row]) -> Sequence[Row]:
+        """Append the derived values to each row."""
+        if not self._derived:
+            return rows
+        derived = self._derived.values()
+        return [(*row, *[None if (v := row[d.position]) is None else d.of_value(v) for d in derived]) for row in rows]
+
+    def build_select(self) -> str:
+        """Return the DuckDB query whose result :meth:`to_batch` accepts."""
+        items = ", ".join(map(_select_column, self._table.columns))
+        return f"SELECT {items} FROM vol.main.{self._table.physical_name}"
+
+    def to_batch(self, rows: pa.RecordBatch) -> Batch:
+        """Convert Arrow rows, and append the derived columns."""
+        columns = self._table.columns
+        stored = [array.cast(arrow_type(column.type)) for array, column in zip(rows.columns, columns, strict=True)]
+        arrays = [_format_decimals(column, array) for column, array in zip(columns, stored, strict=True)]
+        arrays += [derived.of_array(stored[derived.position]) for derived in self._derived.values()]
+        return rows.num_rows, [_copy_buffers(array, kind) for array, kind in zip(arrays, self.kinds, strict=True)]
+
+
+def _select_column(column: Column) -> str:
+    name = quote(column.name)
+    if is_wide(column.type):
+        return f"CAST({name} AS VARCHAR)"
+    return f"epoch_us({name})" if column.type.name == "time" else name
+
+
+def _format_decimals(column: Column, array: Any) -> Any:
+    """Print the decimals that Arrow can't print correctly. Return other arrays unchanged."""
+    if is_wide(column.type):
+        values = [None if text is None else from_bignum(text) for text in array.to_pylist()]
+    elif column.type.name == "decimal" and (column.type.scale or 0) > _MAX_PLAIN_SCALE:
+        values = array.to_pylist()
+    else:
+        return array
+    return pa.array([None if value is None else format(value, "f") for value in values], pa.string())
+
+
+def _compute_ordinals(column: Column, array: Any) -> Any:
+    if not is_coarse(column):
+        return array.view(pa.decimal128(array.type.precision, 0)).cast(pa.int64())
+    prefixes = pa.array(sort_prefixes(array.fill_null(""), column.type.collation or "binary"))
+    return pc.if_else(array.is_valid(), prefixes, None)
+
+
+def _copy_buffers(array: Any, kind: str) -> tuple[bytes, bytes, bytes]:
+    # Concatenating removes the offset of a slice.
+    buffers = pa.concat_arrays([array]).cast(_BUFFER_TYPES[kind]).buffers()
+    validity, fixed, strings = (b"" if buffer is None else buffer.to_pybytes() for buffer in [*buffers, None][:3])
+    return validity, fixed, strings

@@ -1,0 +1,222 @@
+"""Copies tables from DuckDB into the native store, and applies commits to them.
+
+The native table receives every change that DuckDB lacked when the load began, and those rows take precedence over
+loaded ones. The load can therefore read any later state of DuckDB, and neither commits nor the applier wait for it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Coroutine, Generator
+from concurrent.futures import Executor
+from contextlib import closing
+from functools import partial
+from typing import Any
+
+import duckdb
+import pyarrow as pa
+
+from aurora_mysql.core._native import Store, StoreError, Table, UnstorableError
+from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
+from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.rowstore.layout import Batch
+from aurora_mysql.engine.rowstore.store_file import StoreFile
+from aurora_mysql.engine.rowstore.table_rows import TableRows
+from aurora_mysql.engine.rowstore.unapplied import LoggedChange
+from aurora_mysql.errors import StorageError
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.redo.record import TableChange
+from aurora_mysql.util.gil import yield_gil
+
+#: The event loop applies a change of up to this many rows itself. A worker thread applies larger ones, in such parts.
+MAX_INLINE_ROWS = 2000
+_MAX_BACKLOG_ROWS = 1_000_000
+#: Statements stop waiting for a load after this time.
+_MAX_WAIT_S = 1.0
+#: A load writes this much in one transaction of the store.
+_LOAD_BYTES = 8 << 20
+#: The size of a batch from DuckDB, and the same for tables whose rows can be large.
+_FETCH_ROWS, _FETCH_LARGE_ROWS = 4096, 256
+_LARGE_TYPES = ("text", "blob", "json")
+
+
+def count_rows(change: TableChange) -> int:
+    return len(change.upserts) + len(change.deletes)
+
+
+class TableLoader:
+    """Runs at most one task for each table. `get_changed_lsn` returns the LSN of a table's last change."""
+
+    def __init__(
+        self,
+        file: StoreFile,
+        column_store: ColumnStore,
+        apply_queue: ApplyQueue,
+        executor: Executor,
+        get_changed_lsn: Callable[[int], int],
+    ) -> None:
+        self._file, self._column_store, self._apply_queue, self._executor = file, column_store, apply_queue, executor
+        self._get_changed_lsn = get_changed_lsn
+        self._large_loads, self._small_loads = asyncio.Semaphore(1), asyncio.Semaphore(4)
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    def request(self, stored: TableRows) -> None:
+        """Start loading an unreadable table, if its policy agrees."""
+        if stored.task is None and not stored.duplicates and stored.policy.should_load(time.monotonic()):
+            self._start(stored, self._load)
+
+    def apply(self, stored: TableRows, lsn: int, change: TableChange, horizon_lsn: int) -> None:
+        """Apply a change to a table that has a native table, or queue the change if that would take long."""
+        assert stored.native is not None
+        rows = count_rows(change)
+        if not stored.backlog_rows and rows <= MAX_INLINE_ROWS:
+            try:
+                _apply_change(stored, stored.native, lsn, change, horizon_lsn)
+            except (UnstorableError, pa.ArrowException) as error:
+                stored.suspend(error)
+            return
+        stored.readable = None
+        stored.backlog.append((lsn, change))
+        stored.backlog_rows += rows
+        if stored.backlog_rows > _MAX_BACKLOG_ROWS:
+            stored.unload()
+        elif stored.task is None:
+            self._start(stored, self._apply_backlog)
+
+    async def wait_until_idle(self) -> None:
+        while self._tasks:
+            await asyncio.wait(self._tasks)
+
+    def _start(self, stored: TableRows, work: Callable[[TableRows, Store], Coroutine[Any, Any, None]]) -> None:
+        stored.waited = asyncio.get_running_loop().create_future()
+        stored.task = asyncio.create_task(self._run(stored, work), name="row-store-load")
+        self._tasks.add(stored.task)
+        stored.task.add_done_callback(self._tasks.discard)
+
+    async def _run(self, stored: TableRows, work: Callable[[TableRows, Store], Coroutine[Any, Any, None]]) -> None:
+        loop, store = asyncio.get_running_loop(), self._file.store
+        timer = loop.call_later(_MAX_WAIT_S, stored.release_waiters)
+        try:
+            store = store or await loop.run_in_executor(self._executor, self._file.open)
+            await work(stored, store)
+        except (StoreError, UnstorableError, OSError, StorageError, duckdb.Error, pa.ArrowException) as error:
+            if isinstance(error, StoreError) and store is not None:
+                self._file.on_failure(store, error)
+            elif isinstance(error, duckdb.CatalogException | duckdb.BinderException):
+                stored.unload()  # DuckDB already has a schema change that is about to replace this definition
+            else:
+                stored.suspend(error)
+        else:
+            stored.readable, stored.task = stored.native, None
+            stored.release_waiters()
+        finally:
+            timer.cancel()
+            if stored.task is asyncio.current_task():
+                stored.unload()
+
+    async def _load(self, stored: TableRows, store: Store) -> None:
+        table, policy = stored.keys.table, stored.policy
+        await self._apply_queue.wait(stored.bulk_lsn)
+        policy.rows = await asyncio.get_running_loop().run_in_executor(self._executor, self._count, stored)
+        if not policy.is_small:
+            stored.release_waiters()
+            if not policy.should_load(time.monotonic()):
+                return
+        async with self._small_loads if policy.is_small else self._large_loads:
+            while stored.bulk_lsn > self._apply_queue.applied_lsn:
+                await self._apply_queue.wait(stored.bulk_lsn)
+            native = stored.native = store.create_table(stored.layout.kinds, len(table.columns), stored.layout.indexes)
+            stored.backlog.extend(stored.unapplied.list_changes())
+            stored.backlog_rows = sum(count_rows(change) for _, change in stored.backlog)
+            await self._run_steps(self._copy(stored, store, native), partial(self._apply_backlog, stored, store))
+            await self._apply_backlog(stored, store)
+            native.finish_load(self._get_changed_lsn(table.id))
+
+    async def _run_steps(
+        self, steps: Generator[bool, None, None], between: Callable[[], Coroutine[Any, Any, None]] | None = None
+    ) -> None:
+        """Advance a generator on worker threads. If the task is cancelled, the current step is the last."""
+        try:
+            while await asyncio.wrap_future(step := self._executor.submit(next, steps, False)):
+                if between is not None:
+                    await between()
+        finally:
+            step.add_done_callback(lambda _: steps.close())
+
+    async def _apply_backlog(self, stored: TableRows, store: Store) -> None:
+        native = stored.native
+        assert native is not None
+        while stored.backlog_rows > MAX_INLINE_ROWS:
+            changes, rows = list(stored.backlog), stored.backlog_rows
+            stored.backlog.clear()
+            await self._run_steps(self._apply_changes(stored, store, native, changes, self._file.get_horizon_lsn()))
+            stored.backlog_rows -= rows
+        horizon_lsn = self._file.get_horizon_lsn()
+        while stored.backlog:
+            _apply_change(stored, native, *stored.backlog.popleft(), horizon_lsn)
+        stored.backlog_rows = 0
+        self._file.schedule_flush()
+
+    def _apply_changes(
+        self, stored: TableRows, store: Store, native: Table, changes: list[LoggedChange], horizon_lsn: int
+    ) -> Generator[bool, None, None]:
+        for lsn, change in changes:
+            for start in range(0, max(len(change.upserts), len(change.deletes)), MAX_INLINE_ROWS):
+                rows = slice(start, start + MAX_INLINE_ROWS)
+                part = TableChange(change.table_id, change.upserts[rows], change.deletes[rows])
+                _apply_change(stored, native, lsn, part, horizon_lsn)
+                if self._file.is_full(store):
+                    self._file.flush(store, horizon_lsn)
+                    yield True
+                elif start:
+                    yield_gil()
+
+    def _count(self, stored: TableRows) -> int:
+        cursor = self._column_store.borrow()
+        try:
+            ((count,),) = cursor.execute(f"SELECT count(*) FROM vol.main.{stored.keys.table.physical_name}").fetchall()
+        finally:
+            self._column_store.release(cursor)
+        return int(count)
+
+    def _copy(self, stored: TableRows, store: Store, native: Table) -> Generator[bool, None, None]:
+        batches: list[Batch] = []
+        rows = size_bytes = written_bytes = 0
+        with closing(self._fetch(stored)) as fetched:
+            for batch in fetched:
+                batches.append(stored.layout.to_batch(batch))
+                rows, size_bytes = rows + batch.num_rows, size_bytes + batch.nbytes
+                if size_bytes - written_bytes >= _LOAD_BYTES:
+                    self._write(store, native, batches, size_bytes * stored.policy.rows // rows)
+                    batches, written_bytes = [], size_bytes
+                    yield True
+        if batches:
+            self._write(store, native, batches, size_bytes)
+
+    def _write(self, store: Store, native: Table, batches: list[Batch], table_bytes: int) -> None:
+        if table_bytes > self._file.update_limit(store):
+            raise UnstorableError("the table is larger than cache_file_bytes or the free disk space")
+        native.load(batches)
+
+    def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:
+        has_large_rows = any(column.type.name.endswith(_LARGE_TYPES) for column in stored.keys.table.columns)
+        cursor, is_complete = self._column_store.borrow(), False
+        try:
+            result = cursor.sql(stored.layout.build_select())
+            with result.to_arrow_reader(_FETCH_LARGE_ROWS if has_large_rows else _FETCH_ROWS) as reader:
+                yield from (batch for batch in reader if batch.num_rows)
+            is_complete = True
+        finally:
+            self._column_store.release(cursor, reusable=is_complete)
+
+
+def _apply_change(stored: TableRows, native: Table, lsn: int, change: TableChange, horizon_lsn: int) -> None:
+    deleted, rows = map(stored.keys.values_key, change.deletes), change.upserts
+    if type(rows) is not ColumnRows:
+        native.apply(deleted, stored.layout.extend(rows), lsn, horizon_lsn)
+        return
+    native.apply(deleted, (), lsn, horizon_lsn)
+    for batch in rows.table.to_batches():
+        if batch.num_rows:
+            native.apply_batch(stored.layout.to_batch(batch), lsn, horizon_lsn)

@@ -1,0 +1,74 @@
+"""A table's committed rows that DuckDB does not have yet, for the lookups that the native store can't answer."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator, Mapping
+
+from aurora_mysql.engine.keys import Key, TableKeys
+from aurora_mysql.redo.record import Row, TableChange
+
+#: A commit's LSN, and one of its changes.
+LoggedChange = tuple[int, TableChange]
+
+
+class UnappliedRows:
+    """Queues changes, and indexes their rows only when a lookup needs them.
+
+    Bulk changes are not added. A lookup first waits until DuckDB has those.
+    """
+
+    def __init__(self, keys: TableKeys) -> None:
+        self._keys = keys
+        self._indexed: deque[LoggedChange] = deque()
+        self._new: deque[LoggedChange] = deque()
+        self._rows: dict[Key, Row | None] = {}
+        self._lsns: dict[Key, int] = {}
+        self._unique: dict[tuple[str, Key], Row] = {}
+
+    def add(self, lsn: int, change: TableChange) -> None:
+        self._new.append((lsn, change))
+
+    def list_changes(self) -> list[LoggedChange]:
+        return [*self._indexed, *self._new]
+
+    def discard_up_to(self, applied_lsn: int) -> None:
+        while self._indexed and self._indexed[0][0] <= applied_lsn:
+            lsn, change = self._indexed.popleft()
+            for key, _ in self._list_images(change):
+                if self._lsns.get(key) == lsn:
+                    self._remove(key)
+        while self._new and self._new[0][0] <= applied_lsn:
+            self._new.popleft()
+
+    def index_rows(self) -> Mapping[Key, Row | None]:
+        """Return the newest image of each changed key, or None for a deleted row."""
+        while self._new:
+            lsn, change = logged = self._new.popleft()
+            self._indexed.append(logged)
+            for key, row in self._list_images(change):
+                if key in self._rows:
+                    self._remove(key)
+                self._rows[key], self._lsns[key] = row, lsn
+                if row is not None:
+                    self._unique.update(dict.fromkeys(self._list_unique_values(row), row))
+        return self._rows
+
+    def find_unique(self, index_name: str, value: Key) -> Row | None:
+        self.index_rows()
+        return self._unique.get((index_name, value))
+
+    def _remove(self, key: Key) -> None:
+        del self._lsns[key]
+        row = self._rows.pop(key)
+        for entry in () if row is None else self._list_unique_values(row):
+            # Another row may have taken the value since.
+            if self._unique.get(entry) is row:
+                del self._unique[entry]
+
+    def _list_images(self, change: TableChange) -> Iterator[tuple[Key, Row | None]]:
+        yield from ((self._keys.values_key(values), None) for values in change.deletes)
+        yield from ((self._keys.row_key(row), row) for row in change.upserts)
+
+    def _list_unique_values(self, row: Row) -> list[tuple[str, Key]]:
+        return [(name, value) for name, of_row in self._keys.unique.items() if (value := of_row(row)) is not None]

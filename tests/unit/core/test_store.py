@@ -1,0 +1,147 @@
+"""Test the native store against a model, with concurrent flushes, and with a damaged or full file."""
+
+import os
+import random
+import tempfile
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pyarrow as pa
+import pytest
+
+from aurora_mysql.core._native import Store, StoreError, UnstorableError
+from aurora_mysql.engine.rowstore.layout import _copy_buffers
+
+KINDS = ["int", "int", "text"]
+EVERYTHING = [((), ())]
+
+
+@pytest.fixture
+def file(tmp_path):
+    with tempfile.TemporaryFile(dir=tmp_path) as opened:
+        yield opened
+
+
+def create(file, limit_bytes=1 << 30):
+    store = Store(file, 0, limit_bytes)
+    return store, store.create_table(KINDS, 3, [[0], [1], [2, 1]])
+
+
+def load(table, rows):
+    columns = [_copy_buffers(pa.array([row[at] for row in rows]), kind) for at, kind in enumerate(KINDS)]
+    table.load([(len(rows), columns)])
+
+
+def read_all(table, lsn, index=0):
+    rows = table.scan(index, EVERYTHING, lsn, 10**6, 0, False, True)
+    return None if rows is None else list(rows)
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_scans_match_a_model_at_every_open_snapshot(seed, file):
+    rng = random.Random(seed)
+    store, table = create(file)
+    table.finish_load(0)
+    states, horizon = [{}], 0
+    for lsn in range(1, 400):
+        keys = rng.sample(range(-30, 30), 4)
+        rows = [(key, rng.choice([None, *range(-4, 4)]), rng.choice(["", "a", "a\0", "é" * 200])) for key in keys[1:]]
+        table.apply([(keys[0],)], rows, lsn, horizon)
+        states.append({key: row for key, row in states[-1].items() if key != keys[0]} | {row[0]: row for row in rows})
+        if rng.random() < 0.1:
+            horizon = rng.randint(horizon, lsn)
+        if rng.random() < 0.1:
+            store.flush(horizon)
+        at, index, backwards = rng.randint(max(horizon - 5, 0), lsn), rng.randrange(2), rng.random() < 0.5
+        low, high, offset, limit = rng.randint(-20, 3), rng.randint(-3, 20), rng.randrange(3), rng.randrange(30)
+        expected = [row for row in states[at].values() if row[index] is not None and low <= row[index] <= high]
+        expected.sort(key=lambda row: (row[index], row[0]), reverse=backwards)
+        found = table.scan(index, [((low,), (high,))], at, limit, offset, backwards, False)
+        if found is None:
+            assert at < horizon
+            continue
+        assert list(found) == expected[offset : offset + limit]
+        by_prefix = table.scan(2, [(("a",), ("a",))], at, 100, 0, False, True)
+        assert list(by_prefix) == sorted(row for row in states[at].values() if row[2] == "a")
+    store.flush(lsn)
+    assert store.memtable_bytes == 0
+
+
+def test_reads_are_consistent_while_another_thread_flushes(file):
+    store, table = create(file)
+    table.finish_load(0)
+    stop, lsn, model, rng = threading.Event(), 0, {}, random.Random(1)
+
+    def flush():
+        while not stop.is_set():
+            store.flush(lsn)
+
+    with ThreadPoolExecutor(1) as pool:
+        flushing = pool.submit(flush)
+        try:
+            while lsn < 300:
+                rows = [(key, rng.randrange(50), "x") for key in rng.sample(range(600), 100)]
+                table.apply((), rows, lsn + 1, lsn)
+                model.update({row[0]: row for row in rows})
+                lsn += 1
+                assert read_all(table, lsn, lsn % 3) == sorted(model.values())
+        finally:
+            stop.set()
+        flushing.result()
+
+
+def test_commits_take_precedence_over_rows_that_are_loaded_later(file):
+    store, table = create(file)
+    table.apply([(1,)], [(2, 21, "new")], 1, 0)
+    store.flush(1)
+    load(table, [(1, 10, "old"), (2, 20, "old"), (3, 30, "old")])
+    assert read_all(table, 1) is None
+    table.finish_load(1)
+    assert read_all(table, 1) == read_all(table, 1, index=1) == [(2, 21, "new"), (3, 30, "old")]
+    assert read_all(table, 0) is None
+
+
+@pytest.mark.parametrize("keys", [(1, 3), (4, 4)])
+def test_duplicate_keys_fail_the_load(keys, file):
+    _, table = create(file)
+    load(table, [(1, 0, ""), (2, 0, "")])
+    with pytest.raises(UnstorableError, match="same primary key"):
+        load(table, [(key, 0, "") for key in keys])
+
+
+@pytest.mark.parametrize("key", ["1", 1.0, 10**50, "\udc80", object()], ids=lambda key: type(key).__name__)
+def test_keys_of_another_type_are_declined(key, file):
+    _, table = create(file)
+    table.finish_load(0)
+    assert table.get((key,), 0) is None
+
+
+def test_file_is_encrypted_and_damage_is_detected(file):
+    store, table = create(file)
+    load(table, [(key, key, "a secret value") for key in range(2000)])
+    table.finish_load(0)
+    content = os.pread(file.fileno(), store.file_bytes, 0)
+    assert len(content) > 50_000 and b"secret" not in content
+    for at in range(100, len(content), 4000):
+        os.pwrite(file.fileno(), bytes([content[at] ^ 1]), at)
+    with pytest.raises(StoreError, match="damaged"):
+        read_all(table, 0)
+
+
+def test_file_stays_within_its_limit(file):
+    _, table = create(file, 1 << 20)
+    with pytest.raises(StoreError, match="size limit"):
+        load(table, [(key, key, "x" * 1000) for key in range(2000)])
+    assert os.fstat(file.fileno()).st_size <= 1 << 20
+
+
+def test_pages_of_replaced_rows_and_dropped_tables_are_reused(file):
+    store, kept = create(file, 8 << 20)
+    for lsn in range(1, 60):
+        rows = [(key, lsn, "x" * 100) for key in range(500)]
+        dropped = store.create_table(KINDS, 3, [[0], [2]])
+        load(dropped, rows)
+        dropped.drop()
+        kept.apply((), rows, lsn, lsn)
+        store.flush(lsn)
+    assert store.file_bytes < 4 << 20
