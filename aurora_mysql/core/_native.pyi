@@ -80,3 +80,6 @@ class RowEncoder:
 
 def join_packets(packets: Sequence[bytes], sequence: int, max_bytes: int) -> bytes | None:
     """Concatenate packets and number them from `sequence`. Return None if they exceed `max_bytes`."""
+
+def split_literals(sql: str, short_decimal_digits: int) -> tuple[tuple[str, ...], list[Any]] | None:
+    """Return the text between the literals, alternating with each literal's kind, and the literals' values."""

@@ -11,9 +11,9 @@ from aurora_mysql.catalog.model import HIDDEN_KEY, Index, Table
 from aurora_mysql.redo.record import KeyValues, Row
 
 INTEGER_TYPES = frozenset(("tinyint", "smallint", "mediumint", "int", "bigint"))
-_VALUE_TYPES: dict[str, type[Any]] = {"char": str, "varchar": str, "binary": bytes, "varbinary": bytes}
 #: Types whose normalized values are integers, strings or bytes, which hash and sort in Python as in DuckDB.
-HASHED_TYPES = INTEGER_TYPES | _VALUE_TYPES.keys()
+HASHED_TYPES = INTEGER_TYPES | {"char", "varchar", "binary", "varbinary"}
+_SCANNABLE_TYPES = HASHED_TYPES | {"enum", "date", "datetime", "timestamp"}
 
 #: A normalized key. Two keys are equal exactly when MySQL considers their values equal.
 Key = tuple[Any, ...]
@@ -24,18 +24,16 @@ class TableKeys:
 
     `row_key` maps a row to its key, and `values_key` maps key column values to it. `unique` maps an index name to a
     function that returns a row's value in that index, or None if a part is NULL. `is_integer` means that the key is one
-    integer column. `is_sorted` means that it is any other key whose values (of `value_types`) sort as in DuckDB.
+    integer column.
     """
 
     __slots__ = (
         "has_hidden_key",
         "is_integer",
-        "is_sorted",
         "key_values",
         "row_key",
         "table",
         "unique",
-        "value_types",
         "values_key",
     )  # fmt: skip
 
@@ -45,8 +43,6 @@ class TableKeys:
         positions = table.key_positions
         names = [table.columns[position].type.name for position in positions]
         self.is_integer = len(names) == 1 and names[0] in INTEGER_TYPES
-        self.is_sorted = not self.is_integer and all(name in HASHED_TYPES for name in names)
-        self.value_types = tuple(_VALUE_TYPES.get(name, int) for name in names)
         self.values_key = make_normalizer(table, table.key_columns)
         self.key_values = make_picker(positions)
         plain = not any(needs_collation_key(table.columns[p]) for p in positions)
@@ -60,6 +56,11 @@ class TableKeys:
             for index in table.indexes
             if index.unique and index is not table.key_index
         }
+
+
+def is_scannable(table: Table) -> bool:
+    """Return True if the row store may serve more than point lookups: it doesn't order keys of other types."""
+    return not table.temporary and all(table.columns[at].type.name in _SCANNABLE_TYPES for at in table.key_positions)
 
 
 def make_picker(positions: Sequence[int]) -> Callable[[Row], KeyValues]:

@@ -22,6 +22,7 @@ OLTP_SCRIPTS = (
 )
 
 _RATE = re.compile(r"transactions:\s+\d+\s+\(([\d.]+) per sec")
+_QUERIES = re.compile(r"queries:\s+(\d+)")
 _P95 = re.compile(r"95th percentile:\s+([\d.]+)")
 
 
@@ -38,10 +39,11 @@ class Server:
 
 @dataclass(frozen=True)
 class Figures:
-    """One run's transactions per second and 95th percentile latency."""
+    """One run's transactions per second, 95th percentile latency and number of statements."""
 
     rate: float
     p95_ms: float
+    statements: int = 0
 
 
 class SysbenchError(AssertionError):
@@ -95,7 +97,7 @@ def run(
         raise SysbenchError(f"sysbench {script} {command}: " + " | ".join(wrong[:3]))
     if command != "run":
         return Figures(0.0, 0.0)
-    rate, p95 = _RATE.search(text), _P95.search(text)
-    if rate is None or p95 is None:
+    rate, p95, queries = _RATE.search(text), _P95.search(text), _QUERIES.search(text)
+    if rate is None or p95 is None or queries is None:
         raise SysbenchError(f"sysbench {script} printed no figures: {text[-500:]}")
-    return Figures(float(rate[1]), float(p95[1]))
+    return Figures(float(rate[1]), float(p95[1]), int(queries[1]))

@@ -19,7 +19,7 @@ from aurora_mysql.sql.context.plan import EncoderFactory, FastRead, FastWrite, L
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.statement_record import ROW_STORE, FastPathFacts, uses_tables
 from aurora_mysql.sql.execution.planning import Planning
-from aurora_mysql.sql.execution.text_cache import KnownStatement, KnownStatements, expect
+from aurora_mysql.sql.execution.text_cache import KnownStatement, KnownStatements
 from aurora_mysql.sql.result import Ok, ResultColumn, Value
 from aurora_mysql.sql.syntax.column_names import ColumnNameTemplates
 from aurora_mysql.sql.transactions import statements
@@ -106,7 +106,6 @@ class Shortcuts:
             known = self._text_cache.get(key, self.environment)
             if known is None:
                 return None
-            expect(key)
             found = self._make(ctx, known)
             self.keep(self._found, key, found, len(key[0]))
         return found or None

@@ -1,6 +1,6 @@
 """Texts seen before: from a statement's text to its cached plan without tokenising it.
 
-One regular expression cuts the literals out; what is left, verbatim, is the key. An entry is made only after the full
+The native core cuts the literals out; what is left, verbatim, is the key. An entry is made only after the full
 tokeniser has looked at the same text and lifted exactly the same literals, and only if no quote or comment is left in
 the key, so another text with this key can't be read in another way.
 """
@@ -19,9 +19,8 @@ from aurora_mysql.sql.syntax.portability.window import FormWarning
 from aurora_mysql.sql.syntax.statement import (
     PARAMETERIZED_STATEMENTS,
     Statement,
-    has_invalid_bytes,
 )
-from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut, Moulds, cut_as_written
+from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut, cut_as_written
 
 
 @dataclass(frozen=True)
@@ -49,21 +48,12 @@ class KnownStatement:
         return values
 
 
-#: Only a quicker way to what :func:`cut` gives anyway.
-_moulds = Moulds()
-
-
-def expect(key: tuple[str, ...]) -> None:
-    """Texts with the key of a known statement keep coming: :func:`cut` shall be quick with them."""
-    _moulds.learn(key)
-
-
 def cut(sql: str) -> Cut | None:
     """A text's key and its literals; None when it is long (the text would be kept in the cache) or has bytes that
     are no text. Backslashes are taken for escapes."""
-    if len(sql) > LONGEST_CHARS or has_invalid_bytes(sql):
+    if len(sql) > LONGEST_CHARS:
         return None
-    found = _moulds.cut(sql) or cut_as_written(sql)
+    found = cut_as_written(sql)
     if found is None or "\\" not in sql:
         return found
     return found[0], [unescape(v) if v.__class__ is str and "\\" in v else v for v in found[1]]

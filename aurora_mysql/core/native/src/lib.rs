@@ -5,6 +5,7 @@
 mod columns;
 mod error;
 mod key;
+mod literals;
 mod packet;
 mod python;
 mod rows;

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.keys import HASHED_TYPES, make_normalizer
+from aurora_mysql.engine.keys import HASHED_TYPES, is_scannable, make_normalizer
 from aurora_mysql.engine.rowstore.lookup import IndexColumns
 from aurora_mysql.sql.context.services import SystemTable
 from aurora_mysql.sql.evaluator.column_resolver import ColumnResolver
@@ -53,7 +53,7 @@ def join_access(ast: exp.Select, c: RowCompiler) -> JoinAccess | None:
     """How to join tables in memory; None when it needs DuckDB."""
     names = c.names
     stored = [table for number, (_, table) in enumerate(names.tables) if number not in names.derived]
-    if any(table.temporary or not _is_in_memory(table) for table in stored):
+    if not all(map(is_scannable, stored)):
         return None
     conditions = _conditions(ast, names)
     order = _Order(names, conditions)
@@ -103,11 +103,6 @@ def _tables_of(part: exp.Expression, names: ColumnResolver) -> frozenset[int] | 
     if None in found:
         return None
     return frozenset(place[0] for place in found if place is not None)
-
-
-def _is_in_memory(table: Table) -> bool:
-    """Rows can be found there by their key, or a hidden one."""
-    return all(table.columns[position].type.name in HASHED_TYPES for position in table.key_positions)
 
 
 class _Values:

@@ -12,7 +12,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.fast_reads import try_open_table
-from aurora_mysql.engine.keys import HASHED_TYPES, INTEGER_TYPES, Key, TableKeys, make_normalizer
+from aurora_mysql.engine.keys import HASHED_TYPES, INTEGER_TYPES, Key, is_scannable, make_normalizer
 from aurora_mysql.engine.rowstore.lookup import (
     MAX_ROWS,
     IndexColumns,
@@ -25,7 +25,6 @@ from aurora_mysql.engine.rowstore.lookup import (
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB, RowCompiler, RowFunction
 from aurora_mysql.sql.query.memory.conjuncts import Conjunct, told
@@ -200,11 +199,11 @@ def key_access(where: exp.Expression | None, c: RowCompiler) -> KeyAccess | None
     """How to find the rows of the only table of `c` that `where` admits; None when memory can't."""
     names = c.names
     table = names.tables[0][1]
-    if table.temporary:
+    if not is_scannable(table):
         return None
     parts = conjuncts(where)
     known = [said for part in parts if isinstance(said := told(part, names.resolve), Conjunct)]
-    search = best_search(table, known, c.plan_ctx)
+    search = best_search(table, known)
     if search is None:
         return None
     used = [said.node for said in search.used]
@@ -221,7 +220,7 @@ def _is_constant(said: Conjunct) -> bool:
     return said.source is not None and said.column.type.name in INTEGER_TYPES
 
 
-def best_search(table: Table, known: Sequence[Conjunct], plan_ctx: PlanContext) -> Search | None:
+def best_search(table: Table, known: Sequence[Conjunct]) -> Search | None:
     """The index of whose leading columns most are given; the key's before others."""
     equal: dict[str, Conjunct] = {}
     listed: dict[str, Conjunct] = {}
@@ -230,9 +229,8 @@ def best_search(table: Table, known: Sequence[Conjunct], plan_ctx: PlanContext) 
             equal.setdefault(said.column.name.lower(), said)
         elif said.several is not None:
             listed.setdefault(said.column.name.lower(), said)
-    keys = plan_ctx.engine.keys_of(table)
-    found = [_span(table, equal, listed, known, keys)]
-    for index in table.indexes if keys.is_integer or keys.is_sorted else ():
+    found = [_span(table, equal, listed, known)]
+    for index in table.indexes:
         if index.visible and index.kind in ("BTREE", "HASH") and index is not table.key_index:
             # (In memory an index has whole texts, also where it is declared for their beginnings.)
             names = [part.column.lower() for part in index.parts]
@@ -290,11 +288,8 @@ def _span(
     equal: Mapping[str, Conjunct],
     listed: Mapping[str, Conjunct],
     known: Sequence[Conjunct],
-    keys: TableKeys,
 ) -> Search | None:
     """Of the key."""
-    if not (keys.is_sorted or keys.is_integer):
-        return None
     columns = [name.lower() for name in table.key_columns]
     prefix = _given(columns, equal, listed)
     bind = _make_binder(prefix, make_normalizer(table, columns[: len(prefix)]))

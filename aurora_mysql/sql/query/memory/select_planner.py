@@ -9,6 +9,7 @@ from functools import partial
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, ColumnType, Table
+from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.plan import PlanContext, ReadPlan
 from aurora_mysql.sql.context.services import SystemTable
@@ -488,8 +489,8 @@ def _natural(access: Access, wanted: list[tuple[Place, bool]], key: list[Place])
     if isinstance(access, KeyAccess):
         natural = [place for place in natural if place[1] not in access.constant]
         wanted = [(place, descends) for place, descends in wanted if place[1] not in access.constant]
-    if any(column.type.collation not in (None, "binary") for (column, _), _ in wanted):
-        return None  # the row store orders strings by their equality keys, which don't sort like the collation
+    if any(column.type.name not in INTEGER_TYPES for (column, _), _ in wanted):
+        return None  # in a key, strings and zero dates are not in MySQL's order
     for descending in (False, True):
         if wanted == [(place, descending) for place in natural[: len(wanted)]]:
             return descending and bool(wanted)

@@ -14,7 +14,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.keys import is_accent_sensitive, list_contraction_starts
 from aurora_mysql.catalog.collations.sort_keys import SORT_PREFIX_BYTES, sort_prefix, text_sort_key
 from aurora_mysql.catalog.model import Column, Table
-from aurora_mysql.engine.keys import HASHED_TYPES, INTEGER_TYPES
+from aurora_mysql.engine.keys import HASHED_TYPES, INTEGER_TYPES, is_scannable
 from aurora_mysql.engine.rowstore.layout import list_stored_columns
 from aurora_mysql.engine.rowstore.ordinals import (
     MAX_ORDINAL,
@@ -131,7 +131,7 @@ def small_table_access(where: exp.Expression | None, c: RowCompiler) -> KeyWalk 
     """How to look through the rows of the only table of `c`, as long as it is small."""
     table = c.names.tables[0][1]
     key = _walked_key(table)
-    if table.temporary or any(table.columns[at].type.name not in HASHED_TYPES for at in table.key_positions):
+    if not is_scannable(table):
         return None
     parts = conjuncts(where)
     bounds = [] if key is None else [bound for part in parts for bound in _bounds(part, key, c)]

@@ -10,8 +10,9 @@ import pytest
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.core._native import StoreError
 from aurora_mysql.engine.rowstore import load_policy, loader
+from aurora_mysql.engine.rowstore.lookup import KeyLookup
 from aurora_mysql.engine.rowstore.store_file import NEWEST
-from tests.support.engine_world import ITEMS, until, with_world
+from tests.support.engine_world import ITEMS, insert, until, with_world
 from tests.support.query_session import QuerySession, flush_constantly, slow_queries
 from tests.support.schema_session import with_session
 
@@ -193,5 +194,21 @@ def test_string_keys_are_sorted_by_their_collation(condition, tmp_path):
         q, sql = QuerySession(schema), f"SELECT b FROM t WHERE {condition} ORDER BY b"
         assert await slow_queries(q, [sql]) == []
         assert await q.select(sql) == [("x_",), ("x~",), ("x1",), ("xa",)]
+
+    with_session(tmp_path, work)
+
+
+def test_keys_with_enums_and_dates_support_prefix_and_index_searches(tmp_path):
+    async def work(schema):
+        await schema.run("CREATE TABLE t (a INT, d DATE, e ENUM('z', 'y'), n INT, PRIMARY KEY (a, d, e), KEY (n))")
+        await schema.rows("t", [(1, dt.date(2024, 3, 1), "z", 1), (1, ZeroDate(2024, 0, 1), "y", 2)])
+        q = QuerySession(schema)
+        queries = ["SELECT n FROM t WHERE a = 1 ORDER BY d", "SELECT a FROM t WHERE n = 2 AND e IN ('Y')"]
+        assert await slow_queries(q, queries) == []
+        assert [await q.select(sql) for sql in queries] == [[(2,), (1,)], [(1,)]]
+        tx, table = schema.engine.begin(schema.ctx), schema.engine.catalog.tables["d", "t"]
+        await insert(tx, table, (1, ZeroDate(0, 0, 0), "y", 3))
+        view = await tx.open_table(table)
+        assert [row[3] for row in view.rows(KeyLookup([((1,), (1,))]))] == [3, 2, 1]
 
     with_session(tmp_path, work)

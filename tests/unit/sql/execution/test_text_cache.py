@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import re
 from decimal import Decimal
 
 import pytest
@@ -12,7 +13,7 @@ from aurora_mysql.sql.execution.text_cache import KnownStatement, cut, nulls_of
 from aurora_mysql.sql.syntax.fingerprint import parameterize
 from aurora_mysql.sql.syntax.parser import parse_fingerprint
 from aurora_mysql.sql.syntax.statement import bind, split
-from aurora_mysql.sql.syntax.text_patterns import Moulds, cut_as_written, trustworthy
+from aurora_mysql.sql.syntax.text_patterns import KINDS, TEXT, cut_as_written, trustworthy
 
 
 @pytest.mark.parametrize(
@@ -130,25 +131,19 @@ _LITERALS += (
 )
 
 
-def test_template_extraction_matches_general_path() -> None:
+_LITERAL = re.compile(rf"(?<![\w$.@`'])(\d{{1,18}}(?:\.\d{{1,10}})?(?![\w$.])|'{TEXT}'(?!'))")
+
+
+def test_native_literal_scan_matches_a_regular_expression() -> None:
     chance = random.Random(5)
-    moulds, served = Moulds(), 0
-    for _ in range(30_000):
-        shape = chance.choices(_PARTS, k=chance.randrange(1, 4))
-        sql = "".join([part + chance.choice(_LITERALS) for part in shape]) + chance.choice(("", ")", " LIMIT 5"))
-        made, known = cut_as_written(sql), moulds.cut(sql)
-        assert known in (None, made), sql
-        served += known is not None
-        if known is None and made is not None and trustworthy(*made, made[1]):
-            moulds.learn(made[0])
-    assert served > 500
-
-
-def test_variable_length_lists_get_no_template() -> None:
-    moulds = Moulds()
-    texts = [f"SELECT a FROM t WHERE b IN ({', '.join('1' * count)})" for count in range(1, 9)]
-    for text in texts:
-        made = cut(text)
-        assert made is not None
-        moulds.learn(made[0])
-    assert not any(map(moulds.cut, texts))
+    for _ in range(20_000):
+        pieces = [chance.choice(chance.choice((_PARTS, _LITERALS, "'\\.09é`@ \0"))) for _ in range(chance.randrange(9))]
+        sql = "".join(pieces)
+        parts, found = _LITERAL.split(sql), cut_as_written(sql)
+        if any(re.match(r"0\d", text) for text in parts[1::2]):
+            assert found is None, sql
+            continue
+        assert found is not None and list(found[0][::2]) == parts[::2], sql
+        for text, mark, value in zip(parts[1::2], found[0][1::2], found[1], strict=True):
+            pattern, convert = KINDS[mark]
+            assert repr(value) == repr(convert(re.fullmatch(pattern, text)[1])), sql

@@ -17,34 +17,37 @@ struct Classes {
     date: Py<PyAny>,
     datetime: Py<PyAny>,
     timedelta: Py<PyAny>,
-    zero_date: Py<PyAny>,
-    decode_zero_date: Py<PyAny>,
     epoch: Py<PyAny>,
     microsecond: Py<PyAny>,
 }
 
 static CLASSES: PyOnceLock<Classes> = PyOnceLock::new();
 
+/// The class of zero dates, and the function that builds one.
+static ZERO_DATES: PyOnceLock<(Py<PyAny>, Py<PyAny>)> = PyOnceLock::new();
+
 #[pyfunction]
-pub fn register_zero_dates(py: Python, zero_date: Py<PyAny>, decode: Py<PyAny>) -> PyResult<()> {
-    let module = py.import("datetime")?;
-    let (datetime, timedelta) = (module.getattr("datetime")?, module.getattr("timedelta")?);
-    let classes = Classes {
-        decimal: py.import("decimal")?.getattr("Decimal")?.unbind(),
-        date: module.getattr("date")?.unbind(),
-        epoch: datetime.call1((1970, 1, 1))?.unbind(),
-        microsecond: timedelta.call1((0, 0, 1))?.unbind(),
-        datetime: datetime.unbind(),
-        timedelta: timedelta.unbind(),
-        zero_date,
-        decode_zero_date: decode,
-    };
-    CLASSES.get_or_init(py, || classes);
-    Ok(())
+pub fn register_zero_dates(py: Python, zero_date: Py<PyAny>, decode: Py<PyAny>) {
+    ZERO_DATES.get_or_init(py, || (zero_date, decode));
+}
+
+fn zero_dates(py: Python<'_>) -> PyResult<&(Py<PyAny>, Py<PyAny>)> {
+    ZERO_DATES.get(py).ok_or_else(|| PyRuntimeError::new_err("register_zero_dates was not called"))
 }
 
 fn classes(py: Python<'_>) -> PyResult<&Classes> {
-    CLASSES.get(py).ok_or_else(|| PyRuntimeError::new_err("register_zero_dates was not called"))
+    CLASSES.get_or_try_init(py, || {
+        let module = py.import("datetime")?;
+        let (datetime, timedelta) = (module.getattr("datetime")?, module.getattr("timedelta")?);
+        Ok(Classes {
+            decimal: py.import("decimal")?.getattr("Decimal")?.unbind(),
+            date: module.getattr("date")?.unbind(),
+            epoch: datetime.call1((1970, 1, 1))?.unbind(),
+            microsecond: timedelta.call1((0, 0, 1))?.unbind(),
+            datetime: datetime.unbind(),
+            timedelta: timedelta.unbind(),
+        })
+    })
 }
 
 /// Returns the value of None, an int, a str or bytes. Returns `None` for other objects, and for invalid text.
@@ -88,7 +91,7 @@ fn encode_other(object: &Bound<PyAny>, out: &mut Vec<u8>) -> PyResult<()> {
         Value::Date(object.call_method0(intern!(py, "toordinal"))?.extract::<i64>()? - EPOCH_ORDINAL)
     } else if class.is(&classes.timedelta) {
         Value::Time(object.floor_div(&classes.microsecond)?.extract()?)
-    } else if class.is(&classes.zero_date) {
+    } else if class.is(&zero_dates(py)?.0) {
         let time_us: i64 = object.getattr("microseconds")?.extract()?;
         if object.getattr("clock")?.is_none() { Value::Date(time_us / DAY_US) } else { Value::DateTime(time_us) }
     } else if let Ok(number) = object.cast::<PyFloat>() {
@@ -104,7 +107,7 @@ fn encode_other(object: &Bound<PyAny>, out: &mut Vec<u8>) -> PyResult<()> {
 }
 
 pub fn to_object<'py>(py: Python<'py>, value: Value) -> PyResult<Bound<'py, PyAny>> {
-    let zero_date = |days: i64, clock_us: Option<i64>| classes(py)?.decode_zero_date.bind(py).call1((days, clock_us));
+    let zero_date = |days: i64, clock_us: Option<i64>| zero_dates(py)?.1.bind(py).call1((days, clock_us));
     let duration = |time_us: i64| classes(py)?.microsecond.bind(py).mul(time_us);
     match value {
         Value::Null => Ok(py.None().into_bound(py)),

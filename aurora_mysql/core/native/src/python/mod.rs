@@ -2,6 +2,7 @@
 
 mod convert;
 mod encoder;
+mod literals;
 mod rows;
 mod store;
 
@@ -30,6 +31,7 @@ mod _native {
         StoreError, UnstorableError,
         convert::register_zero_dates,
         encoder::{RowEncoder, join_packets},
+        literals::split_literals,
         rows::Rows,
         store::{Store, Table},
     };
