@@ -100,6 +100,20 @@ class Batch:
         return add_header_crc(self._header, seed), self._body
 
 
+def merge_head(queue: deque[Batch], max_bytes: int, below_lsn: int) -> None:
+    """Merge the encoded batches at the head of `queue` into one, of at most `max_bytes` and below `below_lsn`."""
+    head: list[Batch] = []
+    for batch in queue:
+        max_bytes -= batch.body_bytes
+        if max_bytes < 0 or batch.last_lsn >= below_lsn or not batch.is_encoded:
+            break
+        head.append(batch)
+    if len(head) > 1:
+        for _ in head[1:]:
+            queue.popleft()
+        queue[0] = Batch.merge(head)
+
+
 class RecentBatches:
     """A bounded cache of the latest durable batches.
 

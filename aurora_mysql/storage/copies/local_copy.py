@@ -18,6 +18,8 @@ from aurora_mysql.storage.copies.format import (
     encode_identity,
     encode_start,
 )
+from aurora_mysql.storage.copies.journal_format import JournalName
+from aurora_mysql.storage.copies.journal_replay import replay_journals
 from aurora_mysql.storage.copies.segment import SegmentFile, SegmentName
 from aurora_mysql.storage.io.disk import LOCAL_DISK, NO_SPACE, Disk, File, read_file, write_all, write_atomically
 from aurora_mysql.storage.quorum.epochs import EpochHistory
@@ -28,7 +30,10 @@ _MIN_SEGMENT_BYTES = 1 << 20
 
 
 class LocalCopy(CopyDirectory):
-    """All operations on a copy except appending (volume/copy_writer.py). Methods raise OSError if the disk fails."""
+    """All operations on a copy except appending (volume/copy_writer.py). Methods raise OSError if the disk fails.
+
+    After a power loss, the last batches may be only in a journal. The methods that read the log replay it themselves.
+    """
 
     is_remote = False
 
@@ -58,13 +63,18 @@ class LocalCopy(CopyDirectory):
 
     def segments(self, history: EpochHistory | None = None) -> list[SegmentName]:
         """List the segments in LSN order. With `history`, omit the void ones, which a later recovery discarded."""
+        return self._list_files(history)[0]
+
+    def _list_files(self, history: EpochHistory | None) -> tuple[list[SegmentName], list[JournalName]]:
+        """Return the result of :meth:`segments`, and the journals."""
         try:
-            names = [name for name in map(SegmentName.parse, self.disk.names(self.path)) if name is not None]
+            file_names = self.disk.names(self.path)
         except (FileNotFoundError, NotADirectoryError):
-            return []
+            return [], []
+        names = [name for name in map(SegmentName.parse, file_names) if name is not None]
         if history is not None:
             names = [name for name in names if not history.is_void_segment(name.writer_epoch, name.start_lsn)]
-        return sorted(names)
+        return sorted(names), [name for name in map(JournalName.parse, file_names) if name is not None]
 
     def disk_usage(self) -> tuple[int, int | None]:
         """Return the bytes that the segments use and the disk's free bytes, or (0, None) if the disk fails."""
@@ -92,7 +102,8 @@ class LocalCopy(CopyDirectory):
         because a writer starts a segment only when the copy has every record below it. (A segment that was created in
         advance gives this guarantee only once it has a batch.)
         """
-        names = self.segments(history)
+        names, journals = self._list_files(history)
+        replay_journals(self, journals, sync=True)
         if not names:
             # A log need not start at 1. A writer creates a segment before it opens an epoch, so a copy that has
             # an epoch but no segment is damaged.
@@ -120,7 +131,9 @@ class LocalCopy(CopyDirectory):
 
     def recorded_vdl(self, history: EpochHistory) -> int:
         """Return the VDL recorded in the last batch, or 0 if there is no batch."""
-        for name in reversed(self.segments(history)):
+        names, journals = self._list_files(history)
+        replay_journals(self, journals, sync=False)
+        for name in reversed(names):
             with contextlib.suppress(CorruptRecordError), self._open_segment(name) as segment:
                 if (header := segment.last_header()) is not None:
                     return header.vdl
@@ -202,7 +215,17 @@ class LocalCopy(CopyDirectory):
 
     def read(self, history: EpochHistory, from_lsn: int, to_lsn: int) -> Iterator[Record]:
         """Yield the records from_lsn..to_lsn in order, up to the first gap."""
-        names = self.segments(history)
+        names, journals = self._list_files(history)
+        for record in self._read_segments(names, history, from_lsn, to_lsn):
+            from_lsn += 1
+            yield record
+        if journals and from_lsn <= to_lsn:
+            replay_journals(self, journals, sync=False)
+            yield from self._read_segments(names, history, from_lsn, to_lsn)
+
+    def _read_segments(
+        self, names: list[SegmentName], history: EpochHistory, from_lsn: int, to_lsn: int
+    ) -> Iterator[Record]:
         next_lsn, progress = from_lsn, True
         while next_lsn <= to_lsn and progress:
             progress = False
@@ -280,11 +303,15 @@ class LocalCopy(CopyDirectory):
             return segment.is_empty()
 
     def remove_void(self, history: EpochHistory, above_lsn: int, fence: Fence) -> None:
-        """Delete void segments, earlier writers' segments that start above `above_lsn`, and temporary files.
+        """Delete void segments, earlier writers' segments that start above `above_lsn`, journals and temporary files.
 
         One segment always stays, because a copy without any counts as damaged. The caller must hold `fence`.
         """
-        valid = {name for name in self.segments(history) if name.start_lsn <= above_lsn}
+        names, journals = self._list_files(history)
+        replay_journals(self, journals, sync=True)
+        for journal in journals:
+            self.remove_segment(journal, fence)
+        valid = {name for name in names if name.start_lsn <= above_lsn}
         for name in self.segments()[0 if valid else 1 :]:
             if name not in valid:
                 self.remove_segment(name, fence)
@@ -295,10 +322,10 @@ class LocalCopy(CopyDirectory):
             if unfinished is not None and unfinished.writer_epoch <= fence.epoch:
                 self.disk.remove(cached_path(self.path, file_name))
 
-    def remove_segment(self, name: SegmentName, fence: Fence) -> None:
-        """Remove a segment unless a later writer may rely on it.
+    def remove_segment(self, name: SegmentName | JournalName, fence: Fence) -> None:
+        """Remove a segment or a journal unless a later writer may rely on it.
 
-        The caller may have stalled since it raised `fence`. So never remove a later epoch's segment, and raise
+        The caller may have stalled since it raised `fence`. So never remove a later epoch's file, and raise
         FencedError if the fence has changed.
         """
         current = self.read_fence()

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Literal, Protocol
 
 from aurora_mysql.storage.io.async_stat import InodeCallback, create_stat_operations
-from aurora_mysql.storage.io.io_uring import WriteCallback, WriteRing
+from aurora_mysql.storage.io.io_uring import ChainedWrite, WriteCallback, WriteRing
 from aurora_mysql.util import durable_files, path_checks
 
 OpenMode = Literal["read", "write", "create", "replace"]
@@ -38,6 +38,10 @@ _FLAGS: dict[OpenMode, int] = {
 _BLOCK_BYTES = 4096
 #: Larger writes go through the page cache.
 _DIRECT_BYTES = 256 << 10
+#: A write of up to this size can be asynchronous at any offset.
+MAX_ASYNC_BYTES = _DIRECT_BYTES - _BLOCK_BYTES
+#: The most data in the cached writes that precede one direct write. Untouched pages of the buffer use no memory.
+_CACHED_BYTES = 7 * _DIRECT_BYTES
 #: Larger writes use a loop and a separate sync, because one call may write only a part.
 _ONE_CALL_BYTES = 1 << 20
 #: Linux's values; some builds of Python lack the names in `os`.
@@ -64,12 +68,21 @@ class File(Protocol):
         """Write `buffers` and sync in one call. Return the number of bytes written."""
         ...
 
-    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
+    def try_write_async(
+        self, buffers: Sequence[bytes], offset: int, done: WriteCallback, cached: Sequence[CachedWrite] = ()
+    ) -> bool:
         """Start an asynchronous synced append. `done` is called later, on any thread, with whether it is durable.
 
         Only one may be in flight per file. Return False, having done nothing, if it can't be started. In that case, or
         if `done` receives False, retry with `write_synced`, which succeeds or raises the error.
+
+        The `cached` writes come first, and `done` receives True only if they succeeded too. Their files are results of
+        `for_shared_write`, and must stay open until then.
         """
+        ...
+
+    def for_shared_write(self) -> File | None:
+        """Return this file for a write that other copies wait for, or None while it has a simulated fault."""
         ...
 
     def sync(self) -> None:
@@ -97,6 +110,10 @@ class File(Protocol):
     def close(self) -> None: ...
 
 
+#: A write to the page cache, without a sync: the file, the data and the offset.
+CachedWrite = tuple[File, bytes, int]
+
+
 class Disk(Protocol):
     """A file system. Methods raise the same OSError subclasses as the corresponding system calls."""
 
@@ -111,6 +128,14 @@ class Disk(Protocol):
 
     def try_stat_async(self, paths: Sequence[Path], callback: InodeCallback) -> bool:
         """Look up inode numbers asynchronously for `callback`. Return False if that can't be started."""
+        ...
+
+    def device(self, directory: Path) -> int:
+        """Return a number that is equal for directories in the same file system."""
+        ...
+
+    def link(self, existing: Path, new: Path) -> None:
+        """Create a hard link."""
         ...
 
     def make_directory(self, path: Path) -> None: ...
@@ -155,8 +180,10 @@ class LocalFile:
                 raise
             return 0  # this file system needs two calls
 
-    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
-        if self._ring is None:
+    def try_write_async(
+        self, buffers: Sequence[bytes], offset: int, done: WriteCallback, cached: Sequence[CachedWrite] = ()
+    ) -> bool:
+        if self._ring is None or (cached and not self._ring.supports_chains):
             return False
         if self._direct is None:
             try:
@@ -164,7 +191,10 @@ class LocalFile:
             except OSError:
                 self._ring = None  # this file system has no direct I/O
                 return False
-        return self._direct.begin(buffers, offset, done)
+        return self._direct.begin(buffers, offset, done, cached)
+
+    def for_shared_write(self) -> File | None:
+        return self
 
     def sync(self) -> None:
         os.fdatasync(self._fd)
@@ -224,21 +254,22 @@ class _DirectAppender:
         self._done: WriteCallback | None = None  # the callback of the write in flight
         self._closed, self.fd = False, -1
         self.fd = os.open(f"/proc/self/fd/{fd}", os.O_WRONLY | os.O_DIRECT | os.O_CLOEXEC)
-        self._buffer = mmap.mmap(-1, _DIRECT_BYTES)
+        self._buffer = mmap.mmap(-1, _DIRECT_BYTES + _CACHED_BYTES)
         self.address = ctypes.addressof(ctypes.c_char.from_buffer(self._buffer))
         self.at = self.size = 0
         self._end = -1  # the buffer starts with the file's last partial block, which ends at this offset
         self._filled = 0  # the buffer is zero from this index on
 
-    def begin(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
+    def begin(self, buffers: Sequence[bytes], offset: int, done: WriteCallback, cached: Sequence[CachedWrite]) -> bool:
         buffer = self._buffer
+        buffered_end, self._end = self._end, -1  # if this write is declined, the file changes without the buffer
         used = offset % _BLOCK_BYTES
         data = b"".join(buffers)
         end = used + len(data)
         size = -(-end // _BLOCK_BYTES) * _BLOCK_BYTES
         if self._closed or self._done is not None or size > _DIRECT_BYTES:
             return False
-        if used and self._end != offset:
+        if used and buffered_end != offset:
             try:
                 buffer[:used] = os.pread(self._plain_fd, used, offset - used)
             except (OSError, IndexError):  # IndexError means a short read
@@ -247,8 +278,17 @@ class _DirectAppender:
         if end < self._filled:
             buffer[end : self._filled] = bytes(self._filled - end)
         self._filled = end
+        chain: list[ChainedWrite] = []
+        position = _DIRECT_BYTES
+        for file, cached_data, cached_offset in cached:
+            following = position + len(cached_data)
+            if following > _DIRECT_BYTES + _CACHED_BYTES or not isinstance(file, LocalFile):
+                return False
+            buffer[position:following] = cached_data
+            chain.append((file._fd, cached_offset, self.address + position, following - position))
+            position = following
         self.at, self.size, self._done = offset - used, size, done
-        if not self._ring.queue_write(self):
+        if not (self._ring.queue_chain(chain, self) if chain else self._ring.queue_write(self)):
             self._done = None
             return False
         return True
@@ -326,6 +366,12 @@ class LocalDisk:
 
     def try_stat_async(self, paths: Sequence[Path], callback: InodeCallback) -> bool:
         return self._ring is not None and self._ring.queue_stats(partial(create_stat_operations, paths, callback))
+
+    def device(self, directory: Path) -> int:
+        return directory.stat().st_dev
+
+    def link(self, existing: Path, new: Path) -> None:
+        os.link(existing, new)
 
     def make_directory(self, path: Path) -> None:
         path.mkdir(parents=True, exist_ok=True)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from aurora_mysql.storage.io.async_stat import InodeCallback
-from aurora_mysql.storage.io.disk import Disk, File, OpenMode, Watch
+from aurora_mysql.storage.io.disk import CachedWrite, Disk, File, OpenMode, Watch
 from aurora_mysql.storage.io.io_uring import WriteCallback
 
 
@@ -97,8 +97,13 @@ class FaultyFile:
         self._injector.inject(self._path, takes_space=True)
         return self._file.write_synced(buffers, offset)
 
-    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
-        return not self._injector.affects(self._path) and self._file.try_write_async(buffers, offset, done)
+    def try_write_async(
+        self, buffers: Sequence[bytes], offset: int, done: WriteCallback, cached: Sequence[CachedWrite] = ()
+    ) -> bool:
+        return not self._injector.affects(self._path) and self._file.try_write_async(buffers, offset, done, cached)
+
+    def for_shared_write(self) -> File | None:
+        return None if self._injector.affects(self._path) else self._file.for_shared_write()
 
     def sync(self) -> None:
         self._injector.inject(self._path)
@@ -164,6 +169,14 @@ class FaultyDisk:
     def try_stat_async(self, paths: Sequence[Path], callback: InodeCallback) -> bool:
         affected = any(self._injector.affects(str(path)) for path in paths)
         return not affected and self._disk.try_stat_async(paths, callback)
+
+    def device(self, directory: Path) -> int:
+        self._injector.inject(f"{directory}/")
+        return self._disk.device(directory)
+
+    def link(self, existing: Path, new: Path) -> None:
+        self._injector.inject(str(new), takes_space=True)
+        self._disk.link(existing, new)
 
     def make_directory(self, path: Path) -> None:
         self._injector.inject(f"{path}/", takes_space=True)

@@ -64,6 +64,10 @@ class VolumeOptions:
         async_encrypt_bytes: batches of at least this size are encrypted by a copy's thread.
         hold_bytes: the most log that a lagging copy can hold back from truncation.
         tail_copies: one copy in each zone keeps only the end of the log.
+        journal_bytes: the size of the journal that the copies on one disk share; 0 disables it. On a real disk it must
+            be a multiple of 8 KiB, because direct writes fill whole blocks of each half.
+        journal_round_s: how often the copies that use a journal sync their segments under load.
+        journal_after_batches: journals are created after this many batches, so that no start or failover waits for one.
     """
 
     segment_bytes: int = 16 << 20
@@ -78,6 +82,9 @@ class VolumeOptions:
     async_encrypt_bytes: int = 64 << 10
     hold_bytes: int = 1 << 30
     tail_copies: bool = False
+    journal_bytes: int = 2 << 20
+    journal_round_s: float = 0.2
+    journal_after_batches: int = 16
     limits: VolumeLimits = field(default_factory=VolumeLimits)
     slow: SlowCopyPolicy = field(default_factory=SlowCopyPolicy)
 

@@ -50,10 +50,16 @@ class QuorumTracker:
 
     def acknowledge(self, copy: int, scl: int) -> bool:
         """Record that `copy` is durable up to `scl`. Return whether the VDL advanced."""
-        if scl <= self._scls.get(copy, scl):
-            return False
-        self._scls[copy] = scl
-        if scl <= self.complete_lsn:
+        return self.acknowledge_all([(copy, scl)])
+
+    def acknowledge_all(self, scls: Sequence[tuple[int, int]]) -> bool:
+        """Do what :meth:`acknowledge` does for several (copy, SCL) pairs, and compute the quorum once."""
+        may_advance = False
+        for copy, scl in scls:
+            if scl > self._scls.get(copy, scl):
+                self._scls[copy] = scl
+                may_advance = may_advance or scl > self.complete_lsn
+        if not may_advance:
             return False  # the usual case for the fifth and sixth copy
         self._update_complete_lsn()
         return self._advance()

@@ -9,6 +9,7 @@ import contextlib
 import logging
 from abc import ABC, abstractmethod
 from collections import deque
+from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from typing import Any, Generic, Protocol, TypeVar
 
@@ -28,9 +29,15 @@ log = logging.getLogger(__name__)
 _FILL_BYTES = 1 << 20
 _JOIN_S = 5.0
 
+#: A copy's id, the LSN up to which it is durable and verified, and the seconds that its last batch took.
+Acknowledgement = tuple[int, int, float]
+
 
 class CopyOwner(Protocol):
     """The part of the volume that a copy's writer uses."""
+
+    epoch: int
+    batches: int
 
     @property
     def vdl(self) -> int: ...
@@ -44,7 +51,7 @@ class CopyOwner(Protocol):
     def lock(self) -> AbstractContextManager[Any]: ...
     def reserve_boundary(self, lsn: int) -> int: ...
     def on_history_stored(self, writer: CopyWriter[Any]) -> None: ...
-    def on_acknowledged(self, copy: int, lsn: int, took_s: float, now_s: float) -> bool: ...
+    def on_acknowledged(self, acknowledgements: Sequence[Acknowledgement], now_s: float) -> bool: ...
     @property
     def needs_baseline(self) -> bool: ...
     def can_exclude(self, writer: CopyWriter[Any]) -> bool: ...
@@ -158,6 +165,8 @@ class CopyWriter(ABC, Generic[C]):
                     if self.live and not self._thread_writes and not self._stop:
                         self._check_idle()
                         self._probe_baseline()
+                if self.live and not self._stop:
+                    self._maintain()
             except FencedError as error:
                 self._owner.on_fenced(str(error))
                 break
@@ -174,17 +183,24 @@ class CopyWriter(ABC, Generic[C]):
                 self._owner.on_copy_lost(self, str(error))
                 if not self._stop:
                     self._wakeup.wait(self._options.retry_interval_s)
+        self._shut_down()
+
+    def _maintain(self) -> None:
+        """Do a live copy's background work, after each step of its thread. By default there is none."""
+        return
+
+    def _shut_down(self) -> None:
+        """Release the copy's files at the end of its thread."""
         self._close_segment()
 
     # -- appending ----------------------------------------------------------------------------------------------
 
     def try_enqueue(self, batch: Batch) -> bool:
-        """Queue `batch` and start writing. Return False if the queue is full. The caller holds the volume's lock."""
+        """Queue `batch` for `start_writing`, or return False if there is no room. The caller holds the volume's lock."""
         if self.queue and self._is_full(batch):
             return False
         self.queue.append(batch)
         self.queued_bytes += batch.body_bytes
-        self.start_writing()
         return True
 
     def start_writing(self) -> None:

@@ -24,7 +24,7 @@ from aurora_mysql.storage.quorum.membership import MembershipChange
 from aurora_mysql.storage.quorum.progress import CopyPosition, QuorumProgress
 from aurora_mysql.storage.quorum.tracker import QuorumTracker
 from aurora_mysql.storage.quorum.volume_size import SizeMeter
-from aurora_mysql.storage.volume.copy_writer import CopyWriter
+from aurora_mysql.storage.volume.copy_writer import Acknowledgement, CopyWriter
 from aurora_mysql.storage.volume.takeover import TakeoverResult
 
 log = logging.getLogger(__name__)
@@ -163,6 +163,9 @@ class GroupCommit:
                 writer.queue.clear()
                 writer.queued_bytes = 0
                 writer.writing_since_s = None
+        for writer in self._writers.values():  # only now, so that a journal writes for all of its copies at once
+            if writer.live:
+                writer.start_writing()
 
     # -- called by the copies ------------------------------------------------------------------------------------
 
@@ -176,17 +179,17 @@ class GroupCommit:
         with self._lock:
             return self._boundaries.reserve_near(lsn, self._packed_lsn)
 
-    def on_acknowledged(self, copy: int, lsn: int, took_s: float, now_s: float) -> bool:
-        """Record that `copy` is durable and verified up to `lsn`. Return whether the VDL advanced.
-
-        Its last batch took `took_s` seconds and completed at `now_s`.
-        """
-        vdl = None
+    def on_acknowledged(self, acknowledgements: Sequence[Acknowledgement], now_s: float) -> bool:
+        """Record the copies' writes that completed at `now_s`. Return whether the VDL advanced."""
+        vdl, should_evaluate = None, False
         with self._lock:
-            writer = self._writers.get(copy)
-            live = writer is not None and writer.live
-            should_evaluate = live and self._health.record_write(copy, took_s, now_s)
-            if live and self._tracker.acknowledge(copy, lsn):
+            scls = []
+            for copy, lsn, took_s in acknowledgements:
+                writer = self._writers.get(copy)
+                if writer is not None and writer.live:
+                    should_evaluate = self._health.record_write(copy, took_s, now_s)
+                    scls.append((copy, lsn))
+            if self._tracker.acknowledge_all(scls):
                 vdl = self._release()
             elif self._retained and self._waiting and self._tracker.complete_lsn >= self._packed_lsn:
                 self._dispatch_batch()  # the batch ended inside a commit, so send the next part

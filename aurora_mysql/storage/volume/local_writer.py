@@ -2,15 +2,18 @@
 
 Where possible, batches are written asynchronously through io_uring, so a commit needs no thread switch. The copy's
 thread does the rest: new segments, path checks, retries of failed writes, and bring-up.
+
+Copies on the same disk write through its journal (shared_journal.py). A copy that writes alone syncs its own segment.
 """
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from aurora_mysql.storage.copies.batch import Batch
+from aurora_mysql.storage.copies.batch import Batch, merge_head
 from aurora_mysql.storage.copies.copy_directory import MissingCopyError
 from aurora_mysql.storage.copies.format import (
     BATCH_HEADER_BYTES,
@@ -19,18 +22,24 @@ from aurora_mysql.storage.copies.format import (
     Fence,
     SegmentHeader,
 )
+from aurora_mysql.storage.copies.journal_format import encode_target
 from aurora_mysql.storage.copies.local_copy import LocalCopy
 from aurora_mysql.storage.copies.preallocation import NO_LSN, SegmentPreallocator, estimate_next_start
 from aurora_mysql.storage.copies.segment import SegmentName
-from aurora_mysql.storage.io.disk import File, Watch, write_durable
+from aurora_mysql.storage.io.disk import CachedWrite, File, Watch, write_durable
 from aurora_mysql.storage.io.runtime import Runtime
 from aurora_mysql.storage.quorum.layout import VolumeOptions, cached_path
-from aurora_mysql.storage.volume.copy_writer import CopyOwner, CopyWriter
+from aurora_mysql.storage.volume.copy_writer import Acknowledgement, CopyOwner, CopyWriter
+from aurora_mysql.storage.volume.journal_link import DiskGroup, JournalLink
+
+log = logging.getLogger(__name__)
 
 #: An acknowledgement needs a path check no older than the first value. A new check starts alongside a write at the
 #: second age, so it normally finishes before the write does.
 _MAX_CHECK_AGE_S = 0.1
 _RECHECK_AGE_S = 0.08
+#: A lagging copy merges its queued batches up to this size.
+_MERGE_BYTES = 128 << 10
 
 
 class LocalCopyWriter(CopyWriter[LocalCopy]):
@@ -48,10 +57,13 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         options: VolumeOptions,
         owner: CopyOwner,
         runtime: Runtime,
+        disk_groups: dict[int, DiskGroup],
         read_scl: int | None = None,
     ) -> None:
         super().__init__(copy, cluster_id, fence, options, owner, runtime, read_scl)
-        # The volume's lock guards these three.
+        self._link = JournalLink(copy, self, disk_groups, owner, options, runtime)
+        # The volume's lock guards these four.
+        self._failed_lsn = 0  # the start of the last batch whose asynchronous write must be repeated
         self._in_flight: Batch | None = None  # being written asynchronously
         self._unverified: Batch | None = None  # written, and waiting for a path check
         self._check_pending = False  # one path check at a time
@@ -79,49 +91,97 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
             return self._in_flight is None
 
     def start_writing(self) -> None:
-        """Start writing, asynchronously if possible, else on the copy's thread. The caller holds the volume's lock."""
+        """Start writing, through the journal if there is one. The caller holds the volume's lock."""
         if not self.live or self._in_flight is not None or self._unverified is not None or self._thread_writes:
             return  # the write in progress continues with the queue when it completes
-        if self.history is self._owner.history:
-            if not self.queue:
+        if self.history is not self._owner.history:
+            self._write_on_thread()
+        elif self.queue:
+            journal = self._link.journal
+            if journal is not None and not journal.is_retired:
+                journal.start_writing()
+            elif self.next_batch() is not None:
+                self.write_alone()
+
+    def next_batch(self) -> Batch | None:
+        """Return the batch to write now, or None if there is none or the copy is busy. The caller holds the lock.
+
+        A journal completes batches at least as fast as any copy, so a copy that lags can catch up only by merging them.
+        A batch that is repeated must stay the same, because a journal may have an entry for its offset.
+        """
+        queue = self.queue
+        is_busy = self._in_flight is not None or self._unverified is not None or self._thread_writes
+        if is_busy or not queue or not self.live or self.history is not self._owner.history:
+            return None
+        if len(queue) > 1 and queue[0].first_lsn != self._failed_lsn and self._link.has_volume_journal():
+            merge_head(queue, min(_MERGE_BYTES, self.unused_bytes - BATCH_HEADER_BYTES), self._preallocator.start_lsn)
+        return queue[0]
+
+    def write_alone(self) -> None:
+        """Write and sync the result of `next_batch`, asynchronously if possible, else on the copy's thread."""
+        batch, file = self.queue[0], self._file
+        self.writing_since_s = now_s = self._now_s()
+        if file is not None and self._can_append(batch):
+            self._in_flight = batch
+            if file.try_write_async(batch.encode(self._seed), self._offset, self._on_written):
+                if now_s - self._verified_s > _RECHECK_AGE_S:
+                    self._request_path_check(now_s)  # runs concurrently with the write
                 return
-            batch, file, offset = self.queue[0], self._file, self._offset
-            self.writing_since_s = now_s = self._now_s()
-            fits = (
-                offset + batch.body_bytes + BATCH_HEADER_BYTES <= self._size
-                and batch.last_lsn < self._preallocator.start_lsn
-            )
-            if fits and batch.is_encoded and file is not None:
-                self._in_flight = batch
-                if file.try_write_async(batch.encode(self._seed), offset, self._on_written):
-                    if now_s - self._verified_s > _RECHECK_AGE_S:
-                        self._request_path_check(now_s)  # runs concurrently with the write
-                    return
-                self._in_flight = None
+            self._in_flight = None
+        self._write_on_thread()
+
+    def begin_journaled(self, batch: Batch, now_s: float) -> tuple[bytes, CachedWrite] | None:
+        """Hand the result of `next_batch` to the journal, which must call `finish_write`.
+
+        Return the entry's target and the write to the segment, or None if the copy must write the batch alone.
+        """
+        if self._file is None or not self._can_append(batch) or (file := self._file.for_shared_write()) is None:
+            return None
+        self._in_flight, self.writing_since_s = batch, now_s
+        if now_s - self._verified_s > _RECHECK_AGE_S:
+            self._request_path_check(now_s)
+        header, body = batch.encode(self._seed)
+        return encode_target(self.id, self._start_lsn, self._seed, self._offset), (file, header + body, self._offset)
+
+    def _can_append(self, batch: Batch) -> bool:
+        """Return whether `batch` can be written without encrypting it or switching segments first."""
+        return (
+            batch.is_encoded
+            and self._offset + batch.body_bytes + BATCH_HEADER_BYTES <= self._size
+            and batch.last_lsn < self._preallocator.start_lsn
+        )
+
+    def _write_on_thread(self) -> None:
         self._thread_writes = True
         self.wake()
 
+    def finish_write(self, durable: bool, now_s: float) -> Acknowledgement | None:
+        """End the write in flight, and return its acknowledgement if it is verified. The caller holds the lock."""
+        batch, self._in_flight = self._in_flight, None
+        if batch is None or not self.live or not self.queue or self.queue[0] is not batch:
+            self.wake()  # the copy was withdrawn meanwhile
+            return None
+        if not durable or not self.sees_own_fence():
+            self._failed_lsn = batch.first_lsn
+            self._write_on_thread()  # the thread retries the batch and gets the actual error
+            return None
+        self._offset += batch.body_bytes + BATCH_HEADER_BYTES
+        if self._offset >= self._preallocate_at:
+            self.wake()
+        if now_s - self._verified_s > _MAX_CHECK_AGE_S:
+            self._unverified = batch
+            self._request_path_check(now_s)
+            return None
+        return self.id, batch.last_lsn, self._complete_batch(batch, now_s)
+
     def _on_written(self, durable: bool) -> bool:
-        """Handle the completion of an asynchronous write. Return whether it made a commit durable."""
+        """Handle the completion of the copy's own asynchronous write. Return whether it made a commit durable."""
         now_s = self._now_s()
         with self._volume_lock:
-            batch, self._in_flight = self._in_flight, None
-            if batch is None or not self.live or not self.queue or self.queue[0] is not batch:
-                self.wake()  # the copy was withdrawn meanwhile
-                return False
-            if not durable or not self.sees_own_fence():
-                self._thread_writes = True  # the thread retries the batch and gets the actual error
-                self.wake()
-                return False
-            self._offset += batch.body_bytes + BATCH_HEADER_BYTES
-            if self._offset >= self._preallocate_at:
-                self.wake()
-            if now_s - self._verified_s > _MAX_CHECK_AGE_S:
-                self._unverified = batch
-                self._request_path_check(now_s)
-                return False
-            took_s = self._complete_batch(batch, now_s)
-        advanced = self._owner.on_acknowledged(self.id, batch.last_lsn, took_s, now_s)
+            acknowledgement = self.finish_write(durable, now_s)
+        if acknowledgement is None:
+            return False
+        advanced = self._owner.on_acknowledged([acknowledgement], now_s)
         # A thread that queues a batch or changes the history after this check starts the write itself.
         if self.queue or self.history is not self._owner.history:
             with self._volume_lock:
@@ -134,7 +194,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         now_s = self._now_s()
         with self._volume_lock:
             took_s = self._complete_batch(batch, now_s)
-        self._owner.on_acknowledged(self.id, batch.last_lsn, took_s, now_s)
+        self._owner.on_acknowledged([(self.id, batch.last_lsn, took_s)], now_s)
 
     def _request_path_check(self, now_s: float) -> None:
         """Start a check that the paths still refer to the open files. The caller holds the volume's lock.
@@ -169,6 +229,10 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
             self._request_next_segment(self.scl)
         self._on_paths_verified(began_s)
 
+    def _maintain(self) -> None:
+        if self._file is not None:
+            self._link.maintain(self._file)
+
     def _on_paths_verified(self, began_s: float) -> None:
         """Record a successful path check that started at `began_s`, and acknowledge a batch that waits for it."""
         with self._volume_lock:
@@ -178,7 +242,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
                 return
             now_s = self._now_s()
             took_s = self._complete_batch(batch, now_s)
-        self._owner.on_acknowledged(self.id, batch.last_lsn, took_s, now_s)
+        self._owner.on_acknowledged([(self.id, batch.last_lsn, took_s)], now_s)
         with self._volume_lock:
             self.start_writing()
 
@@ -227,12 +291,13 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
     def _rotate(self, start_lsn: int, min_bytes: int) -> File:
         """Switch to the preallocated segment. Without one, stay in the current segment or create a new one."""
         if self._file is not None:
+            self._link.sync_before_rotation(self._file)
             self._verify_paths()  # the last check of this segment
         segment = self._preallocator.take(start_lsn, SEGMENT_HEADER_BYTES + min_bytes)
         if segment is None and self._file is not None and self._offset + min_bytes <= self._size:
             self._preallocate_at = self._offset  # the preallocated segment was not usable, so request another
             return self._file
-        self._close_segment()
+        self._close_segment(keep_journal=True)
         if segment is not None and segment.file is not None:
             self._file, self._seed, self._size = segment.file, segment.header.seed, segment.size
         else:
@@ -257,11 +322,22 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         header = SegmentHeader(self._fence.epoch, start_lsn, self._start_lsn, self.copy.new_seed(), ahead=True)
         self._preallocator.request(header, self._options.segment_bytes)
 
-    def _close_segment(self) -> None:
+    def _shut_down(self) -> None:
+        """Sync the segment and remove the journal, so that a volume that was closed needs no replay."""
+        try:
+            if self._file is not None:
+                self._link.release(self._file)
+        except OSError as error:
+            log.warning("copy %d keeps its journal for the next writer: %s", self.id, error)
+        self._close_segment()
+
+    def _close_segment(self, *, keep_journal: bool = False) -> None:
         self._preallocator.drop()
         with self._volume_lock:
             file, self._file = self._file, None
             watch, self._watch = self._watch, None
+            if not keep_journal and self._link.abandon(file):
+                file = None
         if file is not None:
             file.close()
         if watch is not None:

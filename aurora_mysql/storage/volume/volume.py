@@ -30,6 +30,7 @@ from aurora_mysql.storage.quorum.volume_size import VolumeSize, redo_bytes_above
 from aurora_mysql.storage.remote.locator import Copy, Locator, get_locator
 from aurora_mysql.storage.volume.copy_writer import CopyWriter
 from aurora_mysql.storage.volume.group_commit import GroupCommit
+from aurora_mysql.storage.volume.journal_link import DiskGroup
 from aurora_mysql.storage.volume.local_writer import LocalCopyWriter
 from aurora_mysql.storage.volume.location_hints import LocationHintFiles, LocationHints
 from aurora_mysql.storage.volume.peers import Peers
@@ -72,6 +73,7 @@ class Volume(GroupCommit):
         #: Set by the disk space monitor. While it is False, only commits that free space are allowed.
         self.has_free_space = True
         self._usage_probe = BackgroundProbe[int, tuple[int, int | None]]("copy-size", _USAGE_TTL_S)
+        self._disk_groups: dict[int, DiskGroup] = {}
         self._writers = {copy.id: self._create_writer(copy, recovered.scls.get(copy.id)) for copy in recovered.copies}
         self.sources = recovered.trusted
         self._scrubber = Scrubber(self, options, runtime)
@@ -80,7 +82,7 @@ class Volume(GroupCommit):
 
     def _create_writer(self, copy: Copy, read_scl: int | None = None) -> CopyWriter[Any]:
         if isinstance(copy, LocalCopy):
-            return LocalCopyWriter(copy, self._cluster_id, self.fence, self._options, self, self._runtime, read_scl)
+            return LocalCopyWriter(copy, self._cluster_id, self.fence, self._options, self, self._runtime, self._disk_groups, read_scl)
         self._recent = self._recent or RecentBatches(self._options.copy_queue_bytes // 4)
         return RemoteCopyWriter(copy, self._cluster_id, self.fence, self._options, self, self._runtime, read_scl)
 
