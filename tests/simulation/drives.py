@@ -2,16 +2,20 @@
 
 A power loss preserves only what storage/io/disk.py guarantees: data after `sync`, and names after `sync_directory`. Any
 subset of the unsynced sectors and any prefix of the unsynced directory changes may also survive.
+
+Drives with the same `device` are directories on one disk: they lose power together, and can share files by hard links.
 """
 
 from __future__ import annotations
 
+import copy
 import errno
+import math
 from collections.abc import Sequence
 from pathlib import Path
 
 from aurora_mysql.storage.io.async_stat import InodeCallback
-from aurora_mysql.storage.io.disk import OpenMode
+from aurora_mysql.storage.io.disk import CachedWrite, OpenMode, write_all
 from aurora_mysql.storage.io.io_uring import WriteCallback
 from aurora_mysql.storage.quorum.layout import CopyLayout
 from tests.simulation.kernel import Kernel, Process
@@ -22,22 +26,25 @@ SECTOR_BYTES = 512
 class Inode:
     """A file. Reads see `cache`, a power loss leaves `medium`, and `dirty` lists the unsynced (offset, size) ranges."""
 
-    __slots__ = ("cache", "dirty", "lock", "medium", "number")
+    __slots__ = ("cache", "dirty", "lock", "lost_writes", "medium", "number")
 
     def __init__(self, number: int) -> None:
         self.number = number
         self.cache, self.medium = bytearray(), bytearray()
         self.dirty: list[tuple[int, int]] = []
+        self.lost_writes = 0  # how often a failed sync has dropped dirty pages
         self.lock: SimFile | None = None
 
     def write(self, data: bytes, at: int) -> None:
         _put(self.cache, data, at)
         self.dirty.append((at, len(data)))
 
-    def sync(self) -> None:
+    def sync(self, start: int = 0, end: float = math.inf) -> None:
+        """Make the writes that begin in the given range durable."""
         for at, size in self.dirty:
-            _put(self.medium, self.cache[at : at + size], at)
-        self.dirty.clear()
+            if start <= at < end:
+                _put(self.medium, self.cache[at : at + size], at)
+        self.dirty = [(at, size) for at, size in self.dirty if not start <= at < end]
 
     def lose_power(self, kernel: Kernel) -> None:
         """Keep or drop each unsynced sector at random."""
@@ -97,8 +104,8 @@ def _apply(names: dict[str, Inode], name: str, inode: Inode | None, source: str)
 class Drive:
     """One copy's disk, with its state of health."""
 
-    def __init__(self, layout: CopyLayout) -> None:
-        self.id, self.layout = layout.id, layout
+    def __init__(self, layout: CopyLayout, device: int) -> None:
+        self.id, self.layout, self.device = layout.id, layout, device
         self.directory: Directory | None = None
         self.directory_durable = False
         self.generation = 0
@@ -143,11 +150,14 @@ class Drives:
         self.switch_rate = 0.5
 
     def add(self, place: CopyLayout) -> Drive:
-        """Add an empty drive."""
-        drive = Drive(place)
+        """Add an empty drive on a disk of its own."""
+        drive = Drive(place, len(self.all))
         self.all.append(drive)
         self.by_path[str(place.path)] = self.by_parent[str(place.path.parent)] = drive
         return drive
+
+    def on_same_disk(self, drive: Drive) -> list[Drive]:
+        return [other for other in self.all if other.device == drive.device]
 
     def view(self, process: Process) -> SimDisk:
         return SimDisk(self, process)
@@ -161,6 +171,7 @@ class SimFile:
     def __init__(self, disk: SimDisk, drive: Drive, inode: Inode) -> None:
         self._disk, self._drive, self._inode = disk, drive, inode
         self._generation = drive.generation
+        self._lost_writes = inode.lost_writes
         self.process = disk.process
         self.closed = False
 
@@ -185,17 +196,24 @@ class SimFile:
 
     def write_synced(self, buffers: Sequence[bytes], offset: int) -> int:
         taken = self.write_at(b"".join(buffers), offset)
-        self.sync()
+        self.sync(offset, offset + taken)  # like RWF_DSYNC, which leaves the rest of the file unsynced
         return taken
 
-    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
+    def try_write_async(
+        self, buffers: Sequence[bytes], offset: int, done: WriteCallback, cached: Sequence[CachedWrite] = ()
+    ) -> bool:
         kernel, data = self._disk.kernel, b"".join(buffers)
         if kernel.random.random() < 0.2:
             return False
 
+        direct = copy.copy(self)  # a descriptor of its own: the errors that it receives are still reported to this one
+
         def work() -> None:
             try:
-                durable = self.write_synced((data,), offset) == len(data)
+                for file, cached_data, cached_offset in cached:
+                    write_all(file, cached_data, cached_offset)
+                    assert isinstance(file, SimFile) and not file.closed, "a file was closed during a write"
+                durable = direct.write_synced((data,), offset) == len(data)
             except OSError:
                 durable = False
             done(durable)
@@ -203,15 +221,25 @@ class SimFile:
         kernel.spawn(self.process, work)
         return True
 
-    def sync(self) -> None:
+    def for_shared_write(self) -> SimFile | None:
+        """Keep a slow copy out of shared writes, like an injected fault. Its errors do reach those writes."""
+        return self if self._drive.latency_factor == 1.0 else None
+
+    def sync(self, start: int = 0, end: float = math.inf) -> None:
+        inode = self._inode
         try:
             self._step(self._disk.drives.sync_s)
         except OSError:
-            # Like Linux: a failed sync marks the pages clean but keeps them cached, and the next sync succeeds.
-            if self._disk.kernel.random.random() < 0.5:
-                self._inode.dirty.clear()
+            # Like Linux: a failed sync marks the pages clean but keeps them cached. Each open descriptor reports that
+            # once, and its next sync succeeds.
+            if self._disk.kernel.random.random() < 0.5 and inode.dirty:
+                inode.dirty.clear()
+                self._lost_writes = inode.lost_writes = inode.lost_writes + 1
             raise
-        self._inode.sync()
+        inode.sync(start, end)
+        if self._lost_writes != inode.lost_writes:
+            self._lost_writes = inode.lost_writes
+            raise OSError(errno.EIO, "an earlier write was lost")
 
     def drop_cache(self) -> None:
         if not self._inode.dirty:
@@ -370,6 +398,16 @@ class SimDisk:
         self.kernel.spawn(self.process, lambda: told([one(path) for path in paths]))
         return True
 
+    def device(self, directory: Path) -> int:
+        return self.drives.by_path[str(directory)].device
+
+    def link(self, existing: Path, new: Path) -> None:
+        source, inode = self._inode(existing)
+        drive, directory, name = self._directory(new)
+        assert source.device == drive.device and name not in directory.names
+        self.need_space(drive, True)
+        directory.set(name, inode)
+
     def make_directory(self, path: Path) -> None:
         drive = self.drives.by_path[str(path)]
         self.step(drive)
@@ -407,7 +445,14 @@ class SimDisk:
 
 
 class MediumDisk(SimDisk):
-    """A view of only the durable state, for checks. It takes no time and never fails."""
+    """A view of only the durable state, for checks. It takes no time and never fails.
+
+    It keeps a private image of each file, so that the replay of a journal changes nothing on the drives.
+    """
+
+    def __init__(self, drives: Drives, process: Process) -> None:
+        super().__init__(drives, process)
+        self._images: dict[Inode, Inode] = {}
 
     def step(self, drive: Drive, cost_s: float = 0.0) -> None:
         pass
@@ -424,6 +469,7 @@ class MediumDisk(SimDisk):
 
     def open(self, path: Path, mode: OpenMode) -> SimFile:
         _, inode = self._inode(path)
-        image = Inode(inode.number)
-        image.cache = image.medium = inode.medium
-        return SimFile(self, self._drive(path)[0], image)
+        if inode not in self._images:
+            image = self._images[inode] = Inode(inode.number)
+            image.cache = image.medium = bytearray(inode.medium)
+        return SimFile(self, self._drive(path)[0], self._images[inode])

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
+from aurora_mysql.storage.copies.journal_format import JournalName
 from aurora_mysql.storage.copies.segment import SegmentName
 from tests.simulation.drives import Drive, Inode
 from tests.simulation.kernel import Process
 from tests.simulation.network import MACHINES, NOWHERE
+from tests.simulation.shared_disks import SHARED_DISK_FAULTS
 
 if TYPE_CHECKING:
     from aurora_mysql.storage.volume.volume import Volume
@@ -117,11 +119,12 @@ class Director:
         self.kernel.spawn(self.world.world, work)
 
     def restart_drive(self) -> None:
-        """Cut one drive's power while the processes keep running."""
+        """Cut one disk's power while the processes keep running."""
         if not self.silent:
             drive = self._random_drive()
             self.world.note(f"drive {drive.id} restarts")
-            drive.lose_power(self.kernel)
+            for affected in self.world.drives.on_same_disk(drive):
+                affected.lose_power(self.kernel)
 
     def slow(self) -> None:
         if self.silent:
@@ -349,7 +352,8 @@ class Director:
         if self.world.network is not None and not self.world.network.is_healthy:
             return
         # Choose among durable names: also losing the file in a power loss would be more damage than one bit.
-        lasting = drive.directory.durable_files()
+        # A journal belongs to several copies, so shared_disks.py damages those.
+        lasting = [file for file in drive.directory.durable_files() if JournalName.parse(file[0]) is None]
         if not lasting:
             return
         name, inode = self.random.choice(lasting)
@@ -542,9 +546,10 @@ FAULTS: dict[str, Callable[[Director], None]] = {
     "one_way": Director.one_way,
     "partition": Director.partition,
     "restart_service": Director.restart_service,
+    **SHARED_DISK_FAULTS,
 }
 
 #: Faults that need each zone to be a separate machine.
 NETWORK_FAULTS = ("lossy", "far", "one_way", "partition", "restart_service")
 #: Faults that are excluded from the random draw, so that known seeds keep their schedules.
-NOT_DRAWN = ("drag", "shorten", *NETWORK_FAULTS)
+NOT_DRAWN = ("drag", "shorten", *NETWORK_FAULTS, *SHARED_DISK_FAULTS)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.simulation.journal_mutations import JOURNAL_MUTATIONS
 from tests.simulation.mutations import LEASE_MUTATIONS, MUTATIONS, NETWORK_MUTATIONS, Mutation
 from tests.simulation.run import run_seed
 from tests.simulation.world import FIRST_NETWORK_SEED, World
@@ -27,7 +28,7 @@ def test_same_seed_replays_identically() -> None:
         world.run()
         return world.events, world.kernel.steps, world.truth.log
 
-    for seed in (3, 11, FIRST_NETWORK_SEED):
+    for seed in (3, 7, 11, FIRST_NETWORK_SEED):
         assert trace(seed) == trace(seed)
 
 
@@ -35,7 +36,9 @@ def test_same_seed_replays_identically() -> None:
 REMOTE_VARIANTS = [pytest.param(one, marks=pytest.mark.exhaustive) for one in NETWORK_MUTATIONS]
 
 
-@pytest.mark.parametrize("mutation", (*MUTATIONS, *LEASE_MUTATIONS, *REMOTE_VARIANTS), ids=lambda one: one.name)
+@pytest.mark.parametrize(
+    "mutation", (*MUTATIONS, *JOURNAL_MUTATIONS, *LEASE_MUTATIONS, *REMOTE_VARIANTS), ids=lambda one: one.name
+)
 def test_simulator_detects_injected_bug(mutation: Mutation, monkeypatch: pytest.MonkeyPatch) -> None:
     """Seeds that detected the mutation before run first. Others take over when the code has changed."""
     mutation.apply(monkeypatch.setattr)

@@ -29,6 +29,7 @@ from tests.simulation.fault_injector import FAULTS, NETWORK_FAULTS, NOT_DRAWN, D
 from tests.simulation.kernel import Actor, Kernel, Process, SimRuntime
 from tests.simulation.network import Network
 from tests.simulation.oracle import Claim, Truth, Violation
+from tests.simulation.shared_disks import SHARED_DISK_FAULTS, share_disks
 
 CLUSTER_ID = "simulated"
 HEAL_S = 40.0  # virtual
@@ -73,6 +74,7 @@ class Plan:
                 watch_interval_s=0.3,
                 scrub_interval_s=random.choice((0.05, 5.0)),
                 scrub_bytes_per_s=4 << 20,
+                journal_bytes=0,  # see `share_disks`
                 slow=SlowCopyPolicy(after_s=0.01, ratio=10.0, floor_s=0.002),
             ),
             sync_s=random.choice((1e-4, 1e-3)),
@@ -148,6 +150,8 @@ class World:
             self.plan.options = replace(self.plan.options, segment_bytes=1024)
         if "drag" in self.plan.faults and seed % 3:  # with short queues, a slow copy is refilled before it is detected
             self.plan.options = replace(self.plan.options, copy_queue_batches=64, copy_queue_bytes=8000)
+        if set(only) & set(SHARED_DISK_FAULTS) or (seed % 7 < 3 and not only):
+            share_disks(self, add_faults=not only)
 
     def note(self, text: str) -> None:
         self.events.append(f"{self.kernel.now_s:10.4f} {text}")
@@ -334,7 +338,9 @@ class World:
         az = next(place.az for place in volume.membership.copies if place.id == leaving)
         number = len(self.drives.all) + 1
         place = CopyLayout(volume.membership.next_id, az, Path(f"/sim/{number}/copy"), az if self.network else "")
-        self.drives.add(place)
+        drive = self.drives.add(place)
+        if self.plan.options.journal_bytes and self.random.random() < 0.5:
+            drive.device = next(other.device for other in self.drives.all if other.layout.az == az)
 
         def work() -> None:
             try:

@@ -82,7 +82,9 @@ class Volume(GroupCommit):
 
     def _create_writer(self, copy: Copy, read_scl: int | None = None) -> CopyWriter[Any]:
         if isinstance(copy, LocalCopy):
-            return LocalCopyWriter(copy, self._cluster_id, self.fence, self._options, self, self._runtime, self._disk_groups, read_scl)
+            return LocalCopyWriter(
+                copy, self._cluster_id, self.fence, self._options, self, self._runtime, self._disk_groups, read_scl
+            )
         self._recent = self._recent or RecentBatches(self._options.copy_queue_bytes // 4)
         return RemoteCopyWriter(copy, self._cluster_id, self.fence, self._options, self, self._runtime, read_scl)
 
