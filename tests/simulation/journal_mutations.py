@@ -78,14 +78,14 @@ def _checksums_ignored(patch: Patch) -> None:
 
 
 JOURNAL_MUTATIONS = (
-    Mutation("journal not synced", _journal_not_synced, ("power_under_load",), ()),
-    Mutation("recovery does not replay", _recovery_does_not_replay, ("power_under_load",), ()),
-    Mutation("readers do not replay", _readers_do_not_replay, ("power_under_load",), (), "a reader doesn't find"),
-    Mutation("journal reused before the sync", _reused_before_the_sync, ("burst", "slow"), ()),
-    Mutation("rotated without a sync", _rotated_without_a_sync, ("power_under_load",), ()),
-    Mutation("link not synced", _link_not_synced, ("power_under_load",), ()),
-    Mutation("journal removed without a sync", _removed_without_a_sync, ("fail_under_load",), ()),
-    Mutation("closed during a write", _closed_during_a_write, ("burst", "errors"), (), "closed during a write"),
-    Mutation("no fence check after the journal", _no_fence_check_after_the_journal, ("burst", "zombie"), ()),
-    Mutation("journal checksums ignored", _checksums_ignored, ("damage_journals", "power_under_load"), ()),
+    Mutation("journal not synced", _journal_not_synced, ("power_under_load",), (0,)),
+    Mutation("recovery does not replay", _recovery_does_not_replay, ("power_under_load",), (0,)),
+    Mutation("readers do not replay", _readers_do_not_replay, ("power_under_load",), (0,), "a reader doesn't find"),
+    Mutation("journal reused before the sync", _reused_before_the_sync, ("burst", "slow"), (11,)),
+    Mutation("rotated without a sync", _rotated_without_a_sync, ("burst",), (6,), "is durable"),
+    Mutation("link not synced", _link_not_synced, ("power_under_load",), (0,)),
+    Mutation("journal removed without a sync", _removed_without_a_sync, ("fail_under_load",), (0,)),
+    Mutation("closed during a write", _closed_during_a_write, ("burst", "errors"), (5,), "closed during a write"),
+    Mutation("no fence check after the journal", _no_fence_check_after_the_journal, ("burst", "zombie"), (13,)),
+    Mutation("journal checksums ignored", _checksums_ignored, ("damage_journals", "power_under_load"), (1,)),
 )

@@ -117,8 +117,8 @@ class SegmentFile:
     def is_damaged_after(self, offset: int) -> bool:
         """Return whether a valid batch follows the invalid bytes at `offset`.
 
-        Each batch is written after the previous one was synced, so a crash can tear only the last. A valid batch
-        further on means that the missing data was once acknowledged.
+        Each batch is written after the previous one was synced, here or in a journal that the caller has replayed. So a
+        crash can tear only the last, and a valid batch further on means that the missing data was once acknowledged.
         """
         for begin, end in self._data_ranges(offset):
             for position in range(begin, end, _CHUNK):

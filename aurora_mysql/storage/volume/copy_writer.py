@@ -196,7 +196,7 @@ class CopyWriter(ABC, Generic[C]):
     # -- appending ----------------------------------------------------------------------------------------------
 
     def try_enqueue(self, batch: Batch) -> bool:
-        """Queue `batch` for `start_writing`, or return False if there is no room. The caller holds the volume's lock."""
+        """Queue `batch` for `start_writing`, or return False if it overflows. The caller holds the volume's lock."""
         if self.queue and self._is_full(batch):
             return False
         self.queue.append(batch)

@@ -37,7 +37,7 @@ class DiskGroup:
 
 
 class JournalLink:
-    """One copy's use of a journal. Only the copy's thread calls the methods, so a copy that hangs delays no other.
+    """One copy's use of a journal. The copy's own thread does all I/O, so a copy that hangs delays no other.
 
     Args:
         groups: the volume's groups by device number, shared by all of its links.
@@ -152,7 +152,12 @@ class JournalLink:
             journal = None if group.journal is None or group.journal.is_retired else group.journal
             group.is_creating = journal is None
         if journal is not None:
-            self._link(journal)
+            try:
+                self._link(journal)
+            except FileNotFoundError:
+                if not journal.is_retired:
+                    raise
+                return  # its creator has just removed it
         else:
             try:
                 journal = group.journal = self._create()
@@ -161,8 +166,9 @@ class JournalLink:
         with self._owner.lock:
             self.journal, self._has_warned = journal, False
             journal.members.append(self._member)
-            for other in group.copies if journal.path.parent == self._copy.path else ():
-                other.wake()
+            if journal.path.parent == self._copy.path:
+                for other in group.copies:
+                    other.wake()  # to link the new journal
 
     def _link(self, journal: SharedJournal) -> None:
         if not self._is_linked(journal):

@@ -1,0 +1,51 @@
+"""Test which entries of a journal a replay uses."""
+
+from __future__ import annotations
+
+import pytest
+
+from aurora_mysql.errors import VolumeFormatError
+from aurora_mysql.storage.copies import journal_format
+from aurora_mysql.storage.copies.batch import Batch
+from aurora_mysql.storage.copies.journal_format import decode_extents, encode_entry, encode_target
+
+SEED, SEGMENT_SEED, COPY = 11, 22, 3
+
+
+def encode(offset: int, *, round_number: int = 0, payload: bytes = b"row", seed: int = SEED) -> bytes:
+    targets = [encode_target(COPY + 1, 1, SEGMENT_SEED, 9999), encode_target(COPY, 1, SEGMENT_SEED, offset)]
+    return encode_entry(seed, round_number, targets, *Batch(1, 1, ((payload, True),), 0).encode_without_crc())
+
+
+def decode(first_half: bytes, second_half: bytes = b"") -> dict[int, bytearray]:
+    journal = first_half.ljust(1024, b"\0") + second_half.ljust(1024, b"\0")
+    return dict(decode_extents(journal, SEED, COPY).get((1, SEGMENT_SEED), []))
+
+
+def test_adjacent_batches_are_joined_as_the_segment_stores_them() -> None:
+    stored = b"".join(Batch(1, 1, ((b"row", True),), 0).encode(SEGMENT_SEED))
+    assert decode(encode(64) + encode(64 + len(stored))) == {64: 2 * stored}
+
+
+def test_each_half_ends_at_the_entries_of_an_earlier_round() -> None:
+    assert decode(encode(300, round_number=2) + encode(100), encode(200, round_number=1)).keys() == {200, 300}
+
+
+def test_damage_to_any_byte_drops_only_that_entry() -> None:
+    for position in range(len(encode(200))):
+        damaged = bytearray(encode(200))
+        damaged[position] ^= 0x80
+        assert decode(encode(100) + damaged + encode(300)).keys() == {100, 300}
+
+
+def test_row_that_looks_like_an_entry_is_ignored() -> None:
+    partly_overwritten = encode(100, payload=encode(200, seed=0))[10:]
+    assert decode(partly_overwritten) == {}
+
+
+def test_newer_format_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(journal_format, "_VERSION", 2)
+        entry = encode(100)
+    with pytest.raises(VolumeFormatError, match="use a newer release"):
+        decode(entry)
