@@ -51,6 +51,8 @@ def check_acknowledged_is_durable(director: Director) -> None:
         if not writer.scl or not writer.may_rejoin or not copy.is_complete():
             continue
         scl, _, is_damaged = copy.scan_extent(volume.history)
+        first_lsn = max(world.truth.first_lsn, copy.tail_start_lsn())
+        scl = min(scl, first_lsn - 1 + len(list(copy.read(volume.history, first_lsn, scl))))
         if scl < min(writer.scl, volume.vdl):
             raise Violation(f"copy {copy.id} acknowledged {writer.scl}, but only {scl} is durable ({is_damaged=})")
 
