@@ -63,8 +63,8 @@ class Table:
     def apply(self, deleted: Iterable[_Row], rows: Iterable[_Row], lsn: int, horizon_lsn: int) -> None:
         """Add the commit `lsn` without I/O. No open snapshot is older than `horizon_lsn`."""
     def apply_batch(self, batch: _Batch, lsn: int, horizon_lsn: int) -> None: ...
-    def load(self, batches: Sequence[_Batch]) -> None:
-        """Write initial rows to the file. They never replace rows of commits."""
+    def load(self, batches: Sequence[_Batch], is_last: bool) -> None:
+        """Write initial rows to the file. They never replace rows of commits. The last call completes the indexes."""
     def finish_load(self, min_lsn: int) -> None: ...
     def drop(self) -> None: ...
 

@@ -38,6 +38,7 @@ _MAX_WAIT_S = 1.0
 _LOAD_BYTES = 8 << 20
 #: The size of a batch from DuckDB, and the same for tables whose rows can be large.
 _FETCH_ROWS, _FETCH_LARGE_ROWS = 4096, 256
+_CONVERT_ROWS = 16_384
 _LARGE_TYPES = ("text", "blob", "json")
 
 
@@ -181,23 +182,24 @@ class TableLoader:
         return int(count)
 
     def _copy(self, stored: TableRows, store: Store, native: Table) -> Generator[bool, None, None]:
-        batches: list[Batch] = []
+        batches: list[pa.RecordBatch] = []
         rows = size_bytes = written_bytes = 0
         with closing(self._fetch(stored)) as fetched:
             for batch in fetched:
-                batches.append(stored.layout.to_batch(batch))
-                rows, size_bytes = rows + batch.num_rows, size_bytes + batch.nbytes
+                batches.append(batch)
+                rows, size_bytes = rows + batch.num_rows, size_bytes + batch.get_total_buffer_size()
                 if size_bytes - written_bytes >= _LOAD_BYTES:
-                    self._write(store, native, batches, size_bytes * stored.policy.rows // rows)
+                    self._check_room(store, size_bytes * stored.policy.rows // rows)
+                    native.load(_convert(stored, batches), False)
                     batches, written_bytes = [], size_bytes
                     yield True
-        if batches:
-            self._write(store, native, batches, size_bytes)
+        if rows:
+            self._check_room(store, size_bytes)
+            native.load(_convert(stored, batches), True)
 
-    def _write(self, store: Store, native: Table, batches: list[Batch], table_bytes: int) -> None:
+    def _check_room(self, store: Store, table_bytes: int) -> None:
         if table_bytes > self._file.update_limit(store):
             raise UnstorableError("the table is larger than cache_file_bytes or the free disk space")
-        native.load(batches)
 
     def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:
         has_large_rows = any(column.type.name.endswith(_LARGE_TYPES) for column in stored.keys.table.columns)
@@ -211,12 +213,17 @@ class TableLoader:
             self._column_store.release(cursor, reusable=is_complete)
 
 
+def _convert(stored: TableRows, batches: list[pa.RecordBatch]) -> list[Batch]:
+    """Convert rows in few large parts, because each call of Arrow has to wait for the GIL when it returns."""
+    merged = pa.Table.from_batches(batches).combine_chunks().to_batches(_CONVERT_ROWS) if batches else []
+    return [stored.layout.to_batch(batch) for batch in merged if batch.num_rows]
+
+
 def _apply_change(stored: TableRows, native: Table, lsn: int, change: TableChange, horizon_lsn: int) -> None:
     deleted, rows = map(stored.keys.values_key, change.deletes), change.upserts
     if type(rows) is not ColumnRows:
         native.apply(deleted, stored.layout.extend(rows), lsn, horizon_lsn)
         return
     native.apply(deleted, (), lsn, horizon_lsn)
-    for batch in rows.table.to_batches():
-        if batch.num_rows:
-            native.apply_batch(stored.layout.to_batch(batch), lsn, horizon_lsn)
+    for batch in _convert(stored, rows.table.to_batches()):
+        native.apply_batch(batch, lsn, horizon_lsn)

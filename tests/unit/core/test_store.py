@@ -27,9 +27,9 @@ def create(file, limit_bytes=1 << 30):
     return store, store.create_table(KINDS, 3, [[0], [1], [2, 1]])
 
 
-def load(table, rows):
+def load(table, rows, is_last=True):
     columns = [_copy_buffers(pa.array([row[at] for row in rows]), kind) for at, kind in enumerate(KINDS)]
-    table.load([(len(rows), columns)])
+    table.load([(len(rows), columns)], is_last)
 
 
 def read_all(table, lsn, index=0):
@@ -99,6 +99,17 @@ def test_commits_take_precedence_over_rows_that_are_loaded_later(file):
     table.finish_load(1)
     assert read_all(table, 1) == read_all(table, 1, index=1) == [(2, 21, "new"), (3, 30, "old")]
     assert read_all(table, 0) is None
+
+
+def test_commits_may_change_loaded_rows_before_their_index_entries_are_written(file):
+    store, table = create(file)
+    load(table, [(1, 10, "old"), (2, 20, "old"), (3, 30, "old")], is_last=False)
+    table.apply([(3,)], [(1, 25, "old"), (2, 20, "new"), (4, 40, "new")], 1, 0)
+    store.flush(1)
+    load(table, [(4, 40, "old"), (5, 5, "old")])
+    table.finish_load(1)
+    for index in range(3):
+        assert read_all(table, 1, index) == [(1, 25, "old"), (2, 20, "new"), (4, 40, "new"), (5, 5, "old")]
 
 
 @pytest.mark.parametrize("keys", [(1, 3), (4, 4)])

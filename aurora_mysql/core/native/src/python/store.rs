@@ -173,8 +173,8 @@ impl Table {
         })
     }
 
-    fn load(&self, py: Python, batches: Vec<Batch>) -> PyResult<()> {
-        Ok(py.detach(|| self.store.load(&self.table, self.encode_batches(&batches, true)?))?)
+    fn load(&self, py: Python, batches: Vec<Batch>, is_last: bool) -> PyResult<()> {
+        Ok(py.detach(|| self.store.load(&self.table, self.encode_batches(&batches, true)?, is_last))?)
     }
 
     fn finish_load(&self, min_lsn: u64) {

@@ -4,6 +4,7 @@
 //! file in one sorted batch. It raises the table's `min_lsn`, publishes the new file snapshot, and only then trims the
 //! memtable. A reader locks the memtable before it takes the file snapshot, so it finds each version in one of them.
 
+mod entry_buffer;
 mod file;
 mod memtable;
 pub mod record;
@@ -19,18 +20,24 @@ use std::sync::{Arc, Mutex, RwLock};
 use redb::{Database, ReadableDatabase, WriteTransaction};
 
 use crate::error::Result;
+use entry_buffer::EntryBuffer;
 use file::{EncryptedFile, FileUsage};
 use memtable::{Memtable, Version, find_visible};
-use record::{Bytes, Schema, Write};
-use trees::{DUPLICATE_KEY, Snapshot, TreeId, write_records};
+use record::{Bytes, Record, Schema, Write, join_entry};
+use trees::{DUPLICATE_KEY, Snapshot, TreeId, insert_entries, write_records};
 
 /// A background thread releases a memtable's lock after this many rows, so that statements wait only briefly.
 const ROWS_PER_LOCK: usize = 256;
+/// A load writes its index entries when they take this much memory, in transactions of this many entries.
+const MAX_BUFFERED_BYTES: usize = 96 << 20;
+const ENTRIES_PER_WRITE: usize = 100_000;
 
 pub struct Table {
     id: u64,
     pub schema: Schema,
     memtable: RwLock<Memtable>,
+    /// The index entries of loaded rows that are not in the file yet. Scans ignore any that a commit outdates.
+    loaded_entries: Mutex<Vec<EntryBuffer>>,
     is_loading: AtomicBool,
     is_dropped: AtomicBool,
 }
@@ -120,7 +127,9 @@ impl Store {
     pub fn create_table(&self, schema: Schema) -> Arc<Table> {
         let id = self.next_table_id.fetch_add(1, SeqCst);
         let memtable = RwLock::new(Memtable::new(schema.indexes.len() - 1));
-        let table = Arc::new(Table { id, schema, memtable, is_loading: true.into(), is_dropped: false.into() });
+        let loaded_entries = Mutex::new(vec![EntryBuffer::default(); schema.indexes.len() - 1]);
+        let table =
+            Arc::new(Table { id, schema, memtable, loaded_entries, is_loading: true.into(), is_dropped: false.into() });
         self.tables.lock().unwrap().insert(id, table.clone());
         table
     }
@@ -136,18 +145,41 @@ impl Store {
         });
     }
 
-    /// Writes a part of the table's initial rows to the file.
-    pub fn load(&self, table: &Table, mut writes: Vec<Write>) -> Result<()> {
+    /// Writes a part of the table's initial rows to the file. The indexes are complete after the part that `is_last`.
+    pub fn load(&self, table: &Table, mut writes: Vec<Write>, is_last: bool) -> Result<()> {
         writes.sort_by(|a, b| a.0.cmp(&b.0));
         if writes.windows(2).any(|pair| pair[0].0 == pair[1].0) {
             return Err(DUPLICATE_KEY);
         }
+        if !writes.is_empty() {
+            self.write_table(table, |transaction| write_records(transaction, table.id, 0, &writes, true))?;
+        }
+        let mut buffers = table.loaded_entries.lock().unwrap();
+        for (key, record) in writes {
+            for (buffer, index_key) in buffers.iter_mut().zip(Record(&record).index_keys()) {
+                buffer.push(&join_entry(index_key, &key));
+            }
+        }
+        if is_last || buffers.iter().map(EntryBuffer::size_bytes).sum::<usize>() > MAX_BUFFERED_BYTES {
+            for (mut buffer, index) in buffers.iter_mut().map(std::mem::take).zip(1..) {
+                let mut entries = buffer.sort().peekable();
+                while entries.peek().is_some() {
+                    let part: Vec<_> = entries.by_ref().take(ENTRIES_PER_WRITE).collect();
+                    self.write_table(table, |transaction| insert_entries(transaction, TreeId(table.id, index), &part))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs `write` in a transaction of its own, unless the table was dropped.
+    fn write_table(&self, table: &Table, write: impl FnOnce(&WriteTransaction) -> Result<()>) -> Result<()> {
         let _writing = self.write_lock.lock().unwrap();
         if table.is_dropped.load(SeqCst) {
             return Ok(());
         }
         let transaction = self.database.begin_write()?;
-        table.write(&transaction, &writes)?;
+        write(&transaction)?;
         self.publish(transaction)
     }
 

@@ -88,7 +88,7 @@ impl IndexChanges {
                     tree.remove(&**entry)?;
                 }
             }
-            append(&mut tree, after.iter().map(|(entry, _)| (&**entry, &[][..])))?;
+            append(&mut tree, after.iter().filter(|change| change.1).map(|(entry, _)| (&**entry, &[][..])))?;
         }
         Ok(())
     }
@@ -108,9 +108,26 @@ fn append<'a>(tree: &mut TreeMut, entries: impl Iterator<Item = (&'a [u8], &'a [
     Ok(cursor.close()?)
 }
 
+/// Inserts ascending index entries, with one cursor for each run of them that lies between two existing entries.
+pub fn insert_entries(transaction: &WriteTransaction, id: TreeId, mut entries: &[&[u8]]) -> Result<()> {
+    let mut tree = id.open(transaction)?;
+    while let Some(&first) = entries.first() {
+        let mut cursor = tree.lower_bound_mut(Bound::Included(first))?;
+        let count = match cursor.peek_next()? {
+            Some((next, _)) => entries.iter().take_while(|&&entry| entry < next.value()).count(),
+            None => entries.len(),
+        };
+        entries[..count].iter().try_for_each(|&entry| cursor.insert_before(entry, &[][..]))?;
+        cursor.close()?;
+        // An empty run means that the tree already has the first entry.
+        entries = &entries[count.max(1)..];
+    }
+    Ok(())
+}
+
 pub const DUPLICATE_KEY: Error = Error::Unstorable("several rows have the same primary key");
 
-/// Writes records with distinct, ascending keys, and updates the secondary indexes.
+/// Writes records with distinct, ascending keys, and updates the first `secondary_indexes` indexes.
 ///
 /// A loaded record never replaces a committed one. While `is_loading`, deleted rows leave tombstones for that purpose.
 pub fn write_records(
