@@ -163,7 +163,7 @@ def _ends_value(tokens: list[str], index: int) -> bool:
 
 
 def _is_on_duplicate(tokens: list[str], index: int) -> bool:
-    return tokens[index].upper() == "ON" and index + 1 < len(tokens) and tokens[index + 1].upper() == "DUPLICATE"
+    return index + 1 < len(tokens) and tokens[index].upper() == "ON" and tokens[index + 1].upper() == "DUPLICATE"
 
 
 def _has_query(tokens: Sequence[str]) -> bool:
@@ -270,7 +270,7 @@ def _binary_literal_at(statement: Statement, index: int) -> tuple[bytes, int] | 
     """
     tokens, size = statement.tokens, 1
     introduced = len(tokens[index]) == len("_binary") and tokens[index].lower() == "_binary"  # Tokens can be huge.
-    if introduced and tokens[index + 1].startswith(_HEX):
+    if introduced and index + 1 < len(tokens) and tokens[index + 1].startswith(_HEX):
         inner = _binary_literal_at(statement, index + 1)
         return None if inner is None else (bytes(inner[0]), 2)  # With _binary, it is never a number.
     if tokens[index].startswith(_HEX) and tokens[index] not in ("x''", "X''"):
@@ -335,7 +335,7 @@ def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Finge
                 params.append(value.copy_negate() if isinstance(value, Decimal) and value else -value)
                 index += 1
             elif token in ("NULL", "null"):
-                if not starts_value or tokens[index + 1] not in (")", ","):
+                if not starts_value or tokens[index + 1 : index + 2] not in ([","], [")"]):
                     return None
                 signature.append("?v")
                 params.append(None)
