@@ -1,6 +1,7 @@
 """Parse a fingerprint into a sqlglot tree whose literal nodes are linked to their parameters.
 
-Each placeholder is parsed as a unique sentinel literal, which is then found in the tree and given its real value.
+Common statements are built by :mod:`.direct`. For the others, sqlglot parses each placeholder as a unique sentinel
+literal, which is then found in the tree and given its real value.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.depth_check import check_depth
 from aurora_mysql.sql.syntax.dialect import DEFAULT_OF  # Importing it configures sqlglot's parser.
+from aurora_mysql.sql.syntax.direct.statements import try_parse
 from aurora_mysql.sql.syntax.fingerprint import Fingerprint
 from aurora_mysql.sql.syntax.grammar.statements import check_tokens
 from aurora_mysql.sql.syntax.keywords import RESERVED, SELECT_MODIFIERS
@@ -29,6 +31,7 @@ from aurora_mysql.sql.syntax.long_tokens import SLICE_CHARS
 from aurora_mysql.sql.syntax.mixed_lists import ANY_OF
 from aurora_mysql.sql.syntax.nested_calls import NESTED
 from aurora_mysql.sql.syntax.statement import MAX_TOKENS, double_text, too_many_tokens
+from aurora_mysql.sql.syntax.trees import list_nodes
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
 #: Sentinel literals are built from these values, which a client is very unlikely to write.
@@ -36,6 +39,8 @@ _SENTINEL_BASE = 918_273_645_000_000_000
 _SENTINEL_PREFIX = "\x01lit"
 _MAX_HEX_DIGITS = 1000
 _DIGEST_BATCH = 10_000
+#: This limits the work that is wasted if the direct parser declines a statement near its end.
+_MAX_DIRECT_TOKENS = 10_000
 
 #: The meta key of an ``IN`` whose values are one list parameter. It holds the parameter's index.
 LIST_PARAM = "listed"
@@ -74,13 +79,38 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
     if len(fingerprint.tokens) > MAX_TOKENS:
         raise too_many_tokens()
     check_depth(fingerprint.tokens)
+    tree = try_parse_directly(fingerprint)
+    return parse_with_sqlglot(fingerprint, text) if tree is None else (tree, set())
+
+
+def try_parse_directly(fingerprint: Fingerprint) -> exp.Expression | None:
+    """Return the tree of a valid statement that has only common syntax, else None. It has no pinned parameters."""
+    if len(fingerprint.tokens) > _MAX_DIRECT_TOKENS or any([kind[0] == "*" for kind in fingerprint.kinds]):
+        return None
+    literals: dict[int, exp.Expression] = {}
+    for index, position in enumerate(fingerprint.positions):
+        value = fingerprint.params[index]
+        literals[position] = exp.Literal(this=literal_text(value), is_string=_is_string(value))
+        literals[position].meta["param"] = index
+    tree = try_parse(fingerprint.tokens, literals)
+    if tree is not None:
+        _annotate(tree, fingerprint, has_params=True)
+    return tree
+
+
+def _is_string(value: Value) -> bool:
+    return value is None or isinstance(value, str | bytes)
+
+
+def parse_with_sqlglot(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
+    """Validate and parse any statement. Raises 1064 or 1235."""
     check_tokens(["REPLACE", *fingerprint.tokens[1:]] if "REPLACE" in fingerprint.flags else fingerprint.tokens, text)
     tokens = list(fingerprint.tokens)
     sentinels: dict[str, int] = {}
     for index, (position, kind) in enumerate(zip(fingerprint.positions, fingerprint.kinds, strict=True)):
         value = fingerprint.params[index]
         if kind == "v":
-            kind = "s" if value is None or isinstance(value, str | bytes) else "i" if isinstance(value, int) else "d"
+            kind = "s" if _is_string(value) else "i" if isinstance(value, int) else "d"
         number = str(_SENTINEL_BASE + index)
         kind = kind.lstrip("*")
         if kind in ("s", "m"):
@@ -95,7 +125,7 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
     tree = _parse(" ".join(tokens), text)
     pinned: set[int] = set()
     seen: set[int] = set()
-    for node in tree.walk():
+    for node in list_nodes(tree):
         if long_bytes and isinstance(node, exp.HexString):
             node.args["this"] = long_bytes.get(node.this, node.this)
         for name, value in node.args.items():
@@ -126,16 +156,21 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
         pinned = set(range(len(fingerprint.params)))
     if into:
         tree.meta["into"] = into
+    _annotate(tree, fingerprint, has_params=len(seen) == len(sentinels))
+    return tree, pinned
+
+
+def _annotate(tree: exp.Expression, fingerprint: Fingerprint, *, has_params: bool) -> None:
+    """Store in the root's meta what the fingerprint has removed from the tokens."""
     for flag in fingerprint.flags:
         tree.meta[flag.lower()] = True
     if fingerprint.row_alias:
         tree.meta["row_alias"] = fingerprint.row_alias
         tree.meta["row_columns"] = fingerprint.row_columns
-    if fingerprint.row_params and len(seen) == len(sentinels):
+    if fingerprint.row_params and has_params:
         tree.meta["row_count"] = fingerprint.rows
         tree.meta["params_per_row"] = fingerprint.row_params
         tree.meta["tail_params"] = fingerprint.tail_params
-    return tree, pinned
 
 
 def _extract_long_hex(tokens: list[str]) -> dict[str, str]:

@@ -240,3 +240,8 @@ _ARGUMENT_RULES: dict[str, Callable[[CallGrammar], None]] = {
     "VALUES": CallGrammar.dotted_name,
     "WEIGHT_STRING": CallGrammar._weight_string,
 }
+
+
+def has_plain_arguments(name: str) -> bool:
+    """Return True if the grammar allows any list of expressions in a call of the function `name` (upper case)."""
+    return name not in _ARGUMENT_RULES and name not in _ALLOW_OVER
