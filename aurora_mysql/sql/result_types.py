@@ -7,6 +7,7 @@ from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.catalog.type_names import BINARY_TYPES, CHARACTER_TYPES, GEOMETRY_TYPES
 from aurora_mysql.catalog.values.converters import TEXT_BYTES
 from aurora_mysql.sql.result import ResultColumn
+from aurora_mysql.util.memoize import identity_cache
 
 NOT_NULL, PRI_KEY, UNIQUE_KEY, MULTIPLE_KEY, BLOB = 1, 2, 4, 8, 16
 UNSIGNED, ZEROFILL, BINARY, ENUM, AUTO_INCREMENT, TIMESTAMP, SET = 32, 64, 128, 256, 512, 1024, 2048
@@ -121,6 +122,21 @@ def from_type(name: str, column_type: ColumnType) -> ResultColumn:
     )
 
 
+@identity_cache(entries=256)
+def _key_flags(table: Table) -> dict[str, int]:
+    """Return the flags that a table's indexes give its columns, by lower-case column name."""
+    by_name: dict[str, int] = {}
+    for index in table.indexes:
+        for position, name in enumerate(map(str.lower, index.columns)):
+            flags = PART_KEY
+            if index.name == "PRIMARY":
+                flags |= PRI_KEY
+            elif position == 0:
+                flags |= UNIQUE_KEY if index.unique and len(index.columns) == 1 else MULTIPLE_KEY
+            by_name[name] = by_name.get(name, 0) | flags
+    return by_name
+
+
 def table_column(column: Column, table: Table, *, alias: str = "", name: str = "") -> ResultColumn:
     """Return the definition of a table column, selected as `name` through the table alias `alias`."""
     result = from_type(name or column.name, column.type)
@@ -136,17 +152,7 @@ def table_column(column: Column, table: Table, *, alias: str = "", name: str = "
         flags |= ON_UPDATE_NOW | TIMESTAMP
     elif column.type.name == "timestamp" and column.default_is_expr:
         flags |= TIMESTAMP
-    lower = column.name.lower()
-    for index in table.indexes:
-        columns = [c.lower() for c in index.columns]
-        if lower not in columns:
-            continue
-        flags |= PART_KEY
-        if index.name == "PRIMARY":
-            flags |= PRI_KEY
-        elif columns[0] == lower:
-            flags |= UNIQUE_KEY if index.unique and len(columns) == 1 else MULTIPLE_KEY
-    result.flags = flags
+    result.flags = flags | _key_flags(table).get(column.name.lower(), 0)
     result.org_name = column.name
     result.table = alias or table.name
     result.org_table = table.name

@@ -7,6 +7,8 @@ from functools import lru_cache, wraps
 from typing import Any, TypeVar, cast
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
+_Key = TypeVar("_Key")
+_Value = TypeVar("_Value")
 
 
 def bounded_cache(*, calls: int, items: int) -> Callable[[_Function], _Function]:
@@ -27,5 +29,25 @@ def bounded_cache(*, calls: int, items: int) -> Callable[[_Function], _Function]
             return function(*arguments)
 
         return cast("_Function", call)
+
+    return decorate
+
+
+def identity_cache(*, entries: int) -> Callable[[Callable[[_Key], _Value]], Callable[[_Key], _Value]]:
+    """Return a cache for a function of one immutable object that is expensive to hash. It is cleared when full."""
+
+    def decorate(function: Callable[[_Key], _Value]) -> Callable[[_Key], _Value]:
+        results: dict[int, tuple[_Key, _Value]] = {}  # Keeping the object prevents the reuse of its id.
+
+        @wraps(function)
+        def call(key: _Key) -> _Value:
+            entry = results.get(id(key))
+            if entry is None:
+                if len(results) >= entries:
+                    results.clear()
+                entry = results[id(key)] = key, function(key)
+            return entry[1]
+
+        return call
 
     return decorate

@@ -21,6 +21,7 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.syntax.ast_cleanup import break_cycles, find_partial_trees
 from aurora_mysql.sql.syntax.column_names import ColumnNameTemplate
+from aurora_mysql.sql.syntax.trees import list_nodes
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.engine import Engine
@@ -117,14 +118,14 @@ class PlanContext:
             while parts:
                 part = parts.pop()
                 if isinstance(part, exp.Expression):
-                    for node in part.walk():
+                    for node in list_nodes(part):
                         node.parent = None
                 else:
                     part.break_cycles()
 
     def pin_literals(self, node: exp.Expression) -> None:
         """Make the plan depend on the value of every extracted literal in `node`."""
-        for child in node.walk():
+        for child in list_nodes(node):
             index = child.meta.get("param")
             if index is not None:
                 self.pinned_params.add(index)

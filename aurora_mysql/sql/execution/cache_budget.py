@@ -7,17 +7,19 @@ import sys
 import types
 from collections.abc import Callable, Collection, Hashable, Sequence
 from dataclasses import dataclass, field
-from typing import Generic, Protocol, TypeVar
+from functools import lru_cache
+from typing import Any, Generic, Protocol, TypeVar
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import Catalog, Table
+from aurora_mysql.catalog.model import Catalog, Column, Table
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.functions.registry import Function
 from aurora_mysql.sql.syntax.column_names import ColumnNameTemplates
 
 K = TypeVar("K", bound=Hashable)
@@ -33,10 +35,13 @@ _SHARED = (
     Engine,
     InstanceServices,
     Table,
+    Column,
+    Function,
     Catalog,
     SessionContext,
     SessionSettings,
 )
+_CONSTANTS = frozenset((type, bool, types.NoneType))
 #: Measuring a plan stops after this many objects.
 _MAX_OBJECTS = 500_000
 #: An entry larger than 1/N of a generation is not cached, because it would evict many others.
@@ -164,20 +169,30 @@ def detach_and_measure(plan: object, pinned: Collection[int], services: Instance
     `pinned`. The members of `services` are skipped: they lead to the whole instance, including other plans' literals.
     """
     seen = {id(plan), *map(id, vars(services).values())}
-    pending = [plan]
+    pending: list[Any] = [plan]
     size_bytes = 0
     while pending and len(seen) < _MAX_OBJECTS:
         obj = pending.pop()
-        if isinstance(obj, exp.Expression):
+        kind = type(obj)
+        if issubclass(kind, exp.Expression):
             obj.parent = None
             index = obj.meta.get("param")
             if index is not None and index not in pinned:
                 obj.args["this"] = ""
-        inner = obj.__closure__ or () if isinstance(obj, types.FunctionType) else gc.get_referents(obj)
-        for referent in inner:
-            if id(referent) not in seen and not isinstance(referent, _SHARED):
-                seen.add(id(referent))
+        for referent in obj.__closure__ or () if kind is types.FunctionType else gc.get_referents(obj):
+            kind = type(referent)
+            if kind in _CONSTANTS or (key := id(referent)) in seen:
+                continue
+            seen.add(key)
+            if kind is str or kind is int:
+                size_bytes += referent.__sizeof__()  # This is much faster than sys.getsizeof.
+            elif not _is_shared(kind):
                 size_bytes += sys.getsizeof(referent)
                 if gc.is_tracked(referent):
                     pending.append(referent)
     return size_bytes
+
+
+@lru_cache(1024)
+def _is_shared(kind: type) -> bool:
+    return issubclass(kind, _SHARED)

@@ -88,7 +88,10 @@ class Relation:
 
     def find(self, name: str) -> RelationColumn | None:
         lowered = name.lower()
-        return next((c for c in self.columns if c.name.lower() == lowered), None)
+        for column in self.columns:
+            if column.name.lower() == lowered:
+                return column
+        return None
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
+from aurora_mysql.util.memoize import identity_cache
 
 #: Kinds: null bool int uint decimal double float string binary date datetime time json bit, and wide: a decimal of more
 #: than 38 digits.
@@ -149,6 +150,7 @@ def time(digits: int = 0) -> SqlType:
     return SqlType("time", scale=digits)
 
 
+@identity_cache(entries=4096)
 def from_column_type(column_type: ColumnType) -> SqlType:
     name = column_type.name
     if name in ("tinyint", "smallint", "mediumint", "int", "bigint"):

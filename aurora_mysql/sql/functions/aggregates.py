@@ -60,10 +60,15 @@ def is_aggregate(node: exp.Expression) -> bool:
     return name == "group_concat" or (name in AGGREGATES and name != "grouping")
 
 
+_WITHOUT_OWN_CALLS = (exp.Column, exp.Identifier, exp.Literal, exp.Query)
+
+
 def contains_aggregate(node: exp.Expression) -> bool:
     """Return True if `node` has an aggregate of this query level: not in a subquery, and not as a window function."""
-    if isinstance(node, exp.Column | exp.Literal | exp.Query):
+    if isinstance(node, _WITHOUT_OWN_CALLS):
         return False
+    if type(node) is exp.Alias:
+        return contains_aggregate(node.this)
     if isinstance(node, exp.Window):
         inner = node.this
         children = [c for c in inner.iter_expressions()] + [c for c in node.iter_expressions() if c is not inner]
@@ -76,7 +81,7 @@ def contains_aggregate(node: exp.Expression) -> bool:
 def contains_window(node: exp.Expression) -> bool:
     if isinstance(node, exp.Window):
         return True
-    if isinstance(node, exp.Column | exp.Literal | exp.Query):
+    if isinstance(node, _WITHOUT_OWN_CALLS):
         return False
     return any(contains_window(c) for c in node.iter_expressions())
 

@@ -55,7 +55,7 @@ def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool =
         or (plan_ctx.stores_values and plan_ctx.ctx.locks_program_reads)
         or reads_lock(plan_ctx.services, plan_ctx.ctx)
     )
-    if ast.find(exp.Table) is None or (clause is None and not locks_all):
+    if (clause is None and not locks_all) or ast.find(exp.Table) is None:
         return _plan(ast, plan_ctx, clause, into, for_write=for_write)
     original = plan_ctx.track_temporary(ast.copy())
     if (clause is not None and clause.skip_locked) or has_single_search(ast, plan_ctx):
@@ -90,8 +90,9 @@ def _plan(
         point = point_select(ast, plan_ctx, clause)
         if point is not None:
             return point
-    original = plan_ctx.track_temporary(ast.copy()) if isinstance(ast, exp.Select) else ast
     count_all = counts_all_rows(ast)
+    is_rewritten = isinstance(ast, exp.Select) and (count_all or clause is not None)
+    original = plan_ctx.track_temporary(ast.copy()) if is_rewritten else ast
     skipping = clause is not None and clause.skip_locked and isinstance(ast, exp.Select)
     offset_limit = take_offset_and_limit(ast) if count_all or skipping else None
     locked = None
@@ -172,6 +173,7 @@ def _with_literal_variants(
     ast: exp.Expression, plan_ctx: PlanContext, first: SelectPlan, literals: frozenset[int]
 ) -> LiteralVariants:
     """Wrap `first`, which was planned for the current literals, so that it serves any values of `literals`."""
+    ast = plan_ctx.track_temporary(ast.copy())  # The caller may go on to change its tree.
 
     def make(params: Sequence[Value]) -> SelectPlan:
         tree = ast.copy()

@@ -18,13 +18,14 @@ COMPUTED_AT = "computed_at"
 
 
 def pending_nodes(node: exp.Expression) -> Iterator[exp.Expression]:
-    """Yield the nodes that run with `node`, which excludes the subqueries that were materialized before."""
+    """Yield the nodes that run with `node`, except the parts of column names and materialized subqueries."""
     stack = [node]
     while stack:
         part = stack.pop()
         if not (isinstance(part, exp.Select) and "filled" in part.meta):
             yield part
-            stack += part.iter_expressions()
+            if type(part) is not exp.Column:
+                stack += part.iter_expressions()
 
 
 def is_assignment(node: exp.Expression) -> bool:

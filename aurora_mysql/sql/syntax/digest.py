@@ -135,7 +135,9 @@ class _Normalizer:
 
     def add(self, *groups: str | None) -> None:
         rows, row_comma, quote, comma, text, parenthesis = groups
-        if rows:
+        if text in (".", ",", "=") or (text and text[0] == text[-1] == "`" and text.count("`") == 2):
+            self.parts.append(text)  # Most tokens are already normalized.
+        elif rows:
             self._add_row(_VALUES if row_comma else _VALUE, is_repeated=True)
         elif text is None:
             while not quote and self._last() in ("-", "+") and self._last(2) in _BEFORE_SIGNED_NUMBER:

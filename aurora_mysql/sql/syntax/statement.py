@@ -46,6 +46,10 @@ _TOKEN_PATTERNS = {
     )
 }
 
+#: An ASCII word, quoted name or punctuation mark that needs no further handling. A word before a quote may be a prefix.
+_PLAIN_TOKEN = re.compile(r"`[^`]*+`(?!`)|[,()=]|\.(?!\d)|[A-Za-z_][A-Za-z0-9_]*+(?![$']|[^\x00-\x7f])")
+_PLAIN_RUN = re.compile(rf"(?:(?:{_PLAIN_TOKEN.pattern})\s*+){{1,500}}")
+
 _ODBC_ESCAPE = re.compile(r"\{\s*([A-Za-z]+)\b")
 #: The replacements for the start and end of ODBC escapes like ``{d '2024-01-31'}``. Other escapes become parentheses.
 _ODBC_REPLACEMENTS = {"d": ("DATE", ""), "t": ("TIME", ""), "ts": ("TIMESTAMP", ""), "oj": ("", "")}
@@ -119,6 +123,8 @@ def split(
         match = sliced_matcher(match, backslash=backslash)
     has_invalid = has_invalid_bytes(sql)
 
+    reads_runs = starts is None and not has_invalid and length <= SLICE_CHARS
+
     #: Edits to the statement's text, such as for version comment markers and invalid bytes.
     edits: list[tuple[int, int, str]] = []
 
@@ -137,6 +143,10 @@ def split(
             # Half of all tokens are these, so consume them and one following space without the regex.
             current.tokens.append(text)
             offset = token_end = offset + 1 + (sql[offset + 1 : offset + 2] == " ")
+            continue
+        if reads_runs and text >= "A" and current.tokens and (plain := _PLAIN_RUN.match(sql, offset)):
+            current.tokens += _PLAIN_TOKEN.findall(plain.group())
+            offset = token_end = plain.end()
             continue
         m = match(sql, offset)
         assert m is not None

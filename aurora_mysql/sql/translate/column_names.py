@@ -17,6 +17,7 @@ from aurora_mysql.sql.syntax.lexer import Token, tokenize
 from aurora_mysql.sql.syntax.select_spans import item_spans
 
 _NAMED = (exp.Column, exp.Literal, exp.Null)
+_WITHOUT_QUERIES = frozenset((*_NAMED, exp.Identifier, exp.TableAlias))
 _PARENS_AND_SPACE = "() \t\r\n"
 
 
@@ -141,6 +142,8 @@ def _selects_in_text_order(node: exp.Expression) -> list[exp.Expression]:
     stack: list[exp.Expression] = [node]
     while stack:
         current = stack.pop()
+        if type(current) in _WITHOUT_QUERIES:
+            continue
         if isinstance(current, exp.Select):
             selects.append(current)
         children: list[exp.Expression] = []
@@ -153,11 +156,12 @@ def _selects_in_text_order(node: exp.Expression) -> list[exp.Expression]:
         elif isinstance(first, exp.Expression):
             children.append(first)
         order = ("expressions", "from_", "joins", "where", "group", "having", "windows", "order", "limit", "offset")
-        keys = order if isinstance(current, exp.Select) else tuple(k for k in current.args if k != "with_")
+        keys = order if isinstance(current, exp.Select) else current.args
         for key in keys:
             value = current.args.get(key)
-            for child in value if isinstance(value, list) else [value]:
-                if isinstance(child, exp.Expression):
-                    children.append(child)
+            if type(value) is list:
+                children += [child for child in value if isinstance(child, exp.Expression)]
+            elif value is not first and isinstance(value, exp.Expression):
+                children.append(value)
         stack.extend(reversed(children))
     return selects

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from sqlglot import exp
 
@@ -10,7 +11,6 @@ from aurora_mysql.catalog.collations.keys import is_language_collation, pads_spa
 from aurora_mysql.catalog.duckdb_schema import collation_key_columns, duckdb_collation, quote
 from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Column, Table, View
 from aurora_mysql.catalog.values.wide_decimal import is_wide
-from aurora_mysql.engine.rows.case_stats import SingleCase
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.context.plan import PlanContext
@@ -26,6 +26,7 @@ from aurora_mysql.sql.translate.clauses.json_table import json_table
 from aurora_mysql.sql.translate.column_names import ColumnNames
 from aurora_mysql.sql.translate.output import check_column_names
 from aurora_mysql.sql.translate.protocols import QueryTranslator
+from aurora_mysql.util.memoize import identity_cache
 
 #: Views nested deeper than this are treated as a cycle.
 MAX_VIEW_DEPTH = 32
@@ -100,6 +101,41 @@ def partition_condition(table: Table | None, clause: exp.Expression) -> exp.Expr
         conditions.append(f"({condition})")
     combined: exp.Expression = parse_one_mysql(f"SELECT 1 WHERE {' OR '.join(conditions)}", []).args["where"].this
     return combined
+
+
+class _StoredColumn(NamedTuple):
+    """The properties of a base table's column that are the same in every query. Its SQL is unqualified."""
+
+    column: Column
+    sql: str
+    key_sql: str
+    type: types.SqlType
+    collated: bool
+    #: The collation is case-insensitive and NO PAD, so an optimistic plan may use the letter case statistics.
+    ignores_case: bool
+
+
+@identity_cache(entries=256)
+def _describe_columns(table: Table) -> list[_StoredColumn]:
+    keyed = {c.name for c in collation_key_columns(table) if not is_wide(c.type)}
+    columns = []
+    for c in table.columns:
+        collation, collated = c.type.collation, duckdb_collation(c.type) is not None
+        ignores_case = (
+            collated
+            and not pads_space(collation)
+            and is_implicit_collation(collation)
+            and not is_language_collation(collation)
+        )
+        key_sql = quote(COLLATION_KEY_PREFIX + c.name) if c.name in keyed else ""
+        columns.append(_StoredColumn(c, quote(c.name), key_sql, types.from_column_type(c.type), collated, ignores_case))
+    return columns
+
+
+def _allow_irregular(t: types.SqlType, irregular: Irregular) -> types.SqlType:
+    if t.zero and irregular & Irregular.DATES:
+        return replace(t, zero=2)
+    return replace(t, irregular=True) if t.kind == "string" and irregular & Irregular.STRINGS else t
 
 
 class FromClause:
@@ -197,20 +233,25 @@ class FromClause:
 
     def base_table(self, table: Table, alias: str, sql_alias: str) -> JoinTree:
         self.builder.use(table)
-        keyed = {c.name for c in collation_key_columns(table) if not is_wide(c.type)}
+        engine, is_optimistic = self.builder.plan_ctx.engine, self.builder.optimistic
         columns = [
             RelationColumn(
-                c.name,
-                f"{sql_alias}.{quote(c.name)}",
-                self._type_of(c, table),
-                collated=duckdb_collation(c.type) is not None,
-                key_sql=f"{sql_alias}.{quote(COLLATION_KEY_PREFIX + c.name)}" if c.name in keyed else "",
-                column=c,
-                invisible=c.invisible,
-                one_case=self._one_case(table, position, c),
+                c.column.name,
+                f"{sql_alias}.{c.sql}",
+                c.type,
+                c.collated,
+                c.key_sql and f"{sql_alias}.{c.key_sql}",
+                c.column,
+                invisible=c.column.invisible,
+                one_case=engine.case_stats.single_case(table.id, position)
+                if is_optimistic and c.ignores_case
+                else None,
             )
-            for position, c in enumerate(table.columns)
+            for position, c in enumerate(_describe_columns(table))
         ]
+        if irregular := engine.irregular_values.get(table.id):
+            for column in columns:
+                column.type = _allow_irregular(column.type, irregular)
         relation = Relation(alias, table.database, sql_alias, columns, table)
         return _leaf(f"{table.physical_name} AS {sql_alias}", relation)
 
@@ -221,24 +262,6 @@ class FromClause:
         assert table is not None, "only a base table has partitions"
         rows = self.selects.translator.condition(condition, Scope(database=table.database, relations=[relation]))
         tree.sql = f"(SELECT * FROM {table.physical_name} AS {name} WHERE {rows}) AS {name}"
-
-    def _type_of(self, column: Column, table: Table) -> types.SqlType:
-        t = types.from_column_type(column.type)
-        irregular = self.builder.plan_ctx.engine.irregular_values.get(table.id)
-        if t.zero and irregular & Irregular.DATES:
-            return replace(t, zero=2)
-        return replace(t, irregular=True) if t.kind == "string" and irregular & Irregular.STRINGS else t
-
-    def _one_case(self, table: Table, position: int, column: Column) -> SingleCase | None:
-        """Return the single letter case of a case-insensitive NO PAD column, if known and the plan is optimistic."""
-        collation = column.type.collation
-        if not self.builder.optimistic or duckdb_collation(column.type) is None or pads_space(collation):
-            return None
-        return (
-            self.builder.plan_ctx.engine.case_stats.single_case(table.id, position)
-            if is_implicit_collation(collation) and not is_language_collation(collation)
-            else None
-        )
 
     def system_table(self, source: SystemTable, database: str, alias: str, sql_alias: str) -> JoinTree:
         name = self.builder.alias("virtual")
