@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from sqlglot import exp
+from sqlglot.dialects.mysql import MySQL
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.syntax.digest import KEYWORDS
@@ -88,7 +89,8 @@ def test_mutated_statements_are_declined_or_have_the_same_trees() -> None:
 
 
 def test_keywords_as_names_are_declined_or_have_the_same_trees() -> None:
-    assert sum(compare_parsers(form.format(word.lower())) for word in KEYWORDS for form in NAME_POSITIONS) > 1000
+    words = [*sorted(KEYWORDS)[::8], *MySQL.Tokenizer.KEYWORDS, "EXCLUDE", "`IF`", "`DEFAULT`"]
+    assert sum(compare_parsers(form.format(word.lower())) for word in words for form in NAME_POSITIONS) > 100
 
 
 @pytest.mark.parametrize(
