@@ -51,6 +51,7 @@ class PlanContext:
             a planner handles them. None pins them immediately.
         headings: result column names that depend on literals; the plan's columns have the names for `params`.
         sized_params: indexes of integers for which the plan depends on the number of digits but not the value.
+        repeatable_params: indexes of the last values of IN lists whose comparisons convert nothing and never warn.
         needs: the required privileges. Nested contexts share them; those of a run-time context are not checked.
         inner_plans: counts row store plans for subqueries, which each alternative for the outer query plans again.
         plan_bytes: the size of a cacheable plan.
@@ -70,6 +71,7 @@ class PlanContext:
     params: Sequence[Value] = ()
     pinned_params: set[int] = field(default_factory=set)
     sized_params: set[int] = field(default_factory=set)
+    repeatable_params: set[int] = field(default_factory=set, kw_only=True)
     needs: RequiredPrivileges = field(kw_only=True)
     headings: dict[int, ColumnNameTemplate] = field(default_factory=dict)
     inlined_params: set[int] | None = None

@@ -57,6 +57,8 @@ class CachedPlan:
     #: (user, host, active roles, catalog version) combinations that have passed the privilege check.
     allowed_for: set[tuple[str, str, tuple[tuple[str, str], ...], int]] = field(default_factory=set)
     headings: ColumnNameTemplates = field(default_factory=dict)
+    #: See :class:`aurora_mysql.sql.context.plan.PlanContext`.
+    repeatable_params: frozenset[int] = frozenset()
     #: The plan's size, and the budget generation that it was last charged to (:class:`CacheBudget`).
     size_bytes: int = 0
     generation: int = 0
@@ -173,7 +175,7 @@ def detach_and_measure(plan: object, pinned: Collection[int], services: Instance
     size_bytes = 0
     while pending and len(seen) < _MAX_OBJECTS:
         obj = pending.pop()
-        kind = type(obj)
+        kind: type = type(obj)
         if issubclass(kind, exp.Expression):
             obj.parent = None
             index = obj.meta.get("param")

@@ -16,6 +16,7 @@ from aurora_mysql.sql.context.statement_record import uses_tables
 from aurora_mysql.sql.execution.cache_budget import CacheBudget, CachedPlan, detach_and_measure
 from aurora_mysql.sql.execution.dispatch import PARAMETERIZED_STATEMENTS, plan_parameterized, plan_text
 from aurora_mysql.sql.execution.invalidation import changed_tables
+from aurora_mysql.sql.execution.list_padding import ListPadding
 from aurora_mysql.sql.execution.long_views import find_long_views
 from aurora_mysql.sql.execution.plan_cache import PlanCache
 from aurora_mysql.sql.execution.planning_threads import PlanningThreads
@@ -63,6 +64,7 @@ class Planning:
         self._plans = PlanCache(self.memory)
         #: The catalog that cached plans belong to. `_version` is incremented when a change invalidates all of them.
         self._catalog, self._version = services.engine.catalog, 0
+        self._padding = ListPadding()
         self._threads = PlanningThreads()
         #: The catalog's views at the last check, and the names of the long ones.
         self._views: object = None
@@ -106,7 +108,25 @@ class Planning:
                 except MySQLError:
                     if ctx.kill_query:
                         raise  # for other errors, plan the original statement to get the right message
-        return await self._plan_any(ctx, statement, ())
+        return await self._try_plan_padded(ctx, statement) or await self._plan_any(ctx, statement, ())
+
+    async def _try_plan_padded(
+        self, ctx: SessionContext, statement: Statement
+    ) -> tuple[CachedPlan, Sequence[Value]] | None:
+        """Return the plan for longer IN lists and its parameters, or None if the statement needs a plan of its own."""
+        padded = None if ctx.programs else self._padding.try_pad(statement)
+        if padded is None or statements.reads_lock(self._services, ctx):
+            return None
+        warning_count = len(ctx.warnings)
+        try:
+            cached, params = await self._plan_any(ctx, padded.statement, ())
+            if padded.last_params <= cached.repeatable_params:
+                return cached, params
+        except MySQLError:
+            if ctx.kill_query:
+                raise  # for other errors, plan the original statement to get the right message
+        del ctx.warnings[warning_count:]
+        return None
 
     async def _plan_any(
         self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...]
@@ -185,6 +205,7 @@ class Planning:
         plan_ctx.pinned_params |= plan_ctx.inlined_params or set()
         universal = not (plan_ctx.pinned_params or plan_ctx.sized_params or plan_ctx.reordered)
         cached = CachedPlan(plan, plan_ctx.needs.collect(), is_generic=universal, headings=headings)
+        cached.repeatable_params = frozenset(plan_ctx.repeatable_params)
         if plan.cacheable:
             cached.size_bytes = plan_ctx.plan_bytes
             self._plans.put(key, plan_ctx.params, plan_ctx.pinned_params, cached, plan_ctx.sized_params)

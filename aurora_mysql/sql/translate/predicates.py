@@ -166,6 +166,9 @@ def in_(translator: ScalarTranslator, node: exp.In, scope: Scope) -> TypedSql:
         name = comparison_collation((e, *values), " IN ", connection_collation(translator.builder))
         e, *values = (apply_collation(x, name) for x in (e, *values))
     simple = e.type.integral and not e.type.is_year and all(v.type.kind == "int" and v.is_literal for v in values)
+    last = values[-1]
+    if last.param_index is not None and e.origin is not None and (simple or e.type.kind == last.type.kind == "string"):
+        translator.builder.plan_ctx.repeatable_params.add(last.param_index)
     if simple:
         return TypedSql(f"({as_number(e).sql} IN ({', '.join(v.sql for v in values)}))", types.BOOL)
     if in_lists.can_fold(e) and all(v.type.kind == "string" and v.is_literal for v in values):
