@@ -30,6 +30,7 @@ async def analyze_table(table: Table, services: InstanceServices, ctx: SessionCo
         await statements.rollback(ctx)  # without autocommit, the queries have begun a transaction
     await engine.apply_queue.wait(engine.visible_lsn)
     stored_rows = engine.column_store.table_rows().get(table.storage_name, 0)
+    services.stored_rows = None  # Estimates must not combine the analysis with older counts.
     existing = {other.id for other in engine.catalog.tables.values()}
     services.analyses = {table_id: kept for table_id, kept in services.analyses.items() if table_id in existing}
     services.analyses[table.id] = TableAnalysis(rows, stored_rows, distinct, time.time_ns() // 1000)

@@ -167,6 +167,8 @@ class InstanceServices:
     event_runs: dict[tuple[str, str], int] = field(default_factory=dict)
     #: The last ANALYZE TABLE on this instance, by table id.
     analyses: dict[int, TableAnalysis] = field(default_factory=dict)
+    #: The column store's row counts by storage name, after the applied and checkpointed LSN at which they were read.
+    stored_rows: tuple[tuple[int, int], dict[str, int]] | None = None
     certificate: Certificate | None = None
     connection_events: ConnectionEvents = field(default_factory=ConnectionEvents)
     query_logs: LogControl | None = None

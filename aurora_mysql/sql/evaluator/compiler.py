@@ -127,7 +127,11 @@ class RowCompiler:
     def try_compile_function(self, node: exp.Expression) -> RowFunction | None:
         """Return the closure for `node`, or None if it needs DuckDB. The closure may raise FallbackToDuckDB or 1690."""
         part = self.try_compile(node)
-        return None if part is None else part.run
+        if part is None:
+            return None
+        if self.constants is not None and self.names.tables and part.constant and node.find(exp.Func) is not None:
+            return self.constants.on_first_use(part.run)
+        return part.run
 
     def try_compile_condition(self, node: exp.Expression) -> RowFunction | None:
         """Return the closure for the condition `node`, or None if it needs DuckDB."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Protocol
+from typing import Any, Protocol
 
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -32,6 +32,18 @@ class Constants:
     def once(self, source: RowFunction) -> RowFunction:
         """Evaluate `source` at the start of each execution, and return a closure that reads the result."""
         return self._add(source)
+
+    def on_first_use(self, source: RowFunction) -> RowFunction:
+        """Return a closure that evaluates `source` at most once per execution, so it fails only if a row needs it."""
+        read_cell = self._add(_make_cell)
+
+        def run(row: Row, params: Sequence[Value], ctx: SessionContext) -> Value:
+            cell: Any = read_cell(row, params, ctx)
+            if not cell:
+                cell.append(source(row, params, ctx))
+            return cell[0]
+
+        return run
 
     def ask(self, subquery: Subquery) -> RowFunction:
         """Run a subquery at the start of each execution, and return a closure that reads the result."""
@@ -78,6 +90,10 @@ class Constants:
             return result
 
         return values
+
+
+def _make_cell(row: Row, params: Sequence[Value], ctx: SessionContext) -> Any:
+    return []
 
 
 def _value_at(index: int, _: Row, params: Sequence[Value], ctx: SessionContext) -> Value:

@@ -45,12 +45,20 @@ def subtracts_signed(plan_ctx: PlanContext) -> bool:
     return SqlMode.NO_UNSIGNED_SUBTRACTION in plan_ctx.settings.sql_mode
 
 
+#: Returns the name of a database or table for one execution, given its parameters.
+NameSource = Callable[[SessionContext, Sequence[Value]], Value]
+
+
 @dataclass(slots=True)
 class SystemTableUse:
     """A system table whose rows come from Python. It is registered as the Arrow table `name` at run time."""
 
     name: str
     relation: Any
+    #: The table's alias in the SQL, if its rows can be generated for one database or table.
+    sql_alias: str = ""
+    #: The names that the query requires, by the field of `ObjectFilter`.
+    names: dict[str, NameSource] = field(default_factory=dict)
 
 
 @dataclass(slots=True)

@@ -35,7 +35,8 @@ from aurora_mysql.sql.functions.registry import special
 
 #: Separates the words of two columns, so that no phrase spans both.
 _COLUMN_SEPARATOR = "\x01"
-_STOP = ", ".join(text_literal(word) for word in sorted(STOP_WORDS))
+#: DuckDB plans one string much faster than a list of literals.
+_STOP = f"string_split({text_literal(' '.join(sorted(STOP_WORDS)))}, ' ')"
 #: The amount that each boolean operator adds to its operand's relevance.
 _RELEVANCE_ADJUSTMENTS = {">": 1.0, "<": -1.0, "~": -1.0}
 
@@ -158,7 +159,7 @@ class _Search:
     def frequencies(self) -> str:
         """Return SQL for the map from each query word to the number of rows that have it."""
         row_words = f"SELECT unnest(list_distinct({self.words('ft')})) AS w FROM {self._table.physical_name} AS ft"
-        indexed = f"length(w) BETWEEN {MIN_LENGTH} AND {MAX_LENGTH} AND lower(w) NOT IN ({_STOP})"
+        indexed = f"length(w) BETWEEN {MIN_LENGTH} AND {MAX_LENGTH} AND NOT list_contains({_STOP}, lower(w))"
         if self._ngrams is not None:
             indexed = self._ngrams.is_indexed_sql("w")
         return (

@@ -144,7 +144,7 @@ class SelectPlan:
                 bind_sources(select.sources, ctx, tx, params, later=True),
                 tables=select.tables,
                 latest=self.latest or self.lock is not None,
-                relations=await load_system_tables(select.relations, ctx, self.services),
+                relations=await load_system_tables(select.relations, ctx, self.services, params),
             )
         except duckdb.Error as error:
             raise map_duckdb_error(error) from error
@@ -176,7 +176,7 @@ class SelectPlan:
                 finish=encoder.finish,
                 batch_rows=encoder.batch_rows,
                 latest=newest or self.lock is not None,
-                relations=await load_system_tables(select.relations, ctx, self.services),
+                relations=await load_system_tables(select.relations, ctx, self.services, params),
                 sql_cache=self.encoding_sql[binary],
             )
         if stream is None:
@@ -257,7 +257,7 @@ class SelectPlan:
     async def _run_streaming(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result:
         select, columns = self.select, self.columns
         assert columns is not None
-        relations = await load_system_tables(select.relations, ctx, self.services)
+        relations = await load_system_tables(select.relations, ctx, self.services, params)
         newest = self._avoids_view(tx)
         start = partial(
             tx.query_stream, select.sql, tables=select.tables, latest=self.latest or newest, relations=relations
@@ -339,7 +339,7 @@ class SelectPlan:
             locked = await lock_rows(self.locked_rows, lock, ctx, tx, params, self.services, limit)
             for relation, keys in zip(self.locked_keys, locked, strict=False):
                 relation.keys = keys
-        relations = await load_system_tables(select.relations, ctx, self.services)
+        relations = await load_system_tables(select.relations, ctx, self.services, params)
         latest = self.latest or self.lock is not None
         find = partial(tx.query, select.sql, tables=select.tables, latest=latest, relations=relations)
         fetched = await StoredCallRunner(select, ctx, tx, self.services).run_until_resolved(params, find)

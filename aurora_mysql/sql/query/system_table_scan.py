@@ -9,21 +9,32 @@ import pyarrow as pa
 
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.services import InstanceServices, ObjectFilter
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions.builder import SystemTableUse
+from aurora_mysql.sql.result import Value
 
 
 async def load_system_tables(
-    uses: Sequence[SystemTableUse], ctx: SessionContext, services: InstanceServices
+    uses: Sequence[SystemTableUse],
+    ctx: SessionContext,
+    services: InstanceServices,
+    params: Sequence[Value] | None = None,
 ) -> dict[str, Any] | None:
-    """Return the Arrow tables to register for one execution, or None if there are none."""
+    """Return the Arrow tables to register for one execution, or None if there are none.
+
+    With the statement's `params`, rows that its conditions exclude may be missing.
+    """
     if not uses:
         return None
     tables: dict[str, Any] = {}
     time_slice = TimeSlice(ctx)
     for use in uses:
-        rows = use.relation.rows(ctx, services)
+        if use.names and params is not None:
+            names = {field: str(source(ctx, params)) for field, source in use.names.items()}
+            rows = use.relation.scan(ctx, services, ObjectFilter(**names))
+        else:
+            rows = use.relation.rows(ctx, services)
         arrays = []
         for index, (_, kind) in enumerate(use.relation.columns):
             if time_slice.is_over():

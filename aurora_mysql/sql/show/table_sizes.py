@@ -18,12 +18,20 @@ class TableSizes:
 
     def estimate_rows(self, table: Table) -> int:
         if self._stored_rows is None:
-            self._stored_rows = self._services.engine.column_store.table_rows()
+            self._stored_rows = self._read_stored_rows()
         stored = self._stored_rows.get(table.storage_name, 0)
         analysis = self._services.analyses.get(table.id)
         if analysis is None or stored < analysis.stored_rows:  # a checkpoint has removed the deleted rows since
             return stored
         return analysis.rows + stored - analysis.stored_rows
+
+    def _read_stored_rows(self) -> dict[str, int]:
+        """Return the column store's row counts. That takes milliseconds, so they are kept until it changes."""
+        services, engine = self._services, self._services.engine
+        version = engine.applied_lsn, engine.apply_queue.checkpointed_lsn
+        if services.stored_rows is None or services.stored_rows[0] != version:
+            services.stored_rows = version, engine.column_store.table_rows()
+        return services.stored_rows[1]
 
     def estimate_size(self, table: Table) -> tuple[int, int, int]:
         """Estimate (rows, average row length, data length) as InnoDB would store the table, in whole pages."""

@@ -64,6 +64,7 @@ from aurora_mysql.sql.translate.output import (
 )
 from aurora_mysql.sql.translate.predicates import COMPARISONS
 from aurora_mysql.sql.translate.subqueries import COMPARED, EXACT, NAMELESS
+from aurora_mysql.sql.translate.system_table_filters import push_down_names
 from aurora_mysql.sql.translate.translator import Translator
 
 
@@ -164,6 +165,7 @@ class SelectTranslator:
         elif where is not None:
             scope.clause = "where clause"
             conditions.append(translator.condition(where.this, scope))
+            push_down_names(where.this, scope, self.builder)
         entries = scope.entries = self._entries(node, scope)
         if self.builder.found_names is not None:
             self.builder.found_names.entries[id(node)] = entries
@@ -237,7 +239,7 @@ class SelectTranslator:
         elif scope.window_order and not distinct and scope.group is None:
             terms = scope.window_order
         elif scope.relevance and not distinct and scope.group is None:
-            terms = scope.relevance
+            terms = [] if node.meta.get(NAMELESS) and not node.args.get("limit") else scope.relevance
         elif scope.group is None and not distinct and (node is self.top or node.args.get("limit") is not None):
             terms = key_order(translator, scope) or inherited_order(scope)
         sort_keys = ""

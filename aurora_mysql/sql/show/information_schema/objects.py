@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache
 from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
-from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Column, ColumnType, Table
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, ColumnType, Table
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
 from aurora_mysql.catalog.values.converters import TEXT_BYTES
 from aurora_mysql.sql.access.visibility import Visibility
@@ -39,6 +39,7 @@ from aurora_mysql.sql.show.table_sizes import TableSizes
 from aurora_mysql.sql.show.view_columns import view_columns
 from aurora_mysql.sql.show.view_text import view_text
 from aurora_mysql.sql.syntax.ddl.printer import type_text
+from aurora_mysql.util.memoize import identity_cache
 
 Row = tuple[Any, ...]
 SYSTEM_DATABASES = ("information_schema", "mysql", "performance_schema", "sys")
@@ -58,9 +59,22 @@ def visible_tables(
 ) -> Iterator[Table]:
     catalog = services.engine.catalog
     visibility = Visibility(catalog, ctx)
-    for key in sorted([key for key in catalog.tables if name_filter.may_match(*key)]):
+    keys: Iterable[tuple[str, str]] = catalog.tables
+    if name_filter.table is not None and name_filter.table.isascii():
+        by_name = _index_table_names(catalog)
+        keys = [*by_name.get(name_filter.table.rstrip(" ").lower(), ()), *by_name.get(None, ())]
+    for key in sorted([key for key in keys if name_filter.may_match(*key)]):
         if visibility.can_see_table(*key):
             yield catalog.tables[key]
+
+
+@identity_cache(entries=1)
+def _index_table_names(catalog: Catalog) -> dict[str | None, list[tuple[str, str]]]:
+    """Return the tables' keys by lower-case name. Names that are not ASCII pass every filter, and are under None."""
+    by_name: dict[str | None, list[tuple[str, str]]] = {}
+    for database, name in catalog.tables:
+        by_name.setdefault(name.lower() if name.isascii() else None, []).append((database, name))
+    return by_name
 
 
 def visible_columns(table: Table) -> list[Column]:
@@ -102,7 +116,7 @@ def _tables(ctx: SessionContext, services: InstanceServices, name_filter: Object
             continue
         upper = database == "information_schema"
         for name in sorted(relations):
-            if not visibility.can_see_table(database, name):
+            if not name_filter.may_match(database, name) or not visibility.can_see_table(database, name):
                 continue
             kind = "SYSTEM VIEW" if upper else "BASE TABLE"
             rows.append(
@@ -112,14 +126,14 @@ def _tables(ctx: SessionContext, services: InstanceServices, name_filter: Object
     return rows
 
 
-def _partitions(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+def _partitions(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
     """Return the rows of PARTITIONS. An unpartitioned table has one unnamed partition.
 
     Row counts are estimates that assume an even distribution across partitions.
     """
     sizes = TableSizes(services)
     result: list[Row] = []
-    for table in visible_tables(ctx, services):
+    for table in visible_tables(ctx, services, name_filter):
         partitioning = table.partitioning
         parts = [None] if partitioning is None else partitioning.partitions
         rows, width, size = sizes.estimate_size(table)
@@ -195,22 +209,22 @@ def _columns(ctx: SessionContext, services: InstanceServices, name_filter: Objec
     for database in SYSTEM_DATABASES:
         if name_filter.may_match_database(database) and visibility.can_see_database(database):
             sees_all = visibility.can_see_table(database, "")
-            rows += [
-                row
-                for row in _system_table_columns(services.system_tables, database)
-                if sees_all or visibility.can_see_table(database, row[2])
-            ]
+            for name, columns in _system_table_columns(services.system_tables, database).items():
+                if name_filter.may_match(database, name) and (sees_all or visibility.can_see_table(database, name)):
+                    rows += columns
     return rows
 
 
 @cache
-def _system_table_columns(tables: SystemTables, database: str) -> list[Row]:
-    """Return the COLUMNS rows of a system database's tables."""
-    rows: list[Row] = []
+def _system_table_columns(tables: SystemTables, database: str) -> dict[str, list[Row]]:
+    """Return the COLUMNS rows of a system database's tables, by table name."""
+    rows: dict[str, list[Row]] = {}
     for name, relation in sorted(tables.by_database[database].items()):
         table_name = name.upper() if database == "information_schema" else name
-        for position, (column_name, kind) in enumerate(relation.columns, 1):
-            rows.append(_column_row(database, table_name, position, Column(column_name, kind), "", ALL_PRIVILEGES))
+        rows[table_name] = [
+            _column_row(database, table_name, position, Column(column_name, kind), "", ALL_PRIVILEGES)
+            for position, (column_name, kind) in enumerate(relation.columns, 1)
+        ]
     return rows
 
 
@@ -371,6 +385,7 @@ RELATIONS: dict[str, SystemTable] = {
             ("CREATE_TIME", datetime_type()), ("UPDATE_TIME", datetime_type()), ("CHECK_TIME", datetime_type()),
             ("CHECKSUM", bigint()), "PARTITION_COMMENT", "NODEGROUP", "TABLESPACE_NAME",
         ),
+        _partitions,
         _partitions,
     ),
 }  # fmt: skip

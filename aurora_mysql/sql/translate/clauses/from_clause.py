@@ -265,7 +265,7 @@ class FromClause:
 
     def system_table(self, source: SystemTable, database: str, alias: str, sql_alias: str) -> JoinTree:
         name = self.builder.alias("virtual")
-        self.builder.relations.append(SystemTableUse(name, source))
+        self.builder.relations.append(SystemTableUse(name, source, sql_alias if source.filtered_rows else ""))
         columns = [RelationColumn(n, f"{sql_alias}.{quote(n)}", types.from_column_type(t)) for n, t in source.columns]
         return _leaf(f"{name} AS {sql_alias}", Relation(alias, database, sql_alias, columns))
 
