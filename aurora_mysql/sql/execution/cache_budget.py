@@ -175,7 +175,7 @@ def detach_and_measure(plan: object, pinned: Collection[int], services: Instance
     size_bytes = 0
     while pending and len(seen) < _MAX_OBJECTS:
         obj = pending.pop()
-        kind: type = type(obj)
+        kind = type(obj)
         if issubclass(kind, exp.Expression):
             obj.parent = None
             index = obj.meta.get("param")
@@ -188,7 +188,7 @@ def detach_and_measure(plan: object, pinned: Collection[int], services: Instance
             seen.add(key)
             if kind is str or kind is int:
                 size_bytes += referent.__sizeof__()  # This is much faster than sys.getsizeof.
-            elif not _is_shared(kind):
+            elif not _is_shared(referent.__class__):
                 size_bytes += sys.getsizeof(referent)
                 if gc.is_tracked(referent):
                     pending.append(referent)
