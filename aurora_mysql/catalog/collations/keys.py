@@ -18,7 +18,7 @@ from functools import lru_cache, partial
 from aurora_mysql.catalog.collations import folded_keys, unicode14
 from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_COLLATIONS
 from aurora_mysql.catalog.collations.legacy.table_collation import get_table_collation
-from aurora_mysql.catalog.collations.unicode.collator import Collator, load_collator
+from aurora_mysql.catalog.collations.unicode.collator import NO_BYTE, Collator, load_collator
 from aurora_mysql.catalog.collations.unicode.names import ROOT_TABLES, TABLE_NAMES
 from aurora_mysql.catalog.collations.unicode.tables import read_directory
 
@@ -153,6 +153,15 @@ _KEY_FUNCTIONS = _KeyFunctions()
 def collation_key(text: str, collation: str | None) -> str:
     """Return the key of `text` in `collation`. Keys are equal exactly when MySQL considers the strings equal."""
     return _KEY_FUNCTIONS[collation](text)
+
+
+@lru_cache(256)
+def get_ascii_key_table(collation: str) -> bytes | None:
+    """Return the table that maps the bytes of an unpadded ASCII string to its key, and other bytes to `NO_BYTE`."""
+    if not has_plain_ascii(collation):
+        return None
+    table = bytes(range(128)).ljust(256, bytes([NO_BYTE]))
+    return table if is_binary_collation(collation) or collation.endswith("_cs") else table.lower()
 
 
 def list_collation_keys(texts: Iterable[str | None], collation: str | None) -> list[str | None]:

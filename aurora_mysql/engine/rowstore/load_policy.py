@@ -14,7 +14,7 @@ _FIRST_RETRY_S, _MAX_RETRY_S = 10.0, 3600.0
 
 @dataclass(slots=True)
 class LoadPolicy:
-    """Tracks the demand for one table. `rows` is 0 until the table has been counted."""
+    """Tracks the demand for one table. `rows` is an estimate, and 0 until the table has been counted."""
 
     rows: int = 0
     misses: int = 0

@@ -29,7 +29,7 @@ from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.util.gil import yield_gil
 
-#: The event loop applies a change of up to this many rows itself. A worker thread applies larger ones, in such parts.
+#: The event loop applies a commit of up to this many rows itself. A worker thread applies larger ones, in such parts.
 MAX_INLINE_ROWS = 2000
 _MAX_BACKLOG_ROWS = 1_000_000
 #: Statements stop waiting for a load after this time.
@@ -67,11 +67,13 @@ class TableLoader:
         if stored.task is None and not stored.duplicates and stored.policy.should_load(time.monotonic()):
             self._start(stored, self._load)
 
-    def apply(self, stored: TableRows, lsn: int, change: TableChange, horizon_lsn: int) -> None:
-        """Apply a change to a table that has a native table, or queue the change if that would take long."""
+    def apply(self, stored: TableRows, lsn: int, change: TableChange, horizon_lsn: int, commit_rows: int) -> None:
+        """Apply a change to the native table, or queue it if the `commit_rows` up to here take too long."""
         assert stored.native is not None
         rows = count_rows(change)
-        if not stored.backlog_rows and rows <= MAX_INLINE_ROWS:
+        inserted = len(change.upserts) if change.before is None or change.before.upserts is None else 0
+        stored.policy.rows += inserted - len(change.deletes)
+        if not stored.backlog_rows and commit_rows <= MAX_INLINE_ROWS:
             try:
                 _apply_change(stored, stored.native, lsn, change, horizon_lsn)
             except (UnstorableError, pa.ArrowException) as error:

@@ -121,7 +121,7 @@ class RowStore:
                 else:
                     stored.unapplied.add(lsn, change)
                 if stored.native is not None:
-                    self.loader.apply(stored, lsn, change, horizon_lsn)
+                    self.loader.apply(stored, lsn, change, horizon_lsn, rows)
                     is_changed = True
         if is_changed and not self.file.schedule_flush():
             self._shed_load()
@@ -148,6 +148,8 @@ class RowStore:
 
     def _replace_store(self, store: Store, error: Exception) -> None:
         """Start again with an empty store. The largest table stays out for a while, in case the file was full."""
+        # The traceback would keep the store, and thus its file, alive until the next full garbage collection.
+        error.__traceback__ = None
         if store is not self.file.store:
             return
         log.warning("the row store's file is rebuilt: %s", error)

@@ -21,8 +21,8 @@ NEWEST = sys.maxsize
 #: The file leaves this share of its disk free, but on a large disk no more than this many bytes.
 _RESERVED_SHARE = 0.1
 _MAX_RESERVED_BYTES = 4 << 30
-#: With less room on disk, the file is kept in memory.
-_MIN_DISK_BYTES = 16 << 20
+#: A larger file is deleted when less than half of the reserve is left.
+_NEGLIGIBLE_BYTES = 16 << 20
 _MIN_MEMORY_BYTES = 1 << 20
 #: A larger flush costs less per row, but scans must skip the deleted rows that wait for it.
 _MAX_FLUSH_BYTES = 32 << 20
@@ -76,7 +76,7 @@ class StoreFile:
         with self._open_lock:
             store = self.store
             if store is None:
-                self._is_in_memory = self._measure_disk_limit(0) < _MIN_DISK_BYTES
+                self._is_in_memory = self._measure_disk_limit(0) < self._memory_file_limit_bytes
                 cache_bytes = self._options.row_store_bytes * (1 if self._is_in_memory else 3) // 4
                 with (
                     open(os.memfd_create("row-store"), "r+b")
@@ -92,16 +92,24 @@ class StoreFile:
         self._cancel_timer()
 
     def update_limit(self, store: Store) -> int:
-        """Set and return the size that the file may reach. Call this on a worker thread, before each write."""
-        limit_bytes = (
-            self._memory_file_limit_bytes if self._is_in_memory else self._measure_disk_limit(store.file_bytes)
-        )
+        """Set and return the size that the file may reach. Call this on a worker thread, before each write.
+
+        Raises:
+            StoreError: if the file must move between memory and the disk.
+        """
+        limit_bytes = self._measure_disk_limit(0 if self._is_in_memory else store.file_bytes)
+        if self._is_in_memory:
+            if limit_bytes > 4 * self._memory_file_limit_bytes:
+                raise StoreError("the disk has room for the file again")
+            limit_bytes = self._memory_file_limit_bytes
         store.set_file_limit(limit_bytes)
         return limit_bytes
 
     def _measure_disk_limit(self, size_bytes: int) -> int:
         disk = shutil.disk_usage(self._directory)
         reserved_bytes = min(int(disk.total * _RESERVED_SHARE), _MAX_RESERVED_BYTES)
+        if size_bytes > _NEGLIGIBLE_BYTES and disk.free < reserved_bytes // 2:
+            raise StoreError("the disk is nearly full")
         return min(self._options.cache_file_bytes, size_bytes + max(disk.free - reserved_bytes, 0))
 
     def is_full(self, store: Store) -> bool:
@@ -145,7 +153,8 @@ class StoreFile:
             done.result()
         except (StoreError, OSError) as error:
             self.on_failure(store, error)
-        if self._needs_flush or store.memtable_bytes:
+        # A large file is flushed even without changes, because a flush also checks the free space.
+        if self._needs_flush or store.memtable_bytes or self.size_bytes > _NEGLIGIBLE_BYTES:
             self.schedule_flush()
 
     def _cancel_timer(self) -> None:

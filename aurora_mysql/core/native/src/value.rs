@@ -2,6 +2,8 @@
 //!
 //! Encoded rows never outlive the process, so the encoding may change between releases.
 
+/// The store keeps only the keys of a larger row, and DuckDB serves the row.
+pub const MAX_ROW_BYTES: usize = 1 << 20;
 pub const DAY_US: i64 = 86_400_000_000;
 /// The days from 0001-01-01 to 9999-12-31, counted from 1970-01-01. Other days stand for MySQL's zero dates.
 const CALENDAR_DAYS: std::ops::RangeInclusive<i64> = -719_162..=2_932_896;
@@ -56,7 +58,7 @@ impl Kind {
 }
 
 impl Value<'_> {
-    /// Appends the value to an encoded row.
+    /// Appends the value to an encoded row. Of a huge string, it copies only enough to make the row too large.
     pub fn write(self, row: &mut Vec<u8>) {
         let (tag, number, data): (u8, i128, &[u8]) = match self {
             Self::Null => (0, 0, &[]),
@@ -65,9 +67,9 @@ impl Value<'_> {
             Self::Date(days) => (3, days.into(), &[]),
             Self::DateTime(time_us) => (4, time_us.into(), &[]),
             Self::Time(time_us) => (5, time_us.into(), &[]),
-            Self::Text(data) => (6, data.len() as i128, data),
-            Self::Bytes(data) => (7, data.len() as i128, data),
-            Self::Decimal(data) => (8, data.len() as i128, data),
+            Self::Text(data) => (6, data.len().min(MAX_ROW_BYTES) as i128, data),
+            Self::Bytes(data) => (7, data.len().min(MAX_ROW_BYTES) as i128, data),
+            Self::Decimal(data) => (8, data.len().min(MAX_ROW_BYTES) as i128, data),
         };
         row.push(tag);
         let mut zigzag = ((number << 1) ^ (number >> 127)) as u128;
@@ -76,7 +78,7 @@ impl Value<'_> {
             zigzag >>= 7;
         }
         row.push(zigzag as u8);
-        row.extend_from_slice(data);
+        row.extend_from_slice(&data[..data.len().min(MAX_ROW_BYTES)]);
     }
 }
 

@@ -11,8 +11,9 @@ from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.collations.keys import list_collation_keys
-from aurora_mysql.catalog.collations.sort_keys import sort_keys
+from aurora_mysql.catalog.collations.keys import get_ascii_key_table, list_collation_keys, pads_space
+from aurora_mysql.catalog.collations.sort_keys import get_sorter, sort_keys
+from aurora_mysql.catalog.collations.unicode.collator import NO_BYTE
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.values.wide_decimal import is_wide
@@ -131,6 +132,20 @@ def _read_column(rows: Sequence[Row], position: int) -> list[Any]:
     return rows.column(position) if type(rows) is Rows else [row[position] for row in rows]
 
 
+def _translate_ascii(rows: Sequence[Row], position: int, table: bytes | None, collation: str) -> list[bytes] | None:
+    """Compute the keys of a column natively, if the rows are still encoded and `table` covers all its values."""
+    if table is None or type(rows) is not Rows:
+        return None
+    return rows.translate_column(position, table, NO_BYTE, pads_space(collation))
+
+
+def _read_equality_keys(rows: Sequence[Row], position: int, collation: str | None) -> Sequence[Any]:
+    if collation is None:
+        return _read_column(rows, position)
+    keys = _translate_ascii(rows, position, get_ascii_key_table(collation), collation)
+    return keys or list_collation_keys(_read_column(rows, position), collation)
+
+
 def _everything(rows: Sequence[Row]) -> Sequence[Any]:
     return rows
 
@@ -163,6 +178,13 @@ def sort_keys_of(place: Place) -> Derive:
 
 def _sort_keys(position: int, collation: str | None, nullable: bool, temporal: bool) -> Derive:
     def keys(rows: Sequence[Row]) -> Sequence[Any]:
+        sorter = None if collation is None else get_sorter(collation)
+        if (
+            collation
+            and sorter
+            and (ascii_keys := _translate_ascii(rows, position, sorter.ascii_sort_table, collation))
+        ):
+            return ascii_keys
         values: Sequence[Any] = _read_column(rows, position)
         if collation is not None:
             values = sort_keys(values, collation)
@@ -188,9 +210,7 @@ def row_keys_of(places: Sequence[Place]) -> Derive:
 
 def _row_keys(parts: tuple[tuple[int, str | None], ...]) -> Derive:
     def keys(rows: Sequence[Row]) -> Sequence[Any]:
-        columns = [
-            _read_column(rows, at) if c is None else list_collation_keys(_read_column(rows, at), c) for at, c in parts
-        ]
+        columns = [_read_equality_keys(rows, at, collation) for at, collation in parts]
         return list(zip(*columns, strict=True))
 
     return keys

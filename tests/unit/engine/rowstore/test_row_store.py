@@ -1,19 +1,23 @@
 """Test how tables enter and leave the row store, and that DuckDB answers correctly while they are out."""
 
 import datetime as dt
+import gc
 import random
+import shutil
 import threading
 from decimal import Decimal
+from pathlib import Path
 
 import pytest
 
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.core._native import StoreError
-from aurora_mysql.engine.rowstore import load_policy, loader
+from aurora_mysql.engine.rowstore import load_policy, loader, store_file
 from aurora_mysql.engine.rowstore.lookup import KeyLookup
 from aurora_mysql.engine.rowstore.store_file import NEWEST
+from aurora_mysql.sql.query.planner import plan_select
 from tests.support.engine_world import ITEMS, insert, until, with_world
-from tests.support.query_session import QuerySession, flush_constantly, slow_queries
+from tests.support.query_session import QuerySession, encoder, flush_constantly, parse, slow_queries
 from tests.support.schema_session import with_session
 
 VALUES = {
@@ -155,6 +159,45 @@ def test_full_file_leaves_the_table_to_duckdb(tmp_path, caplog):
         assert "size limit" in caplog.text and w.engine.row_store.file.size_bytes == 0
 
     with_world(tmp_path, work, row_store_bytes=1 << 20, cache_file_bytes=0)
+
+
+def test_file_is_released_when_the_disk_is_nearly_full(tmp_path, monkeypatch, request):
+    monkeypatch.setattr(store_file, "_NEGLIGIBLE_BYTES", 0)
+    monkeypatch.setattr(store_file, "_FLUSH_INTERVAL_S", 0.01)
+    usage = [shutil.disk_usage(tmp_path)._replace(free=1 << 40)]
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage[0])
+    gc.disable()
+    request.addfinalizer(gc.enable)
+
+    def has_file():
+        return any(link.resolve().match(f"{tmp_path}/writer/* (deleted)") for link in Path("/proc/self/fd").iterdir())
+
+    async def work(w):
+        await w.put(ITEMS, (1, "a", 0))
+        await load(w.engine)
+        assert has_file()
+        usage[0] = usage[0]._replace(free=0)
+        await until(lambda: w.engine.row_store.file.store is None and not has_file(), "the file to be closed")
+        assert await get(w, 1) == (1, "a", 0)
+
+    with_world(tmp_path, work)
+
+
+@pytest.mark.parametrize(
+    "collation", ["utf8mb4_0900_ai_ci", "utf8mb4_general_ci", "utf8mb4_bin", "utf8mb4_cs_0900_ai_ci"]
+)
+def test_encoded_rows_are_sorted_and_grouped_like_tuples(collation, tmp_path):
+    async def work(schema):
+        await schema.run(f"CREATE TABLE t (id INT PRIMARY KEY, s VARCHAR(9) COLLATE {collation})")
+        await schema.rows("t", list(enumerate(["b", "a ", "A", "_", "ch", "d", "a", "", "1", "a\1", "á", None])))
+        q = QuerySession(schema)
+        for last in range(8, 12):
+            sql = f"SELECT DISTINCT s FROM t WHERE id BETWEEN 0 AND {last} ORDER BY s"
+            assert await slow_queries(q, [sql]) == []
+            read = plan_select(parse(sql), q.context(sql)).reader(q.engine, encoder)
+            assert read(q.ctx, ()) == await q.select(sql)
+
+    with_session(tmp_path, work)
 
 
 def test_damaged_file_is_rebuilt(tmp_path):

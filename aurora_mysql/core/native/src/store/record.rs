@@ -9,10 +9,8 @@ use std::sync::Arc;
 
 use crate::error::{Error, Result};
 use crate::key;
-use crate::value::{Kind, Value};
+use crate::value::{Kind, MAX_ROW_BYTES, Value};
 
-/// The record of a larger row has only the keys, and DuckDB serves the row.
-const MAX_ROW_BYTES: usize = 1 << 20;
 const DELETED: u8 = 1;
 const OVERSIZED: u8 = 2;
 /// The record comes from the table's initial load, not from a commit.
@@ -90,6 +88,7 @@ impl Schema {
         let pick = |index: usize| self.indexes[index].iter().map(|&at| values[at]);
         scratch.clear();
         self.append_key(scratch, 0, pick(0))?;
+        measure_key(scratch)?;
         let primary_key = Bytes::from(&scratch[..]);
         let count = u8::try_from(self.indexes.len() - 1).map_err(|_| Error::Unstorable("it has too many indexes"))?;
         scratch.clear();
@@ -98,7 +97,7 @@ impl Schema {
             scratch.extend([0, 0]);
             let start = scratch.len();
             self.append_key(scratch, index, pick(index))?;
-            let length = u16::try_from(scratch.len() - start).map_err(|_| Error::Unstorable("a key is too long"))?;
+            let length = measure_key(&scratch[start..])?;
             scratch[start - 2..start].copy_from_slice(&length.to_le_bytes());
         }
         let start = scratch.len();
@@ -109,4 +108,8 @@ impl Schema {
         }
         Ok((primary_key, Bytes::from(&scratch[..])))
     }
+}
+
+fn measure_key(key: &[u8]) -> Result<u16> {
+    u16::try_from(key.len()).map_err(|_| Error::Unstorable("a key is longer than 64 KiB"))
 }
