@@ -17,6 +17,7 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 
+from aurora_mysql.catalog.duckdb_schema import duckdb_type, quote
 from aurora_mysql.core._native import Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
@@ -36,10 +37,11 @@ _MAX_BACKLOG_ROWS = 1_000_000
 _MAX_WAIT_S = 1.0
 #: A load writes this much in one transaction of the store.
 _LOAD_BYTES = 8 << 20
-#: The size of a batch from DuckDB, and the same for tables whose rows can be large.
-_FETCH_ROWS, _FETCH_LARGE_ROWS = 4096, 256
-_CONVERT_ROWS = 16_384
-_LARGE_TYPES = ("text", "blob", "json")
+#: The largest batches that are fetched from DuckDB, and converted at once.
+_FETCH_ROWS, _CONVERT_ROWS = 4096, 16_384
+#: The sizes of strings are measured unless their declared length is at most this.
+_SHORT_LENGTH = 255
+_SIZE_FUNCTIONS = {"VARCHAR": "strlen", "BLOB": "octet_length"}
 
 
 def count_rows(change: TableChange) -> int:
@@ -204,15 +206,30 @@ class TableLoader:
             raise UnstorableError("the table is larger than cache_file_bytes or the free disk space")
 
     def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:
-        has_large_rows = any(column.type.name.endswith(_LARGE_TYPES) for column in stored.keys.table.columns)
         cursor, is_complete = self._column_store.borrow(), False
         try:
+            batch_rows = _choose_batch_rows(cursor, stored)
             result = cursor.sql(stored.layout.build_select())
-            with result.to_arrow_reader(_FETCH_LARGE_ROWS if has_large_rows else _FETCH_ROWS) as reader:
+            with result.to_arrow_reader(batch_rows) as reader:
                 yield from (batch for batch in reader if batch.num_rows)
             is_complete = True
         finally:
             self._column_store.release(cursor, reusable=is_complete)
+
+
+def _choose_batch_rows(cursor: duckdb.DuckDBPyConnection, stored: TableRows) -> int:
+    """Return how many of the table's largest rows fit in a batch. Its copies don't count towards DuckDB's limit."""
+    table = stored.keys.table
+    sizes = [
+        f"coalesce(max({function}({quote(column.name)})), 0)"
+        for column in table.columns
+        if (function := _SIZE_FUNCTIONS.get(duckdb_type(column.type)))
+        and not 0 < (column.type.length or 0) <= _SHORT_LENGTH
+    ]
+    if not sizes or not stored.policy.rows:
+        return _FETCH_ROWS
+    (largest,) = cursor.execute(f"SELECT {', '.join(sizes)} FROM vol.main.{table.physical_name}").fetchall()
+    return min(_LOAD_BYTES // (1 + int(sum(largest))) + 1, _FETCH_ROWS)
 
 
 def _convert(stored: TableRows, batches: list[pa.RecordBatch]) -> list[Batch]:

@@ -15,7 +15,7 @@ from aurora_mysql.catalog.collations.keys import get_ascii_key_table, list_colla
 from aurora_mysql.catalog.collations.sort_keys import get_sorter, sort_keys
 from aurora_mysql.catalog.collations.unicode.collator import NO_BYTE
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
-from aurora_mysql.catalog.model import Column, ColumnType
+from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.catalog.values.wide_decimal import is_wide
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.core._native import RowEncoder, Rows
@@ -193,6 +193,30 @@ def _sort_keys(position: int, collation: str | None, nullable: bool, temporal: b
         return [(value is not None, value) for value in values] if nullable else values
 
     return keys
+
+
+def make_key_sorter(table: Table) -> Callable[[Sequence[Row]], Sequence[Row]] | None:
+    """Return a function that sorts rows by primary key as MySQL does, or None if the row store already does.
+
+    The row store orders strings by their equality keys, ENUMs by their text, and some zero dates after all others.
+    """
+    places = [(table.columns[at], at) for at in table.key_positions]
+    if all(column.type.name in INTEGER_TYPES | {"binary", "varbinary"} for column, _ in places):
+        return None
+    parts = [_enum_numbers(place) if place[0].type.name == "enum" else sort_keys_of(place) for place in places]
+
+    def sort(rows: Sequence[Row]) -> Sequence[Row]:
+        if len(rows) < 2:
+            return rows
+        keys = list(zip(*[part(rows) for part in parts], strict=True))
+        return take_rows(rows, sorted(range(len(rows)), key=keys.__getitem__))
+
+    return sort
+
+
+def _enum_numbers(place: Place) -> Derive:
+    numbers = {text: number for number, text in enumerate(place[0].type.values, 1)}
+    return lambda rows: [numbers.get(text, 0) for text in _read_column(rows, place[1])]
 
 
 def _instant_text(value: Any) -> str:

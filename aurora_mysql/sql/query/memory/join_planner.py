@@ -7,8 +7,9 @@ from dataclasses import dataclass, field
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.duckdb_schema import has_old_keys
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.keys import HASHED_TYPES, is_scannable, make_normalizer
+from aurora_mysql.engine.keys import HASHED_TYPES, TableKeys, is_scannable, make_normalizer
 from aurora_mysql.engine.rowstore.lookup import IndexColumns
 from aurora_mysql.sql.context.services import SystemTable
 from aurora_mysql.sql.evaluator.column_resolver import ColumnResolver
@@ -60,6 +61,9 @@ def join_access(ast: exp.Select, c: RowCompiler) -> JoinAccess | None:
     steps = order.steps()
     if steps is None or not _take_tests(steps, order, conditions, c):
         return None
+    scanned = [step.table for number, step in steps.items() if step.all_rows and number not in names.derived]
+    if any(map(has_old_keys, stored)) and not all(TableKeys(table).is_integer for table in scanned):
+        return None  # keys of version 2 tell apart some strings that the join must match
     for number, source in names.derived.items():
         if isinstance(source, SystemTable):
             steps[number].rows = virtual_rows(c, number, source, [part.node for part in conditions.every])

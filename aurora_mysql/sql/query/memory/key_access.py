@@ -28,6 +28,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB, RowCompiler, RowFunction
 from aurora_mysql.sql.query.memory.conjuncts import Conjunct, told
+from aurora_mysql.sql.query.memory.derived import make_key_sorter
 from aurora_mysql.sql.query.memory.key_sets import Bound
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.parentheses import conjuncts
@@ -186,12 +187,19 @@ class KeyAccess(TableAccess):
     ) -> None:
         super().__init__(table)
         self.constant, self._bind, self._rest = constant, bind, rest
+        self._sort = make_key_sorter(table)
+        self._has_plain_key = all(table.columns[at].type.name in HASHED_TYPES for at in table.key_positions)
 
     def find(
         self, view: TableView, ctx: SessionContext, params: Sequence[Value], enough: int | None = None
     ) -> Sequence[Row] | None:
-        rest = self._rest
-        found = view.rows(self._bind(params), enough if rest is None else None)
+        rest, sort = self._rest, self._sort
+        if rest is None and enough is not None and self._has_plain_key:
+            # Sorting would make LIMIT 1 read every match, so string keys stay in the order of their equality keys.
+            return view.rows(self._bind(params), enough)
+        found = view.rows(self._bind(params))
+        if found is not None and sort is not None:
+            found = sort(found)
         return found if rest is None or found is None else [row for row in found if rest(row, params, ctx)]
 
 

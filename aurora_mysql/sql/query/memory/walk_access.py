@@ -15,6 +15,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.evaluator.compiler import RowFunction
 from aurora_mysql.sql.query.memory.conjuncts import Source
+from aurora_mysql.sql.query.memory.derived import make_key_sorter
 from aurora_mysql.sql.query.memory.key_access import TableAccess
 from aurora_mysql.sql.query.memory.key_sets import Bound
 from aurora_mysql.sql.result import Value
@@ -65,11 +66,16 @@ class KeyWalk(WalkAccess):
     ) -> None:
         super().__init__(table, order, rest, max_rows)
         self._span, self.is_full_scan = span, span is None and max_rows is None
+        self._sort = make_key_sorter(table)
 
     def find(
         self, view: TableView, ctx: SessionContext, params: Sequence[Value], enough: int | None = None
     ) -> Sequence[Row] | None:
         scan, offset = self._make_scan(view, ctx, params, enough), 0 if self.skip is None else self.skip(params)
+        if self._sort is not None:
+            scan.enough = None
+            rows = scan.by_key()
+            return None if rows is None else self._sort(rows)[offset:]
         if self._span is None:
             return scan.by_key(offset=offset)
         low, high = self._span(params, ctx)

@@ -237,6 +237,8 @@ def test_string_keys_are_sorted_by_their_collation(condition, tmp_path):
         q, sql = QuerySession(schema), f"SELECT b FROM t WHERE {condition} ORDER BY b"
         assert await slow_queries(q, [sql]) == []
         assert await q.select(sql) == [("x_",), ("x~",), ("x1",), ("xa",)]
+        assert await q.select(sql.removesuffix(" ORDER BY b")) == await q.select(sql)
+        assert await q.select("SELECT b FROM t LIMIT 1, 2") == [("x~",), ("x1",)]
 
     with_session(tmp_path, work)
 
@@ -253,5 +255,30 @@ def test_keys_with_enums_and_dates_support_prefix_and_index_searches(tmp_path):
         await insert(tx, table, (1, ZeroDate(0, 0, 0), "y", 3))
         view = await tx.open_table(table)
         assert [row[3] for row in view.rows(KeyLookup([((1,), (1,))]))] == [3, 2, 1]
+
+    with_session(tmp_path, work)
+
+
+def test_enum_keys_are_read_in_declaration_order(tmp_path):
+    async def work(schema):
+        await schema.run("CREATE TABLE t (k ENUM('z', 'a', 'm') PRIMARY KEY, v INT, KEY (v))")
+        await schema.rows("t", [(key, 1) for key in "amz"])
+        q, queries = QuerySession(schema), ["SELECT k FROM t", "SELECT k FROM t WHERE v = 1 LIMIT 1"]
+        assert await slow_queries(q, queries) == []
+        assert [await q.select(sql) for sql in queries] == [[("z",), ("a",), ("m",)], [("z",)]]
+
+    with_session(tmp_path, work)
+
+
+def test_large_rows_are_fetched_in_small_batches(tmp_path, monkeypatch):
+    monkeypatch.setattr(loader, "_LOAD_BYTES", 10_000)
+
+    async def work(schema):
+        await schema.run("CREATE TABLE t (id INT PRIMARY KEY, a LONGTEXT, b LONGBLOB)")
+        await schema.rows("t", [(key, "a" * 3000, b"b" * 3000) for key in range(10)])
+        engine = schema.engine
+        await engine.apply_queue.wait(engine.visible_lsn)
+        stored = await load(engine, engine.catalog.tables["d", "t"])
+        assert [batch.num_rows for batch in engine.row_store.loader._fetch(stored)] == [2] * 5
 
     with_session(tmp_path, work)

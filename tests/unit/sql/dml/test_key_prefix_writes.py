@@ -68,21 +68,20 @@ def outcomes(path: Path, seed: int) -> list[Outcome]:
 @pytest.mark.parametrize("seed", range(4))
 def test_row_store_writes_match_duckdb(seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     found: list[Any] = []
-    rows_sought = Transaction.rows_sought
+    open_table = Transaction.open_table
 
     async def noting(*arguments: Any, **options: Any) -> Any:
-        found.append(await rows_sought(*arguments, **options))
+        found.append(await open_table(*arguments, **options))
         return found[-1]
 
-    monkeypatch.setattr(Transaction, "rows_sought", noting)
+    monkeypatch.setattr(Transaction, "open_table", noting)
     from_memory = outcomes(tmp_path / "memory", seed)
     assert len(found) - found.count(None) > 10
 
     async def nothing(*_: Any, **__: Any) -> None:
         return None
 
-    monkeypatch.setattr(Transaction, "rows_sought", nothing)
-    monkeypatch.setattr(Transaction, "rows_in", nothing)
+    monkeypatch.setattr(Transaction, "open_table", nothing)
     monkeypatch.setattr(Transaction, "writable_now", lambda *_: None)
     assert from_memory == outcomes(tmp_path / "duckdb", seed)
 
