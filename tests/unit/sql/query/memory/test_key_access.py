@@ -46,9 +46,6 @@ CREATE = (
 
 #: Queries with different access paths, which run in any number of transactions.
 QUERIES = [
-    "SELECT * FROM stock WHERE w = {w} OR i = {i} ORDER BY w, i",
-    "SELECT * FROM stock WHERE w = 1.5",
-    "SELECT q, id FROM stock, token WHERE stock.w = {w} AND stock.i = {i} AND token.n > 1 ORDER BY id",
     "SELECT * FROM line WHERE w = {w} AND d = {d} AND o = {o} ORDER BY n",
     "SELECT n, s FROM line l WHERE l.w = {w} AND {d} = d AND o >= {o} AND o < {o2} ORDER BY o, n",
     "SELECT o, n FROM line WHERE w = {w} AND d = {d} ORDER BY o DESC, n DESC LIMIT 3",
@@ -161,6 +158,9 @@ QUERIES = [
     "SELECT item.i, x.c, m FROM item LEFT JOIN (SELECT i, COUNT(*) AS c, MAX(o) AS m FROM line WHERE w = {w}"
     " GROUP BY i) x ON x.i = item.i WHERE item.i < 9 ORDER BY item.i",
     "SELECT 1 FROM (SELECT 1 AS x) y WHERE EXISTS (SELECT 1 FROM item WHERE name = '{s}') LIMIT 1",
+    "SELECT * FROM stock WHERE w = {w} OR i = {i} ORDER BY w, i",
+    "SELECT * FROM stock WHERE w = 1.5",
+    "SELECT q, id FROM stock, token WHERE stock.w = {w} AND stock.i = {i} AND token.n > 1 ORDER BY id",
 ]
 QUERIES = [query.replace(" USING_", "") for query in QUERIES]
 LOCKING = [
