@@ -203,7 +203,7 @@ class TableLoader:
 
     def _check_room(self, store: Store, table_bytes: int) -> None:
         if table_bytes > self._file.update_limit(store):
-            raise UnstorableError("the table is larger than cache_file_bytes or the free disk space")
+            raise UnstorableError("it doesn't fit in cache_file_bytes, the free disk space or half of row_store_bytes")
 
     def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:
         cursor, is_complete = self._column_store.borrow(), False
