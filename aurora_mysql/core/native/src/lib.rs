@@ -3,6 +3,7 @@
 //! Only the `python` module uses the interpreter. Everything else can run on any thread without the GIL.
 
 mod columns;
+mod context;
 mod error;
 mod key;
 mod literals;

@@ -1,0 +1,134 @@
+//! The interface between a plan and the transaction in which it runs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::rows::RowSet;
+use crate::store::record::Bytes;
+use crate::store::scan::Scan;
+use crate::store::{Store, Table};
+use crate::value::Value;
+
+/// The core can't run the statement now. The transaction undoes the statement, and then retries it or passes it to
+/// Python, which reports all errors and warnings. A plan must propagate this error from every method of `Context`.
+#[derive(Debug)]
+pub struct Declined;
+
+pub type Attempt<T> = Result<T, Declined>;
+
+/// The catalog's id of a table.
+pub type TableId = u64;
+
+/// A table's committed rows as of an LSN.
+#[derive(Clone)]
+pub struct TableSnapshot {
+    pub store: Arc<Store>,
+    pub table: Arc<Table>,
+    pub lsn: u64,
+}
+
+impl TableSnapshot {
+    /// Runs `scan` at this snapshot's LSN. After a storage error, Python repeats the read and replaces the store.
+    pub fn scan(&self, scan: Scan) -> Attempt<RowSet> {
+        self.store.scan(&self.table, &Scan { lsn: self.lsn, ..scan }).ok().flatten().ok_or(Declined)
+    }
+}
+
+/// The committed and the new encoded row of one key, without derived values. `None` means that there is no row.
+#[derive(Clone)]
+pub struct RowChange {
+    pub before: Option<Bytes>,
+    pub after: Option<Bytes>,
+}
+
+/// A transaction's uncommitted changes to a table, by the store's encoding of the primary key.
+pub type TableWrites = BTreeMap<Bytes, RowChange>;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum LockMode {
+    Shared,
+    Exclusive,
+}
+
+pub struct LockRequest<'a> {
+    pub table: TableId,
+    /// The name of the unique index whose value is locked, or `None` for a row.
+    pub index: Option<&'a str>,
+    /// The values as `engine/keys.py` normalizes them. Only integers, text and bytes can be locked.
+    pub key: &'a [Value<'a>],
+    pub mode: LockMode,
+    /// False if a conflict must decline at once, as for NOWAIT or a generated key.
+    pub may_wait: bool,
+}
+
+/// The session state that a plan may depend on, other than what selects its plan cache.
+#[derive(Clone, Copy, Default)]
+pub struct SessionFlags {
+    /// CLIENT_FOUND_ROWS: affected rows include those that matched but did not change.
+    pub counts_found_rows: bool,
+    pub checks_foreign_keys: bool,
+    /// False if `SET timestamp` has fixed the session's time.
+    pub uses_real_time: bool,
+    /// True at REPEATABLE READ, where a search also locks absent keys. False at READ COMMITTED.
+    pub is_repeatable_read: bool,
+}
+
+pub trait Context {
+    fn flags(&self) -> SessionFlags;
+
+    /// Opens a table for a plain read. All plain reads of a statement see the same LSN.
+    fn read(&mut self, table: TableId) -> Attempt<TableSnapshot>;
+
+    /// Locks a row or a unique value, and returns the table's newest committed rows as of after the lock was granted.
+    fn lock(&mut self, request: LockRequest) -> Attempt<TableSnapshot>;
+
+    /// Takes the table's intention lock, and returns its newest committed rows. Unlocked rows may change afterwards.
+    fn read_latest(&mut self, table: TableId, mode: LockMode) -> Attempt<TableSnapshot>;
+
+    /// Declines if any transaction has a gap lock on the table. Call this after `lock`, before a row is inserted or an
+    /// indexed value changes.
+    fn check_no_gap_locks(&mut self, table: TableId) -> Attempt<()>;
+
+    /// Returns the transaction's own changes, which every read must overlay on its snapshot.
+    fn writes(&self, table: TableId) -> Option<&TableWrites>;
+
+    /// Buffers a change of a locked row. `change.before` is the row that the statement found, committed or not.
+    fn write(&mut self, table: TableId, key: Bytes, change: RowChange) -> Attempt<()>;
+
+    /// Reserves `count` consecutive values of the table's AUTO_INCREMENT counter, and returns the first.
+    fn generate_ids(&mut self, table: TableId, count: u64) -> Attempt<u64>;
+
+    /// Keeps the table's AUTO_INCREMENT counter above an explicit value, if the statement succeeds.
+    fn record_id(&mut self, table: TableId, value: u64) -> Attempt<()>;
+}
+
+/// The result of a statement.
+pub enum Outcome {
+    /// The number of row packets that the plan appended to the response.
+    Rows(usize),
+    Written(Written),
+}
+
+#[derive(Default)]
+pub struct Written {
+    pub affected_rows: u64,
+    /// The value for the OK packet.
+    pub insert_id: u64,
+    /// The new value of LAST_INSERT_ID(), if the statement changes it.
+    pub last_insert_id: Option<u64>,
+    pub info: String,
+}
+
+/// A plan declines if its response would be larger. Python streams such results at the client's pace.
+pub const MAX_RESPONSE_BYTES: usize = 256 << 10;
+
+pub trait Executable: Send + Sync {
+    /// Runs the statement. A query appends its row packets to `response`, numbered from `sequence`.
+    fn execute(
+        &self,
+        context: &mut dyn Context,
+        literals: &[Value],
+        response: &mut Vec<u8>,
+        sequence: u8,
+    ) -> Attempt<Outcome>;
+}
