@@ -11,6 +11,32 @@ class StoreError(Exception):
 class UnstorableError(Exception):
     """The store can't hold one table's rows."""
 
+class TlsError(Exception):
+    """The peer violated the TLS protocol, or rustls doesn't support a key, certificate or client."""
+
+@final
+class TlsConfig:
+    """Holds DER certificates, a PKCS #8 key, and the IANA numbers of the cipher suites in order of preference."""
+
+    def __init__(self, chain: Sequence[bytes], key: bytes, cipher_suites: Sequence[int]) -> None: ...
+    def accept(self, client_hello: bytes) -> TlsSession:
+        """Start a session. Raise TlsError unless this one record settles all parameters."""
+
+@final
+class TlsSession:
+    """Holds the TLS state of one connection, which any thread may use."""
+
+    is_established: bool
+    cipher_suite: int
+    version: str
+
+    def decrypt(self, ciphertext: bytes) -> bytes:
+        """Return the data of the records that are now complete. After a TlsError, every call raises it again."""
+    def encrypt(self, plaintext: bytes) -> bytes:
+        """Return the pending protocol records, followed by the records for `plaintext`."""
+    def close(self) -> None:
+        """Queue the close_notify alert."""
+
 def register_zero_dates(zero_date: type[Any], decode: Callable[[int, int | None], Any]) -> None:
     """Set the class of zero dates, and the function that builds one from a day number and a time of day."""
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import logging
-import ssl
 from concurrent.futures import Executor
 
 from cryptography import x509
@@ -13,7 +12,7 @@ from cryptography import x509
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.session.settings import ServerOptions
-from aurora_mysql.session.tls import CERTIFICATE_FILE, server_context
+from aurora_mysql.session.tls import CERTIFICATE_FILE, TlsContext, server_context
 
 log = logging.getLogger(__name__)
 
@@ -81,7 +80,7 @@ class ServerCertificate:
         except ConfigError as error:
             log.error("the generated TLS certificate was not renewed: %s", error)
 
-    def _load(self) -> tuple[ssl.SSLContext | None, tuple[dt.datetime, dt.datetime] | None]:
+    def _load(self) -> tuple[TlsContext | None, tuple[dt.datetime, dt.datetime] | None]:
         context = server_context(self._settings)
         if context is None:
             return None, None

@@ -2,6 +2,9 @@
 
 asyncio's start_tls is not usable here: a client sends its ClientHello right after the TLS request, often in the same
 segment, and bytes that the unencrypted protocol has received cannot be pushed back into a transport.
+
+A connection uses rustls where possible, because the core's threads can use that without the GIL. OpenSSL serves the
+remaining keys, settings and clients.
 """
 
 from __future__ import annotations
@@ -18,14 +21,18 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 from cryptography.x509.oid import NameOID
 
+from aurora_mysql.core import _native
 from aurora_mysql.errors import ConfigError
+from aurora_mysql.session.client_hello import measure_first_record, requests_small_records
 from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.util.durable_files import write_durably
 
@@ -39,7 +46,17 @@ _VALIDITY = datetime.timedelta(days=3650)
 _READ_BYTES = 256 * 1024
 
 
-def server_context(settings: ServerOptions) -> ssl.SSLContext | None:
+@dataclass(frozen=True, slots=True)
+class TlsContext:
+    """Holds the same configuration for both TLS libraries. `native` is None if rustls doesn't support it."""
+
+    openssl: ssl.SSLContext
+    native: _native.TlsConfig | None
+    #: OpenSSL's name, protocol version and key size for each cipher suite, by IANA number.
+    ciphers: dict[int, tuple[str, str, int]]
+
+
+def server_context(settings: ServerOptions) -> TlsContext | None:
     """Return the server's TLS context with the configured or generated certificate, or None if TLS is off.
 
     Raises:
@@ -59,7 +76,30 @@ def server_context(settings: ServerOptions) -> ssl.SSLContext | None:
             context.verify_mode = ssl.CERT_OPTIONAL
     except (OSError, ssl.SSLError) as exc:
         raise ConfigError(f"TLS certificate or key can't be used ({certificate}): {exc}") from exc
-    return context
+    ciphers = {c["id"] & 0xFFFF: (c["name"], c["protocol"], c["strength_bits"]) for c in context.get_ciphers()}
+    if settings.tls_ca is not None:
+        # A client's certificate arrives too late to change the library, and rustls rejects some, such as X.509 v1.
+        log.info("TLS connections use OpenSSL, which is slower, because client certificates are verified")
+        return TlsContext(context, None, ciphers)
+    native = _load_native_config(certificate, settings.tls_key or certificate, password, list(ciphers))
+    return TlsContext(context, native, ciphers)
+
+
+def _load_native_config(
+    certificate_file: Path, key_file: Path, password: bytes | None, cipher_suites: Sequence[int]
+) -> _native.TlsConfig | None:
+    der = serialization.Encoding.DER
+    try:
+        chain = x509.load_pem_x509_certificates(certificate_file.read_bytes())
+        key = serialization.load_pem_private_key(key_file.read_bytes(), password)
+        return _native.TlsConfig(
+            [certificate.public_bytes(der) for certificate in chain],
+            key.private_bytes(der, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()),
+            cipher_suites,
+        )
+    except (OSError, ValueError, TypeError, UnsupportedAlgorithm, x509.InvalidVersion, _native.TlsError) as error:
+        log.info("TLS connections use OpenSSL, which is slower, for the certificate %s: %s", certificate_file, error)
+        return None
 
 
 def _ensure_certificate(data_dir: Path, password: bytes | None, addresses: Sequence[str]) -> Path:
@@ -179,15 +219,57 @@ class LoginKey:
             return None
 
 
-class TlsChannel:
-    """The TLS state of one connection, without socket I/O."""
+class _OpenSslSession:
+    """Adapts OpenSSL to the interface of `_native.TlsSession`."""
 
-    __slots__ = ("_incoming", "_object", "_outgoing", "established", "waiting")
+    __slots__ = ("_incoming", "_object", "_outgoing", "is_established")
 
     def __init__(self, context: ssl.SSLContext) -> None:
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
         self._object = context.wrap_bio(self._incoming, self._outgoing, server_side=True)
+        self.is_established = False
+
+    def decrypt(self, ciphertext: bytes) -> bytes:
+        self._incoming.write(ciphertext)
+        plaintext: list[bytes] = []
+        with contextlib.suppress(ssl.SSLWantReadError):  # all complete records have been read
+            if not self.is_established:
+                self._object.do_handshake()
+                self.is_established = True
+            while chunk := self._object.read(_READ_BYTES):
+                plaintext.append(chunk)
+        return b"".join(plaintext)
+
+    def encrypt(self, plaintext: bytes) -> bytes:
+        if plaintext:
+            self._object.write(plaintext)
+        return self._outgoing.read()
+
+    def close(self) -> None:
+        with contextlib.suppress(ssl.SSLError, ValueError):  # the client's own alert is not awaited
+            self._object.unwrap()
+
+    @property
+    def cipher(self) -> tuple[str, str, int] | None:
+        return self._object.cipher()
+
+    @property
+    def version(self) -> str | None:
+        return self._object.version()
+
+
+class TlsChannel:
+    """Holds the TLS state of one connection, without socket I/O. The client's first record selects the library."""
+
+    __slots__ = ("_context", "_hello", "_session", "established", "native", "waiting")
+
+    def __init__(self, context: TlsContext) -> None:
+        self._context = context
+        self._hello = b""
+        self._session: _native.TlsSession | _OpenSslSession | None = None
+        #: The session, if the core's threads can use it too.
+        self.native: _native.TlsSession | None = None
         self.established = False
         #: Number of received chunks queued in :class:`HandshakeLimiter`.
         self.waiting = 0
@@ -198,39 +280,58 @@ class TlsChannel:
         Raises:
             ssl.SSLError: the client violated the protocol or ended the TLS session.
         """
-        self._incoming.write(data)
-        plaintext: list[bytes] = []
+        if self._session is None:
+            self._hello += data
+            size = measure_first_record(self._hello)
+            if size is None:
+                return b""
+            self.native = self._accept_natively(self._hello[:size])
+            self._session = self.native or _OpenSslSession(self._context.openssl)
+            data = self._hello if self.native is None else self._hello[size:]
+            self._hello = b""
         try:
-            if not self.established:
-                self._object.do_handshake()
-                self.established = True
-            while chunk := self._object.read(_READ_BYTES):
-                plaintext.append(chunk)
-        except ssl.SSLWantReadError:
-            pass
-        return b"".join(plaintext)
+            plaintext = self._session.decrypt(data)
+        except _native.TlsError as error:
+            failure = ssl.SSLError(ssl.SSL_ERROR_SSL, str(error))
+            failure.reason = str(error)
+            raise failure from error
+        if not self.established:
+            self.established = self._session.is_established
+        return plaintext
+
+    def _accept_natively(self, record: bytes) -> _native.TlsSession | None:
+        # rustls would ignore a request for small records, and overflow the client's buffer.
+        if self._context.native is None or requests_small_records(record):
+            return None
+        try:
+            return self._context.native.accept(record)
+        except _native.TlsError as error:
+            log.debug("a TLS connection uses OpenSSL: %s", error)
+            return None
 
     def encrypt(self, data: bytes | bytearray) -> bytes:
-        self._object.write(data)
-        return self._outgoing.read()
+        assert self._session is not None, "data is sent only after the handshake"
+        return self._session.encrypt(bytes(data))
 
     def pending(self) -> bytes:
         """Return the handshake and alert bytes that are waiting to be sent."""
-        return self._outgoing.read()
+        return b"" if self._session is None else self._session.encrypt(b"")
 
     def close_notify(self) -> bytes:
         """Return the close_notify alert, if one can be produced."""
-        with contextlib.suppress(ssl.SSLError, ValueError):
-            self._object.unwrap()
-        return self._outgoing.read()
+        if self._session is not None:
+            self._session.close()
+        return self.pending()
 
     @property
     def cipher(self) -> tuple[str, str, int] | None:
-        return self._object.cipher()
+        if isinstance(self._session, _native.TlsSession):
+            return self._context.ciphers[self._session.cipher_suite]
+        return None if self._session is None else self._session.cipher
 
     @property
     def version(self) -> str | None:
-        return self._object.version()
+        return None if self._session is None else self._session.version
 
 
 class HandshakeLimiter:

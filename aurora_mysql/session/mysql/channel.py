@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import ssl
 import sys
 from abc import abstractmethod
 from collections.abc import Coroutine
@@ -15,6 +14,7 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.eager_tasks import run_eagerly
 from aurora_mysql.session.mysql.packet_channel import PacketChannel, Phase, ProxiedClient
 from aurora_mysql.session.mysql.server_state import ServerState
+from aurora_mysql.session.tls import TlsContext
 
 log = logging.getLogger(__name__)
 
@@ -33,7 +33,7 @@ class Channel(PacketChannel):
         self._eager = False
 
     @property
-    def tls_context(self) -> ssl.SSLContext | None:
+    def tls_context(self) -> TlsContext | None:
         return self.server.tls_context
 
     # --- implemented by Connection ---

@@ -25,7 +25,7 @@ from aurora_mysql.session.mysql.protocol.compression import STEP_BYTES, Compress
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 from aurora_mysql.session.mysql.protocol.wire import frames
 from aurora_mysql.session.settings import ServerOptions
-from aurora_mysql.session.tls import HandshakeLimiter, TlsChannel
+from aurora_mysql.session.tls import HandshakeLimiter, TlsChannel, TlsContext
 from aurora_mysql.util.addresses import unmapped_host
 
 log = logging.getLogger(__name__)
@@ -96,7 +96,7 @@ class PacketChannel(asyncio.Protocol, ABC):
 
     @property
     @abstractmethod
-    def tls_context(self) -> ssl.SSLContext | None: ...
+    def tls_context(self) -> TlsContext | None: ...
     @abstractmethod
     def _handle_first_packet(self, payload: bytes) -> None: ...
     @abstractmethod

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-import ssl
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 
@@ -17,7 +16,7 @@ from aurora_mysql.session.mysql.auth import Authenticator
 from aurora_mysql.session.mysql.protocol.results import ResultEncoderCache
 from aurora_mysql.session.server_certificate import ServerCertificate
 from aurora_mysql.session.settings import ServerOptions
-from aurora_mysql.session.tls import HandshakeLimiter, LoginKey
+from aurora_mysql.session.tls import HandshakeLimiter, LoginKey, TlsContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.util.threads import ThreadPool
@@ -57,7 +56,7 @@ class ServerState(ABC):
         self._ending: set[asyncio.Task[None]] = set()
 
     @property
-    def tls_context(self) -> ssl.SSLContext | None:
+    def tls_context(self) -> TlsContext | None:
         """Return the TLS context for new connections, or None when TLS is off."""
         return self._certificate.context
 

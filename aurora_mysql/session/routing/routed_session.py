@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-import ssl
 from collections.abc import Coroutine
 from typing import Any, Protocol, cast
 
@@ -22,7 +21,7 @@ from aurora_mysql.session.routing.routes import Routes
 from aurora_mysql.session.routing.shared_state import LIMITS, STATEMENT, SharedState
 from aurora_mysql.session.routing.writer_session import WriterSession
 from aurora_mysql.session.settings import ServerOptions
-from aurora_mysql.session.tls import HandshakeLimiter
+from aurora_mysql.session.tls import HandshakeLimiter, TlsContext
 from aurora_mysql.util.addresses import get_local_port
 
 log = logging.getLogger(__name__)
@@ -46,7 +45,7 @@ class SessionOwner(Protocol):
     readers: ReaderChoice
 
     @property
-    def tls_context(self) -> ssl.SSLContext | None: ...
+    def tls_context(self) -> TlsContext | None: ...
 
     def session_opened(self, session: RoutedSession) -> MySQLError | None: ...
 
@@ -83,7 +82,7 @@ class RoutedSession(PacketChannel):
         return self
 
     @property
-    def tls_context(self) -> ssl.SSLContext | None:
+    def tls_context(self) -> TlsContext | None:
         return self._router.tls_context
 
     # -- the client's connection ----------------------------------------------------------------------------------

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import resource
-import ssl
 from collections import Counter, OrderedDict
 
 from aurora_mysql.errors import ConfigError, MySQLError, mysql_error
@@ -15,7 +14,7 @@ from aurora_mysql.session.routing.routed_session import RoutedSession
 from aurora_mysql.session.routing.routes import Routes
 from aurora_mysql.session.server_certificate import ServerCertificate
 from aurora_mysql.session.settings import ServerOptions
-from aurora_mysql.session.tls import HandshakeLimiter
+from aurora_mysql.session.tls import HandshakeLimiter, TlsContext
 from aurora_mysql.util.addresses import format_endpoint, listen_arguments
 from aurora_mysql.util.threads import ThreadPool
 
@@ -56,7 +55,7 @@ class Router:
         self._maintenance = self._loop.create_task(self._maintain())
 
     @property
-    def tls_context(self) -> ssl.SSLContext | None:
+    def tls_context(self) -> TlsContext | None:
         return self._certificate.context
 
     async def listen(self, host: str, port: int) -> int:

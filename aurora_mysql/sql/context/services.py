@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import datetime as dt
-import ssl
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
@@ -40,8 +39,10 @@ class RunInner(Protocol):
 class Certificate(Protocol):
     """The instance's TLS certificate. `context` is None when TLS is off; `validity` is (not before, not after)."""
 
-    context: ssl.SSLContext | None
     validity: tuple[dt.datetime, dt.datetime] | None
+
+    @property
+    def context(self) -> object | None: ...
 
     async def reload(self) -> None:
         """Read the certificate's files again. Raises ConfigError if they cannot be used."""

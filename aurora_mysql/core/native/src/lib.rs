@@ -11,4 +11,5 @@ mod packet;
 mod python;
 mod rows;
 mod store;
+mod tls;
 mod value;

@@ -5,6 +5,7 @@ mod encoder;
 mod literals;
 mod rows;
 mod store;
+mod tls;
 
 use pyo3::create_exception;
 use pyo3::exceptions::PyException;
@@ -34,5 +35,6 @@ mod _native {
         literals::split_literals,
         rows::Rows,
         store::{Store, Table},
+        tls::{TlsConfig, TlsError, TlsSession},
     };
 }

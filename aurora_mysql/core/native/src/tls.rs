@@ -1,0 +1,122 @@
+//! The server's side of a TLS 1.3 connection, without socket I/O.
+//!
+//! TLS 1.2 is left to OpenSSL. It cannot update its keys, so rustls closes an AES-GCM connection after 2^24 records,
+//! which a busy client receives in minutes.
+
+use std::io::{BufRead, ErrorKind, Write};
+use std::sync::Arc;
+
+use rustls::crypto::ring::{Ticketer, default_provider};
+use rustls::pki_types::PrivatePkcs8KeyDer;
+use rustls::server::NoServerSessionStorage;
+use rustls::version::TLS13;
+use rustls::{HandshakeKind, ServerConfig, ServerConnection};
+
+#[derive(Clone, Debug)]
+pub struct TlsError(pub String);
+
+impl<E: std::error::Error> From<E> for TlsError {
+    fn from(error: E) -> Self {
+        Self(error.to_string())
+    }
+}
+
+pub struct TlsConfig(Arc<ServerConfig>);
+
+impl TlsConfig {
+    /// Takes DER certificates, a PKCS #8 key, and the IANA numbers of the allowed cipher suites in order of preference.
+    pub fn new(chain: Vec<Vec<u8>>, key: Vec<u8>, cipher_suites: &[u16]) -> Result<Self, TlsError> {
+        let mut provider = default_provider();
+        let find_suite = |id: &u16| provider.cipher_suites.iter().find(|suite| u16::from(suite.suite()) == *id);
+        provider.cipher_suites = cipher_suites.iter().filter_map(find_suite).copied().collect();
+        let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
+            .with_protocol_versions(&[&TLS13])?
+            .with_no_client_auth()
+            .with_single_cert(chain.into_iter().map(Into::into).collect(), PrivatePkcs8KeyDer::from(key).into())?;
+        config.ignore_client_order = true;
+        config.ticketer = Ticketer::new()?;
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        Ok(Self(Arc::new(config)))
+    }
+
+    /// Starts a session if `client_hello` settles all parameters.
+    ///
+    /// After an error nothing has been sent, so another TLS library can still answer the same message.
+    pub fn accept(&self, client_hello: &[u8]) -> Result<TlsSession, TlsError> {
+        let mut connection = ServerConnection::new(self.0.clone())?;
+        connection.set_buffer_limit(None);
+        let mut session = TlsSession { connection, failure: None };
+        session.decrypt(client_hello, &mut Vec::new())?;
+        match session.connection.handshake_kind() {
+            Some(HandshakeKind::Full | HandshakeKind::Resumed) => Ok(session),
+            _ => Err(TlsError("the negotiation needs more than one record from the client".into())),
+        }
+    }
+}
+
+pub struct TlsSession {
+    connection: ServerConnection,
+    failure: Option<TlsError>,
+}
+
+impl TlsSession {
+    /// Consumes all of `ciphertext`, and appends the data of its complete records to `plaintext`.
+    ///
+    /// After an error every later call fails too, so one thread can leave the error for another to handle.
+    pub fn decrypt(&mut self, ciphertext: &[u8], plaintext: &mut Vec<u8>) -> Result<(), TlsError> {
+        if self.failure.is_none() {
+            self.failure = self.read_records(ciphertext, plaintext).err();
+        }
+        self.failure.clone().map_or(Ok(()), Err)
+    }
+
+    fn read_records(&mut self, mut ciphertext: &[u8], plaintext: &mut Vec<u8>) -> Result<(), TlsError> {
+        while !ciphertext.is_empty() {
+            if self.connection.read_tls(&mut ciphertext)? == 0 {
+                return Err(TlsError("received data after close_notify".into()));
+            }
+            self.connection.process_new_packets()?;
+            let mut reader = self.connection.reader();
+            loop {
+                let chunk = match reader.fill_buf() {
+                    Ok([]) => break,
+                    Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                    result => result?,
+                };
+                plaintext.extend_from_slice(chunk);
+                let length = chunk.len();
+                reader.consume(length);
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends pending protocol records to `ciphertext`, followed by the records for `plaintext`.
+    ///
+    /// A failed session sends only its alert. `decrypt` reports the failure.
+    pub fn encrypt(&mut self, plaintext: &[u8], ciphertext: &mut Vec<u8>) {
+        if self.failure.is_none() {
+            self.failure = self.connection.writer().write_all(plaintext).err().map(TlsError::from);
+        }
+        while self.connection.wants_write() {
+            self.connection.write_tls(ciphertext).expect("writing to a vector cannot fail");
+        }
+    }
+
+    /// Queues the close_notify alert for the next call of `encrypt`.
+    pub fn close(&mut self) {
+        self.connection.send_close_notify();
+    }
+
+    pub fn is_established(&self) -> bool {
+        !self.connection.is_handshaking()
+    }
+
+    pub fn cipher_suite(&self) -> u16 {
+        self.connection.negotiated_cipher_suite().expect("accept has negotiated the suite").suite().into()
+    }
+
+    pub fn version(&self) -> &'static str {
+        "TLSv1.3"
+    }
+}
