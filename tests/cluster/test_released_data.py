@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 import zstandard
 
+from aurora_mysql.cluster.state.instance_list import free_port
 from tests.support.cluster import Cluster
 
 pytestmark = pytest.mark.cluster
@@ -71,11 +72,21 @@ def normalize_definition(seen: Any) -> Any:
     return seen.replace("concat(`c`, '-', `i`)", "concat(`c`,_utf8mb4'-',`i`)") if isinstance(seen, str) else seen
 
 
+def replace_ports(state_file: Path) -> None:
+    """Replace the stored ports with free ones. Editing the JSON keeps the file in its old format."""
+    state = json.loads(state_file.read_text())
+    for owner in (state, *state["members"]):
+        for name in owner.keys() & {"port", "reader_port", "metrics_port"}:
+            owner[name] = free_port("127.0.0.1")
+    state_file.write_text(json.dumps(state))
+
+
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda path: f"{path.parent.name}/{path.name}")
 def test_released_data_opens(tmp_path: Path, archive: Path) -> None:
     with zstandard.open(archive) as stream, tarfile.open(fileobj=stream, mode="r|") as files:
         files.extractall(tmp_path)
     name = archive.name.partition(".")[0]
+    replace_ports(tmp_path / name / "data" / "cluster.json")
     seen = json.loads(archive.with_name(f"{name}.json").read_text())
     key, config = tmp_path / "local.key", ""
     if name == "sealed":
