@@ -142,7 +142,7 @@ class Engine(EngineState):
             if commit.lsn <= self.visible_lsn:
                 continue
             if commit.schema is not None:
-                self._last_schema_change = self.visible_lsn, commit
+                self._schema_changes.append((self.visible_lsn, commit))
             self._ingest(commit, vdl)
             if commit.schema is not None:
                 await self.apply_queue.wait(commit.lsn)

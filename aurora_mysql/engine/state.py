@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
@@ -141,8 +142,9 @@ class EngineState:
             keys_of=self._keys_of_id,
             get_horizon_lsn=self._get_horizon_lsn,
         )
-        #: The LSN that was visible before the last ingested schema change, and that change.
-        self._last_schema_change: tuple[int, Commit] = 0, Commit()
+        #: The last ingested schema changes, each with the LSN that was visible before it. Two suffice: a read view
+        #: that begins during one change is pinned before the next one is applied.
+        self._schema_changes: deque[tuple[int, Commit]] = deque(maxlen=2)
         #: Transactions with a read view, by id.
         self.read_views: dict[int, ReadView] = {}
 
@@ -219,8 +221,8 @@ class EngineState:
         """
         if base_lsn <= lsn:
             return frozenset()
-        before_lsn, commit = self._last_schema_change
-        if (before_lsn, commit.lsn) != (lsn, base_lsn) or commit.schema is None:
+        commit = dict(self._schema_changes).get(lsn)
+        if commit is None or commit.lsn != base_lsn or commit.schema is None:
             return self.row_store.changed_since(lsn)
         defined = [table.id for table in commit.schema.delta.tables.values() if table is not None]
         return frozenset([*defined, *(change.table_id for change in commit.changes)])

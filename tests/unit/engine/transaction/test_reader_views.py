@@ -48,3 +48,37 @@ def test_view_opened_during_a_schema_change_reads_other_tables(tmp_path: Path, m
             await reader.close()
 
     with_world(tmp_path, work)
+
+
+def test_view_that_is_pinned_only_after_later_schema_changes_arrive(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def work(w: World) -> None:
+        reader = await Engine.open(tmp_path / "reader", instance_id="reader", options=w.options, bootstrap=bootstrap)
+        try:
+            await w.create(OTHER)
+            await reader.ingest(w.commits, w.commits[-1].lsn)
+            other = OTHER
+            for number in range(4):
+                await w.put(ITEMS, (number, f"item {number}", 1))
+                other = await w.add_column(other, Column(f"w{number}", ColumnType("bigint")))
+            begun: list[Transaction] = []
+            wait = reader.apply_queue.wait
+
+            async def wait_and_begin(lsn: int) -> None:
+                await wait(lsn)
+                begun.append(reader.begin(w.session(), read_only=True))
+                await begun[-1].start_snapshot()
+
+            with monkeypatch.context() as patch:
+                patch.setattr(reader.apply_queue, "wait", wait_and_begin)
+                await reader.ingest(w.commits, w.commits[-1].lsn)
+            counts = []
+            for tx in begun:
+                counts += (await tx.query("SELECT count(*) FROM t1", tables=[ITEMS])).rows
+                await tx.rollback()
+            assert counts == [(1,), (2,), (3,), (4,)]
+        finally:
+            await reader.close()
+
+    with_world(tmp_path, work)
