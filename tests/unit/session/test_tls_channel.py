@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import random
+import socket
 import ssl
 import subprocess
 from pathlib import Path
@@ -122,6 +123,19 @@ def test_openssl_serves_a_client_with_another_curve(context: TlsContext) -> None
     client = create_client()
     client.set_ecdh_curve("secp521r1")
     assert Link(context, client).connect().channel.native is None
+
+
+@pytest.mark.parametrize("groups", ["X25519:P-256:P-384", "P-256:P-384:X25519", "P-384:X25519:P-256"])
+def test_native_session_uses_the_key_share_that_the_client_sent(context: TlsContext, groups: str) -> None:
+    channel = TlsChannel(context)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(30)
+        command = ["openssl", "s_client", "-groups", groups, "-connect", f"127.0.0.1:{listener.getsockname()[1]}"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE), listener.accept()[0] as client:
+            while not channel.established and (data := client.recv(4096)):
+                channel.feed(data)
+                client.sendall(channel.pending())
+    assert channel.established and channel.native is not None
 
 
 def test_client_hello_in_two_records(context: TlsContext) -> None:

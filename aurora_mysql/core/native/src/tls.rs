@@ -6,9 +6,12 @@
 use std::io::{BufRead, ErrorKind, Write};
 use std::sync::Arc;
 
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 use rustls::crypto::ring::{Ticketer, default_provider};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::server::NoServerSessionStorage;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{HandshakeKind, ServerConfig, ServerConnection};
 
@@ -21,7 +24,11 @@ impl<E: std::error::Error> From<E> for TlsError {
     }
 }
 
-pub struct TlsConfig(Arc<ServerConfig>);
+/// Holds one configuration for each key exchange group.
+///
+/// Given several groups, rustls picks its favourite even if the client sent a key share for another. That costs a round
+/// trip, after which it is too late to leave the client to OpenSSL.
+pub struct TlsConfig(Vec<Arc<ServerConfig>>);
 
 impl TlsConfig {
     /// Takes DER certificates, a PKCS #8 key, and the IANA numbers of the allowed cipher suites in order of preference.
@@ -29,28 +36,33 @@ impl TlsConfig {
         let mut provider = default_provider();
         let find_suite = |id: &u16| provider.cipher_suites.iter().find(|suite| u16::from(suite.suite()) == *id);
         provider.cipher_suites = cipher_suites.iter().filter_map(find_suite).copied().collect();
-        let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
-            .with_protocol_versions(&[&TLS13])?
-            .with_no_client_auth()
-            .with_single_cert(chain.into_iter().map(Into::into).collect(), PrivatePkcs8KeyDer::from(key).into())?;
-        config.ignore_client_order = true;
-        config.ticketer = Ticketer::new()?;
-        config.session_storage = Arc::new(NoServerSessionStorage {});
-        Ok(Self(Arc::new(config)))
+        let chain = chain.into_iter().map(Into::into).collect();
+        let identity = CertifiedKey::from_der(chain, PrivatePkcs8KeyDer::from(key).into(), &provider)?;
+        let (resolver, ticketer) = (Arc::new(SingleCertAndKey::from(identity)), Ticketer::new()?);
+        let mut configs = Vec::new();
+        for group in [X25519, SECP256R1, SECP384R1] {
+            let provider = CryptoProvider { kx_groups: vec![group], ..provider.clone() };
+            let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
+                .with_protocol_versions(&[&TLS13])?
+                .with_no_client_auth()
+                .with_cert_resolver(resolver.clone());
+            config.ignore_client_order = true;
+            config.ticketer = ticketer.clone();
+            config.session_storage = Arc::new(NoServerSessionStorage {});
+            configs.push(Arc::new(config));
+        }
+        Ok(Self(configs))
     }
 
     /// Starts a session if `client_hello` settles all parameters.
     ///
     /// After an error nothing has been sent, so another TLS library can still answer the same message.
     pub fn accept(&self, client_hello: &[u8]) -> Result<TlsSession, TlsError> {
-        let mut connection = ServerConnection::new(self.0.clone())?;
-        connection.set_buffer_limit(None);
-        let mut session = TlsSession { connection, failure: None };
-        session.decrypt(client_hello, &mut Vec::new())?;
-        match session.connection.handshake_kind() {
-            Some(HandshakeKind::Full | HandshakeKind::Resumed) => Ok(session),
-            _ => Err(TlsError("the negotiation needs more than one record from the client".into())),
+        let mut result = TlsSession::start(&self.0[0], client_hello);
+        for config in &self.0[1..] {
+            result = result.or_else(|_| TlsSession::start(config, client_hello));
         }
+        result
     }
 }
 
@@ -60,6 +72,17 @@ pub struct TlsSession {
 }
 
 impl TlsSession {
+    fn start(config: &Arc<ServerConfig>, client_hello: &[u8]) -> Result<Self, TlsError> {
+        let mut connection = ServerConnection::new(config.clone())?;
+        connection.set_buffer_limit(None);
+        let mut session = Self { connection, failure: None };
+        session.decrypt(client_hello, &mut Vec::new())?;
+        match session.connection.handshake_kind() {
+            Some(HandshakeKind::Full | HandshakeKind::Resumed) => Ok(session),
+            _ => Err(TlsError("the negotiation needs more than one record from the client".into())),
+        }
+    }
+
     /// Consumes all of `ciphertext`, and appends the data of its complete records to `plaintext`.
     ///
     /// After an error every later call fails too, so one thread can leave the error for another to handle.
