@@ -111,3 +111,31 @@ def join_packets(packets: Sequence[bytes], sequence: int, max_bytes: int) -> byt
 
 def split_literals(sql: str, short_decimal_digits: int) -> tuple[tuple[str, ...], list[Any]] | None:
     """Return the text between the literals, alternating with each literal's kind, and the literals' values."""
+
+@final
+class CopyFiles:
+    """Holds a copy's segment and fence open for a `JournalThread`, with descriptors of its own."""
+
+    def __init__(self, segment: int, fence: int) -> None: ...
+
+@final
+class JournalCompletions:
+    """Collects the results of journal threads. Its descriptor is readable while there are any."""
+
+    def fileno(self) -> int: ...
+    def take(self) -> list[tuple[Callable[[str | None, bytes | None], object], str | None, bytes | None]]:
+        """Return the callback of each finished write, with its two arguments."""
+
+@final
+class JournalThread:
+    """Implements the storage layer's `JournalWriter`. The thread ends with the last reference to this object."""
+
+    def __init__(self, descriptor: int, flags: int, completions: JournalCompletions) -> None: ...
+    def submit(
+        self,
+        writes: list[tuple[Any, bytes, int]],
+        entries: bytes,
+        offset: int,
+        done: Callable[[str | None, bytes | None], object],
+    ) -> None:
+        """Start a write. The first item of each of `writes` has a `CopyFiles` as its attribute `handle`."""

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from aurora_mysql.storage.io.async_stat import InodeCallback
-from aurora_mysql.storage.io.disk import CachedWrite, OpenMode, write_all
+from aurora_mysql.storage.io.disk import CachedWrite, JournalCallback, JournalTarget, OpenMode, write_all, write_durable
 from aurora_mysql.storage.io.io_uring import WriteCallback
 from aurora_mysql.storage.quorum.layout import CopyLayout
 from tests.simulation.kernel import Kernel, Process
@@ -199,9 +199,7 @@ class SimFile:
         self.sync(offset, offset + taken)  # like RWF_DSYNC, which leaves the rest of the file unsynced
         return taken
 
-    def try_write_async(
-        self, buffers: Sequence[bytes], offset: int, done: WriteCallback, cached: Sequence[CachedWrite] = ()
-    ) -> bool:
+    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
         kernel, data = self._disk.kernel, b"".join(buffers)
         if kernel.random.random() < 0.2:
             return False
@@ -210,9 +208,6 @@ class SimFile:
 
         def work() -> None:
             try:
-                for file, cached_data, cached_offset in cached:
-                    write_all(file, cached_data, cached_offset)
-                    assert isinstance(file, SimFile) and not file.closed, "a file was closed during a write"
                 durable = direct.write_synced((data,), offset) == len(data)
             except OSError:
                 durable = False
@@ -298,6 +293,33 @@ class SimWatch:
 
     def close(self) -> None:
         pass
+
+
+class SimJournalWriter:
+    """Takes the steps of a native journal thread."""
+
+    def __init__(self, kernel: Kernel, journal: SimFile) -> None:
+        self._kernel, self._journal = kernel, copy.copy(journal)
+
+    def submit(self, writes: list[CachedWrite], entries: bytes, offset: int, done: JournalCallback) -> None:
+        def work() -> None:
+            try:
+                fence = self.write(writes, entries, offset)
+            except OSError as error:
+                done(str(error), None)
+            else:
+                self._kernel.pause(1e-5 * self._kernel.random.random())  # the result waits for the event loop
+                done(None, fence)
+
+        self._kernel.spawn(self._journal.process, work)
+
+    def write(self, writes: list[CachedWrite], entries: bytes, offset: int) -> bytes | None:
+        for target, data, segment_offset in writes:
+            write_all(target.segment, data, segment_offset)
+            assert not target.segment.closed, "a file was closed during a write"
+        write_durable(self._journal, b"", entries, offset)
+        fences = {target.handle.read() for target, _, _ in writes}
+        return fences.pop() if len(fences) == 1 else None
 
 
 class SimDisk:
@@ -397,6 +419,15 @@ class SimDisk:
 
         self.kernel.spawn(self.process, lambda: told([one(path) for path in paths]))
         return True
+
+    def start_journal_writer(self, journal: SimFile) -> SimJournalWriter | None:
+        return None if self.kernel.random.random() < 0.2 else SimJournalWriter(self.kernel, journal)
+
+    def open_journal_target(self, segment: SimFile, fence: SimWatch) -> JournalTarget:
+        return JournalTarget(segment, fence)
+
+    def has_simulated_faults(self) -> bool:
+        return any(drive.latency_factor != 1.0 for drive in self.drives.all)
 
     def device(self, directory: Path) -> int:
         return self.drives.by_path[str(directory)].device

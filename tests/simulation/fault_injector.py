@@ -10,7 +10,7 @@ from aurora_mysql.storage.copies.segment import SegmentName
 from tests.simulation.drives import Drive, Inode
 from tests.simulation.kernel import Process
 from tests.simulation.network import MACHINES, NOWHERE
-from tests.simulation.shared_disks import SHARED_DISK_FAULTS
+from tests.simulation.shared_disks import SHARED_DISK_FAULTS, commit_until_lockstep
 
 if TYPE_CHECKING:
     from aurora_mysql.storage.volume.volume import Volume
@@ -37,6 +37,8 @@ class Director:
     def step(self) -> None:
         faults = self.world.plan.faults
         (kind,) = self.random.choices(list(faults), list(faults.values()))
+        if "lockstep" in faults:
+            commit_until_lockstep(self)
         FAULTS[kind](self)
         if self.world.current() is None:
             self.world.start_writer()

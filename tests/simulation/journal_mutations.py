@@ -8,6 +8,7 @@ from aurora_mysql.storage.io.disk import File
 from aurora_mysql.storage.quorum.journal_space import JournalSpace
 from aurora_mysql.storage.volume.journal_link import JournalLink
 from aurora_mysql.storage.volume.local_writer import LocalCopyWriter
+from aurora_mysql.storage.volume.lockstep import Lockstep
 from aurora_mysql.storage.volume.shared_journal import SharedJournal
 from tests.simulation.drives import SimFile
 from tests.simulation.mutations import Mutation, Patch
@@ -73,6 +74,15 @@ def _no_fence_check_after_the_journal(patch: Patch) -> None:
     patch(LocalCopyWriter, "sees_own_fence", lambda self: self._link.journal is not None or original(self))
 
 
+def _no_fence_check_in_lockstep(patch: Patch) -> None:
+    original = Lockstep.try_finish
+    patch(Lockstep, "try_finish", lambda self, fence, now_s: original(self, self._fence, now_s))
+
+
+def _lockstep_drops_its_batch(patch: Patch) -> None:
+    patch(LocalCopyWriter, "adopt_write", lambda self, batch, began_s: None)
+
+
 def _checksums_ignored(patch: Patch) -> None:
     patch(journal_format, "crc32", lambda data, seed: 0)
 
@@ -85,7 +95,9 @@ JOURNAL_MUTATIONS = (
     Mutation("rotated without a sync", _rotated_without_a_sync, ("burst",), (6,), "is durable"),
     Mutation("link not synced", _link_not_synced, ("power_under_load",), (0,)),
     Mutation("journal removed without a sync", _removed_without_a_sync, ("fail_under_load",), (0,)),
-    Mutation("closed during a write", _closed_during_a_write, ("burst", "errors"), (5,), "closed during a write"),
+    Mutation("closed during a write", _closed_during_a_write, ("burst", "errors"), (47,), "closed during a write"),
     Mutation("no fence check after the journal", _no_fence_check_after_the_journal, ("burst", "zombie"), (13,)),
+    Mutation("no fence check in lockstep", _no_fence_check_in_lockstep, ("lockstep", "zombie"), (10,)),
+    Mutation("lockstep drops its batch", _lockstep_drops_its_batch, ("lockstep", "errors"), (25,)),
     Mutation("journal checksums ignored", _checksums_ignored, ("damage_journals", "power_under_load"), (1,)),
 )

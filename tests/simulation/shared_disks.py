@@ -35,6 +35,28 @@ def share_disks(world: World, *, add_faults: bool) -> None:
     )
     if add_faults:
         world.plan.faults.update({"burst": 2.0, random.choice(list(SHARED_DISK_FAULTS)): 2.0})
+    if world.network is None and "lockstep" in world.plan.faults:
+        _favor_lockstep(world)
+
+
+def _favor_lockstep(world: World) -> None:
+    """Make the next fault usually strike during a lockstep, which tiny segments and journals would keep short."""
+    world.note("all copies are on one disk")
+    for drive in world.drives.all:
+        drive.device = 0
+    world.plan.options = replace(world.plan.options, segment_bytes=8192, journal_bytes=8192)
+
+
+def commit_until_lockstep(director: Director) -> None:
+    """Commit until a batch of a lockstep is in flight, or give up after a while."""
+    world = director.world
+    for _ in range(100):
+        volume = world.writers[-1].volume
+        if volume and volume._lockstep and volume._lockstep.journal.writing and director.random.random() < 0.3:
+            return
+        if world.credit < 2:
+            world.let_commit(1)
+        director.kernel.pause(world.plan.sync_s * director.random.random())
 
 
 def check_acknowledged_is_durable(director: Director) -> None:
@@ -127,6 +149,7 @@ def _is_redundant(director: Director) -> bool:
 
 SHARED_DISK_FAULTS: dict[str, Callable[[Director], None]] = {
     "burst": burst,
+    "lockstep": check_acknowledged_is_durable,
     "power_under_load": cut_power_under_load,
     "fail_under_load": fail_copy_under_load,
     "damage_journals": damage_journals,

@@ -22,6 +22,12 @@ def test_guarantees_hold_under_network_faults() -> None:
         run_seed(seed)
 
 
+@pytest.mark.parametrize("fault", ["power", "zombie", "errors", "lose", "replace", "slow"])
+def test_guarantees_hold_when_a_fault_interrupts_a_lockstep(fault: str) -> None:
+    for seed in range(5):
+        run_seed(seed, only=("lockstep", fault))
+
+
 def test_same_seed_replays_identically() -> None:
     def trace(seed: int) -> tuple[list[str], int, dict[int, tuple[bytes, bool]]]:
         world = World(seed)

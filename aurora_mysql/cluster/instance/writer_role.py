@@ -27,6 +27,7 @@ from aurora_mysql.storage.io.ballast import Ballast
 from aurora_mysql.storage.io.disk import LocalDisk
 from aurora_mysql.storage.io.faults import FaultyDisk
 from aurora_mysql.storage.io.io_uring import WriteRing
+from aurora_mysql.storage.io.journal_threads import JournalThreads
 from aurora_mysql.storage.io.runtime import THREADS
 from aurora_mysql.storage.quorum.copy_health import SlowCopyPolicy
 from aurora_mysql.storage.quorum.layout import VolumeOptions, default_layout
@@ -56,12 +57,17 @@ class WriterTerm:
     """
 
     def __init__(
-        self, instance: InstanceContext, volume: Volume, ring: WriteRing | None, lease: WriterLease | None
+        self,
+        instance: InstanceContext,
+        volume: Volume,
+        ring: WriteRing | None,
+        journal_threads: JournalThreads,
+        lease: WriterLease | None,
     ) -> None:
         self.lease, self._started_lease = lease, lease
         self.placement = Placement(volume, instance.checkpoints, instance.locator)
         self._placement_task: asyncio.Task[None] | None = None
-        self._instance, self._ring = instance, ring
+        self._instance, self._ring, self._journal_threads = instance, ring, journal_threads
         self.volume = volume
         self.stream_port = 0
         self._disk_watch: asyncio.Task[None] | None = None
@@ -84,6 +90,7 @@ class WriterTerm:
         Raises:
             AuroraError: the volume can't be opened or read; the engine is still a reader.
         """
+        journal_threads = JournalThreads(asyncio.get_running_loop())
         ring = WriteRing.try_create(asyncio.get_running_loop())
         lease: WriterLease | None = None
 
@@ -103,7 +110,7 @@ class WriterTerm:
                 data_dir=str(instance.directory.root),
                 min_epoch=min_epoch,
                 options=_volume_options(instance.config),
-                disk=FaultyDisk(LocalDisk(ring), instance.disk_faults),
+                disk=FaultyDisk(LocalDisk(ring, journal_threads), instance.disk_faults),
                 cipher=instance.cipher,
                 on_fenced=instance.on_fenced,
                 before_writing=acquire_lease if instance.locator.node_dir.exists else None,
@@ -113,8 +120,9 @@ class WriterTerm:
                 lease.end()
             if ring is not None:
                 ring.close()
+            journal_threads.close()
             raise
-        return cls(instance, volume, ring, lease)
+        return cls(instance, volume, ring, journal_threads, lease)
 
     async def serve(self) -> None:
         """Start the redo stream and background tasks. In a new cluster, create the administrator account.
@@ -232,6 +240,7 @@ class WriterTerm:
         await asyncio.to_thread(self.volume.close)
         if self._ring is not None:
             self._ring.close()
+        self._journal_threads.close()
         await asyncio.to_thread(self.chunk_scrubber.stop)
         await self.stream.stop()
 

@@ -20,11 +20,11 @@ class Batch:
 
     `encrypt`, if given, is applied to each record. Without `lock` the constructor encodes the batch; with `lock` the
     first copy thread that needs it does, and sets `is_encoded`. `plain_bytes` is the size of the original payloads, and
-    `body_bytes` that of the encoded body.
+    `body_bytes` that of the encoded body. `header_fields` and `body` exist once the batch is encoded.
     """
 
     __slots__ = (
-        *("_body", "_header", "_lock", "_records", "_encrypt"),
+        *("body", "header_fields", "_lock", "_records", "_encrypt"),
         *("body_bytes", "epoch", "first_lsn", "last_lsn", "plain_bytes", "is_encoded", "vdl"),
     )
 
@@ -54,9 +54,9 @@ class Batch:
             self._records = tuple(
                 (encrypt(lsn, epoch, cpl, payload), cpl) for lsn, (payload, cpl) in enumerate(self._records, first)
             )
-        self._body = encode_body(self._records)
-        body, count = self._body, len(self._records)
-        self._header = encode_header_fields(epoch, first, count, len(body), self.vdl, crc32(body))
+        self.body = encode_body(self._records)
+        body, count = self.body, len(self._records)
+        self.header_fields = encode_header_fields(epoch, first, count, len(body), self.vdl, crc32(body))
         self._encrypt = self._lock = None
         self.is_encoded = True
 
@@ -91,13 +91,13 @@ class Batch:
     def encode_without_crc(self) -> tuple[bytes, bytes]:
         """Return the header without its checksum, and the body. The checksum depends on the segment's seed."""
         self._ensure_encoded()
-        return self._header, self._body
+        return self.header_fields, self.body
 
     def encode(self, seed: int) -> tuple[bytes, bytes]:
         """Return the header and the body as they are stored in a segment with this seed."""
         if not self.is_encoded:
             self._ensure_encoded()
-        return add_header_crc(self._header, seed), self._body
+        return add_header_crc(self.header_fields, seed), self.body
 
 
 def merge_head(queue: deque[Batch], max_bytes: int, below_lsn: int) -> None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+from bisect import insort
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.copies.format import Fence, SegmentHeader
@@ -48,12 +49,15 @@ class BatchBoundaries:
         nearest = min(self._lsns, key=lambda lsn: abs(lsn - target_lsn), default=NO_LSN)
         if abs(nearest - target_lsn) <= (target_lsn - packed_lsn) // 4:
             return nearest
-        self._lsns.append(target_lsn)
+        insort(self._lsns, target_lsn)
         return target_lsn
 
     def after(self, lsn: int) -> int:
         """Return the first boundary above `lsn`."""
-        return min((boundary for boundary in self._lsns if boundary > lsn), default=NO_LSN) if self._lsns else NO_LSN
+        for boundary in self._lsns:
+            if boundary > lsn:
+                return boundary
+        return NO_LSN
 
 
 class PendingSegment:

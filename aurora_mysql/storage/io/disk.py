@@ -10,18 +10,24 @@ import contextlib
 import ctypes
 import errno
 import fcntl
+import logging
 import mmap
 import os
 import secrets
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Literal, Protocol
 
+from aurora_mysql.core._native import CopyFiles
 from aurora_mysql.storage.io.async_stat import InodeCallback, create_stat_operations
-from aurora_mysql.storage.io.io_uring import ChainedWrite, WriteCallback, WriteRing
+from aurora_mysql.storage.io.io_uring import WriteCallback, WriteRing
+from aurora_mysql.storage.io.journal_threads import JournalThreads
 from aurora_mysql.util import durable_files, path_checks
+
+log = logging.getLogger(__name__)
 
 OpenMode = Literal["read", "write", "create", "replace"]
 #: The errors of a full disk.
@@ -40,8 +46,6 @@ _BLOCK_BYTES = 4096
 _DIRECT_BYTES = 256 << 10
 #: A write of up to this size can be asynchronous at any offset.
 MAX_ASYNC_BYTES = _DIRECT_BYTES - _BLOCK_BYTES
-#: The most data in the cached writes that precede one direct write. Untouched pages of the buffer use no memory.
-_CACHED_BYTES = 7 * _DIRECT_BYTES
 #: Larger writes use a loop and a separate sync, because one call may write only a part.
 _ONE_CALL_BYTES = 1 << 20
 #: Linux's values; some builds of Python lack the names in `os`.
@@ -68,16 +72,11 @@ class File(Protocol):
         """Write `buffers` and sync in one call. Return the number of bytes written."""
         ...
 
-    def try_write_async(
-        self, buffers: Sequence[bytes], offset: int, done: WriteCallback, cached: Sequence[CachedWrite] = ()
-    ) -> bool:
+    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
         """Start an asynchronous synced append. `done` is called later, on any thread, with whether it is durable.
 
         Only one may be in flight per file. Return False, having done nothing, if it can't be started. In that case, or
         if `done` receives False, retry with `write_synced`, which succeeds or raises the error.
-
-        The `cached` writes come first, and `done` receives True only if they succeeded too. Their files are results of
-        `for_shared_write`, and must stay open until then.
         """
         ...
 
@@ -110,8 +109,29 @@ class File(Protocol):
     def close(self) -> None: ...
 
 
-#: A write to the page cache, without a sync: the file, the data and the offset.
-CachedWrite = tuple[File, bytes, int]
+@dataclass(frozen=True, slots=True)
+class JournalTarget:
+    """A copy's segment, free of simulated faults, and what a `JournalWriter` needs to reach it and the fence."""
+
+    segment: File
+    handle: object
+
+
+#: A write to the page cache, without a sync: the target, the data and the offset.
+CachedWrite = tuple[JournalTarget, bytes, int]
+#: Receives the error of a failed write, and the fences' contents if they were read after the sync and are all equal.
+JournalCallback = Callable[[str | None, bytes | None], object]
+
+
+class JournalWriter(Protocol):
+    """Performs all writes of one journal, asynchronously and one at a time."""
+
+    def submit(self, writes: list[CachedWrite], entries: bytes, offset: int, done: JournalCallback) -> None:
+        """Perform `writes`, append and sync `entries`, read the targets' fences, and call `done` on any thread.
+
+        `offset` is the end of the previous entries, or the start of one of the journal's halves.
+        """
+        ...
 
 
 class Disk(Protocol):
@@ -128,6 +148,18 @@ class Disk(Protocol):
 
     def try_stat_async(self, paths: Sequence[Path], callback: InodeCallback) -> bool:
         """Look up inode numbers asynchronously for `callback`. Return False if that can't be started."""
+        ...
+
+    def start_journal_writer(self, journal: File) -> JournalWriter | None:
+        """Return a writer for a result of `for_shared_write`, or None if the caller must do the writing."""
+        ...
+
+    def open_journal_target(self, segment: File, fence: Watch) -> JournalTarget:
+        """Prepare a copy's open files for writes through a journal."""
+        ...
+
+    def has_simulated_faults(self) -> bool:
+        """Return whether `for_shared_write` may currently refuse any file."""
         ...
 
     def device(self, directory: Path) -> int:
@@ -180,10 +212,8 @@ class LocalFile:
                 raise
             return 0  # this file system needs two calls
 
-    def try_write_async(
-        self, buffers: Sequence[bytes], offset: int, done: WriteCallback, cached: Sequence[CachedWrite] = ()
-    ) -> bool:
-        if self._ring is None or (cached and not self._ring.supports_chains):
+    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
+        if self._ring is None:
             return False
         if self._direct is None:
             try:
@@ -191,7 +221,7 @@ class LocalFile:
             except OSError:
                 self._ring = None  # this file system has no direct I/O
                 return False
-        return self._direct.begin(buffers, offset, done, cached)
+        return self._direct.begin(buffers, offset, done)
 
     def for_shared_write(self) -> File | None:
         return self
@@ -254,13 +284,13 @@ class _DirectAppender:
         self._done: WriteCallback | None = None  # the callback of the write in flight
         self._closed, self.fd = False, -1
         self.fd = os.open(f"/proc/self/fd/{fd}", os.O_WRONLY | os.O_DIRECT | os.O_CLOEXEC)
-        self._buffer = mmap.mmap(-1, _DIRECT_BYTES + _CACHED_BYTES)
+        self._buffer = mmap.mmap(-1, _DIRECT_BYTES)
         self.address = ctypes.addressof(ctypes.c_char.from_buffer(self._buffer))
         self.at = self.size = 0
         self._end = -1  # the buffer starts with the file's last partial block, which ends at this offset
         self._filled = 0  # the buffer is zero from this index on
 
-    def begin(self, buffers: Sequence[bytes], offset: int, done: WriteCallback, cached: Sequence[CachedWrite]) -> bool:
+    def begin(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
         buffer = self._buffer
         buffered_end, self._end = self._end, -1  # if this write is declined, the file changes without the buffer
         used = offset % _BLOCK_BYTES
@@ -278,17 +308,8 @@ class _DirectAppender:
         if end < self._filled:
             buffer[end : self._filled] = bytes(self._filled - end)
         self._filled = end
-        chain: list[ChainedWrite] = []
-        position = _DIRECT_BYTES
-        for file, cached_data, cached_offset in cached:
-            following = position + len(cached_data)
-            if following > _DIRECT_BYTES + _CACHED_BYTES or not isinstance(file, LocalFile):
-                return False
-            buffer[position:following] = cached_data
-            chain.append((file._fd, cached_offset, self.address + position, following - position))
-            position = following
         self.at, self.size, self._done = offset - used, size, done
-        if not (self._ring.queue_chain(chain, self) if chain else self._ring.queue_write(self)):
+        if not self._ring.queue_write(self):
             self._done = None
             return False
         return True
@@ -341,10 +362,10 @@ class _LocalWatch:
 
 
 class LocalDisk:
-    """The local file system. With `ring`, it supports asynchronous writes."""
+    """The local file system. With `ring` and `journal_threads`, it supports asynchronous writes."""
 
-    def __init__(self, ring: WriteRing | None = None) -> None:
-        self._ring = ring
+    def __init__(self, ring: WriteRing | None = None, journal_threads: JournalThreads | None = None) -> None:
+        self._ring, self._journal_threads = ring, journal_threads
 
     def open(self, path: Path, mode: OpenMode) -> File:
         return LocalFile(os.open(path, _FLAGS[mode] | os.O_CLOEXEC, 0o600), self._ring)
@@ -366,6 +387,25 @@ class LocalDisk:
 
     def try_stat_async(self, paths: Sequence[Path], callback: InodeCallback) -> bool:
         return self._ring is not None and self._ring.queue_stats(partial(create_stat_operations, paths, callback))
+
+    def start_journal_writer(self, journal: File) -> JournalWriter | None:
+        if self._journal_threads is None:
+            return None
+        assert isinstance(journal, LocalFile)
+        try:
+            return self._journal_threads.start(journal._fd)
+        except OSError as error:
+            log.info("the journal is written by a Python thread: %s", error)
+            return None
+
+    def open_journal_target(self, segment: File, fence: Watch) -> JournalTarget:
+        if self._journal_threads is None:
+            return JournalTarget(segment, None)
+        assert isinstance(segment, LocalFile) and isinstance(fence, _LocalWatch)
+        return JournalTarget(segment, CopyFiles(segment._fd, fence._fd))
+
+    def has_simulated_faults(self) -> bool:
+        return False
 
     def device(self, directory: Path) -> int:
         return directory.stat().st_dev

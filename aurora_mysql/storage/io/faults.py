@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from aurora_mysql.storage.io.async_stat import InodeCallback
-from aurora_mysql.storage.io.disk import CachedWrite, Disk, File, OpenMode, Watch
+from aurora_mysql.storage.io.disk import Disk, File, JournalTarget, JournalWriter, OpenMode, Watch
 from aurora_mysql.storage.io.io_uring import WriteCallback
 
 
@@ -97,10 +97,8 @@ class FaultyFile:
         self._injector.inject(self._path, takes_space=True)
         return self._file.write_synced(buffers, offset)
 
-    def try_write_async(
-        self, buffers: Sequence[bytes], offset: int, done: WriteCallback, cached: Sequence[CachedWrite] = ()
-    ) -> bool:
-        return not self._injector.affects(self._path) and self._file.try_write_async(buffers, offset, done, cached)
+    def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
+        return not self._injector.affects(self._path) and self._file.try_write_async(buffers, offset, done)
 
     def for_shared_write(self) -> File | None:
         return None if self._injector.affects(self._path) else self._file.for_shared_write()
@@ -169,6 +167,16 @@ class FaultyDisk:
     def try_stat_async(self, paths: Sequence[Path], callback: InodeCallback) -> bool:
         affected = any(self._injector.affects(str(path)) for path in paths)
         return not affected and self._disk.try_stat_async(paths, callback)
+
+    def start_journal_writer(self, journal: File) -> JournalWriter | None:
+        return self._disk.start_journal_writer(journal)
+
+    def open_journal_target(self, segment: File, fence: Watch) -> JournalTarget:
+        assert isinstance(segment, FaultyFile)
+        return self._disk.open_journal_target(segment._file, fence)
+
+    def has_simulated_faults(self) -> bool:
+        return bool(self._injector._faults)
 
     def device(self, directory: Path) -> int:
         self._injector.inject(f"{directory}/")

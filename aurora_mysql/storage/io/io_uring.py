@@ -7,9 +7,6 @@ container), threads do the writing.
 
 See io_uring(7), io_uring_setup(2), io_uring_enter(2). Only the loop's thread touches the ring. The kernel reads
 submissions within that thread's calls, but may post completions from any processor, so reading them needs barriers.
-
-Even a write to the page cache can wait for the disk, so those of a shared journal go through the ring too. They form a
-chain with the journal's synced write, which costs one system call and one completion.
 """
 
 from __future__ import annotations
@@ -39,11 +36,6 @@ _SQE_BYTES = 64
 _CQE_BYTES = 16
 _PARAMS_BYTES = 120
 _ENTRIES = 64
-#: IOSQE_IO_LINK and IOSQE_CQE_SKIP_SUCCESS. A chain then has one completion: of its first failure, or of its end.
-_CHAINED = 1 << 2 | 1 << 6
-_FEATURE_CQE_SKIP = 1 << 11  # since Linux 5.17
-#: Marks the completion of a write before the end of its chain, in the upper half of the user data.
-_CHAIN_FAILED = 1 << 32
 _RETRY_S = 0.001
 
 #: Submit as soon as this many writes are queued, since a commit waits for four copies. The other writes follow at the
@@ -55,8 +47,6 @@ _MAX_STATS_PER_REQUEST = 4
 #: Receives whether all bytes are durable. A true result means that a task was waiting for this write; the ring then
 #: yields to the event loop before it reports other completions.
 WriteCallback = Callable[[bool], object]
-#: An unsynced write in a chain: the descriptor, the file offset, the memory address and the size.
-ChainedWrite = tuple[int, int, int, int]
 
 
 class Operation(Protocol):
@@ -92,11 +82,10 @@ class WriteRing:
         # PyDLL keeps the GIL: these calls take microseconds, and reacquiring it takes longer.
         self._call = ctypes.PyDLL(None, use_errno=True).syscall
         params = ctypes.create_string_buffer(_PARAMS_BYTES)
-        fd = self._call(_SETUP, 2 * _ENTRIES, params)  # half of them for chains
+        fd = self._call(_SETUP, _ENTRIES, params)
         if fd < 0:
             raise OSError(ctypes.get_errno(), "io_uring_setup")
         self._fd = fd
-        self.supports_chains = bool(struct.unpack_from("<I", params, 20)[0] & _FEATURE_CQE_SKIP)
         try:
             sq_entries, cq_entries = struct.unpack_from("<2I", params, 0)
             sq = struct.unpack_from("<7I", params, 40)  # offsets: head, tail, mask, entries, flags, dropped, array
@@ -120,7 +109,6 @@ class WriteRing:
         self._prepared = 0  # entries that the kernel has not consumed yet
         self._scheduled = False
         self._closed = False
-        self._has_prepared_chain = self._has_split_chain = False
         loop.add_reader(fd, self._reap)
 
     @classmethod
@@ -146,32 +134,6 @@ class WriteRing:
             if self._prepared == _EAGER_SUBMIT_COUNT:
                 self._enter()
         if not self._scheduled:
-            self._scheduled = True
-            self._loop.call_soon(self._submit)
-        return True
-
-    def queue_chain(self, before: Sequence[ChainedWrite], write: Operation) -> bool:
-        """Queue the writes `before` and then the synced `write`, which fails if one of them does, from any thread.
-
-        This needs `supports_chains`. Return False if the ring is closed or full.
-        """
-        if self._closed:
-            return False
-        if get_ident() != self._thread:
-            self._loop.call_soon_threadsafe(self._add_chain, before, write)
-            return True
-        if len(self._in_flight) >= _ENTRIES or self._prepared + len(before) > _ENTRIES:
-            return False
-        user_data = _CHAIN_FAILED | self._number + 1 & 0xFFFFFFFF  # the number that `write` gets
-        for index, (fd, offset, address, size) in enumerate(before, self._tail):
-            sqe_offset = (index & self._sq_mask) * _SQE_BYTES
-            _SQE.pack_into(self._sqes, sqe_offset, _OP_WRITE, _CHAINED, 0, fd, offset, address, size, 0, user_data)
-        self._tail += len(before)
-        self._prepared += len(before)
-        self._has_prepared_chain = True
-        self._prepare(write)
-        self._enter()
-        if self._prepared and not self._scheduled:
             self._scheduled = True
             self._loop.call_soon(self._submit)
         return True
@@ -207,11 +169,6 @@ class WriteRing:
         if not self.queue_write(write):
             write.on_complete(-1)
 
-    def _add_chain(self, before: Sequence[ChainedWrite], write: Operation) -> None:
-        """Queue a chain on behalf of another thread."""
-        if not self.queue_chain(before, write):
-            write.on_complete(-1)
-
     def _prepare(self, operation: Operation, code: int = _OP_WRITE, flags: int = _RWF_DSYNC) -> None:
         """Add the operation to the submission queue."""
         self._number = number = self._number + 1 & 0xFFFFFFFF
@@ -224,16 +181,11 @@ class WriteRing:
 
     def _enter(self) -> bool:
         """Submit as many prepared entries as the kernel accepts. Return False after a permanent failure."""
-        if self._has_split_chain:
-            return False
         consumed = self._call(_ENTER, self._fd, self._prepared, 0, 0, None, 0)
         if consumed < 0 and ctypes.get_errno() not in (errno.EAGAIN, errno.EBUSY, errno.EINTR):
             return False
         self._prepared -= max(0, consumed)
-        if consumed > 0 and self._has_prepared_chain:
-            # Submitted separately, the rest of a chain would not wait for its beginning.
-            self._has_prepared_chain, self._has_split_chain = False, self._prepared > 0
-        return not self._has_split_chain
+        return True
 
     def _submit(self) -> None:
         """Submit all queued operations."""
@@ -268,7 +220,7 @@ class WriteRing:
             if barrier is not None:
                 barrier()  # read the entry only after the tail
             entry = self._cqes + (self._head & self._cq_mask) * (_CQE_BYTES // 4)
-            operation, result = self._in_flight.pop(words[entry]), -1 if words[entry + 1] else words[entry + 2]
+            operation, result = self._in_flight.pop(words[entry]), words[entry + 2]
             if barrier is not None:
                 barrier()  # and before the head lets the kernel reuse it
             words[self._cq_head] = self._head = self._head + 1 & 0xFFFFFFFF

@@ -64,6 +64,14 @@ class QuorumTracker:
         self._update_complete_lsn()
         return self._advance()
 
+    def acknowledge_together(self, copies: Sequence[int], scl: int) -> bool:
+        """Record that `copies` are durable up to `scl`, the highest LSN sent. Return whether the VDL advanced."""
+        for copy in copies:
+            if copy in self._scls:
+                self._scls[copy] = scl
+        self._update_complete_lsn()
+        return self._advance()
+
     def _update_complete_lsn(self) -> None:
         scls = self._scls
         if len(self._sets) == 1:  # nearly always

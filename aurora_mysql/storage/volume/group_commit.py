@@ -6,6 +6,7 @@ import logging
 from collections import deque
 from collections.abc import Collection, Sequence
 from contextlib import AbstractContextManager
+from functools import partial
 from typing import Any
 
 from aurora_mysql.encryption.redo_cipher import RedoEncryptor
@@ -25,6 +26,7 @@ from aurora_mysql.storage.quorum.progress import CopyPosition, QuorumProgress
 from aurora_mysql.storage.quorum.tracker import QuorumTracker
 from aurora_mysql.storage.quorum.volume_size import SizeMeter
 from aurora_mysql.storage.volume.copy_writer import Acknowledgement, CopyWriter
+from aurora_mysql.storage.volume.lockstep import Lockstep
 from aurora_mysql.storage.volume.takeover import TakeoverResult
 
 log = logging.getLogger(__name__)
@@ -74,6 +76,7 @@ class GroupCommit:
         self._opened = False
         self._writable: bool | None = None
         self._full = False
+        self._lockstep: Lockstep | None = None
         #: Copy-on-write, so that any thread may iterate over it.
         self._writers: dict[int, CopyWriter[Any]] = {}
 
@@ -155,6 +158,35 @@ class GroupCommit:
             if cpl:
                 self._tracker.expect(first + number)
         self._retained.append(batch)
+        lockstep = self._lockstep = self._lockstep or Lockstep.try_begin(self._writers.values())
+        if lockstep is None or not lockstep.try_write(
+            batch, self._runtime.now_s(), partial(self._on_lockstep_written, lockstep)
+        ):
+            self.end_lockstep()
+            self._send_to_each_copy(batch)
+
+    def _on_lockstep_written(self, lockstep: Lockstep, error: str | None, fence: bytes | None) -> None:
+        vdl = None
+        with self._lock:
+            scl = lockstep.try_finish(fence, self._runtime.now_s()) if error is None else None
+            if scl is None:
+                self.end_lockstep()
+            elif self._tracker.acknowledge_together(lockstep.ids, scl):
+                vdl = self._release()
+            else:
+                self._dispatch_batch()  # the batch ended inside a commit, so send the next part
+        if scl is None:
+            lockstep.journal.on_written(error, fence)
+        elif vdl is not None:
+            self._announce(vdl)
+
+    def end_lockstep(self) -> None:
+        """Let each copy keep track of its own writes again. The caller holds the lock."""
+        if self._lockstep is not None:
+            self._lockstep.end()
+            self._lockstep = None
+
+    def _send_to_each_copy(self, batch: Batch) -> None:
         for writer in self._writers.values():
             if writer.live and not writer.try_enqueue(batch):
                 log.warning("copy %d is too slow; it will be refilled from its peers", writer.id)
@@ -229,6 +261,7 @@ class GroupCommit:
 
     def _withdraw(self, writer: CopyWriter[Any]) -> None:
         """Stop sending to and counting a copy. The caller holds the lock."""
+        self.end_lockstep()
         writer.live = False
         writer.queue.clear()
         writer.queued_bytes = 0
@@ -278,6 +311,7 @@ class GroupCommit:
             if self._fenced:
                 return
             self._fenced = reason
+            self.end_lockstep()
             for writer in self._writers.values():
                 writer.live = False
         self._changed.notify()

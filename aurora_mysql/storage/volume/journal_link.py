@@ -191,6 +191,6 @@ class JournalLink:
             disk.sync_directory(self._copy.path)
             if (shared := file.for_shared_write()) is None:
                 raise OSError(errno.EIO, "the copy has a simulated fault")
-            journal = SharedJournal(shared, path, name.seed, self._owner, self._options, self._runtime)
+            journal = SharedJournal(disk, shared, path, name.seed, self._owner, self._options, self._runtime)
             undo.pop_all()
         return journal

@@ -1,6 +1,6 @@
 """The writer of a copy on this machine.
 
-Where possible, batches are written asynchronously through io_uring, so a commit needs no thread switch. The copy's
+Where possible, batches are written asynchronously, so a commit needs no other Python thread. The copy's
 thread does the rest: new segments, path checks, retries of failed writes, and bring-up.
 
 Copies on the same disk write through its journal (shared_journal.py). A copy that writes alone syncs its own segment.
@@ -12,6 +12,7 @@ import logging
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from aurora_mysql.storage.copies.batch import Batch, merge_head
 from aurora_mysql.storage.copies.copy_directory import MissingCopyError
@@ -21,16 +22,18 @@ from aurora_mysql.storage.copies.format import (
     SEGMENT_HEADER_BYTES,
     Fence,
     SegmentHeader,
+    add_header_crc,
 )
 from aurora_mysql.storage.copies.journal_format import encode_target
 from aurora_mysql.storage.copies.local_copy import LocalCopy
 from aurora_mysql.storage.copies.preallocation import NO_LSN, SegmentPreallocator, estimate_next_start
 from aurora_mysql.storage.copies.segment import SegmentName
-from aurora_mysql.storage.io.disk import CachedWrite, File, Watch, write_durable
+from aurora_mysql.storage.io.disk import CachedWrite, File, JournalTarget, Watch, write_durable
 from aurora_mysql.storage.io.runtime import Runtime
 from aurora_mysql.storage.quorum.layout import VolumeOptions, cached_path
 from aurora_mysql.storage.volume.copy_writer import Acknowledgement, CopyOwner, CopyWriter
 from aurora_mysql.storage.volume.journal_link import DiskGroup, JournalLink
+from aurora_mysql.storage.volume.shared_journal import SharedJournal
 
 log = logging.getLogger(__name__)
 
@@ -40,6 +43,19 @@ _MAX_CHECK_AGE_S = 0.1
 _RECHECK_AGE_S = 0.08
 #: A lagging copy merges its queued batches up to this size.
 _MERGE_BYTES = 128 << 10
+
+
+class AppendWindow(NamedTuple):
+    """Describes where a copy appends, and the limits within which it needs no path check and no new segment."""
+
+    journal: SharedJournal
+    target: JournalTarget
+    start_lsn: int
+    seed: int
+    fence: bytes
+    free_bytes: int
+    below_lsn: int
+    until_s: float
 
 
 class LocalCopyWriter(CopyWriter[LocalCopy]):
@@ -69,16 +85,17 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         self._check_pending = False  # one path check at a time
         self._file: File | None = None
         self._watch: Watch | None = None
+        self._target: JournalTarget | None = None
         self._segment_inode = self._fence_inode = 0  # the inodes of the segment and the fence
         self._verified_s = 0.0
         self._path = copy.path
-        self._offset = self._size = self._seed = self._start_lsn = 0
+        self.offset = self._size = self._seed = self._start_lsn = 0
         self._preallocator = SegmentPreallocator(copy, fence, runtime)
         self._preallocate_at = 0  # the offset at which the next segment is requested
 
     @property
     def unused_bytes(self) -> int:
-        return max(0, self._size - self._offset)
+        return max(0, self._size - self.offset)
 
     def _is_full(self, batch: Batch) -> bool:
         options = self._options
@@ -123,31 +140,52 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         self.writing_since_s = now_s = self._now_s()
         if file is not None and self._can_append(batch):
             self._in_flight = batch
-            if file.try_write_async(batch.encode(self._seed), self._offset, self._on_written):
+            if file.try_write_async(batch.encode(self._seed), self.offset, self._on_written):
                 if now_s - self._verified_s > _RECHECK_AGE_S:
                     self._request_path_check(now_s)  # runs concurrently with the write
                 return
             self._in_flight = None
         self._write_on_thread()
 
+    def has_simulated_fault(self) -> bool:
+        return self._file is not None and self._file.for_shared_write() is None
+
     def begin_journaled(self, batch: Batch, now_s: float) -> tuple[bytes, CachedWrite] | None:
         """Hand the result of `next_batch` to the journal, which must call `finish_write`.
 
         Return the entry's target and the write to the segment, or None if the copy must write the batch alone.
         """
-        if self._file is None or not self._can_append(batch) or (file := self._file.for_shared_write()) is None:
+        if self._target is None or not self._can_append(batch):
             return None
         self._in_flight, self.writing_since_s = batch, now_s
         if now_s - self._verified_s > _RECHECK_AGE_S:
             self._request_path_check(now_s)
-        header, body = batch.encode(self._seed)
-        return encode_target(self.id, self._start_lsn, self._seed, self._offset), (file, header + body, self._offset)
+        data = add_header_crc(batch.header_fields, self._seed) + batch.body
+        return encode_target(self.id, self._start_lsn, self._seed, self.offset), (self._target, data, self.offset)
+
+    def get_window(self, copies: int) -> AppendWindow | None:
+        """Return the window of an idle copy whose journal has `copies` members. The caller holds the lock."""
+        journal, target, below_lsn = self._link.journal, self._target, self._preallocator.start_lsn
+        if journal is None or target is None or len(journal.members) != copies or not journal.is_asynchronous:
+            return None
+        is_busy = self.queue or self._in_flight is not None or self._thread_writes or self._check_pending
+        is_choosing_boundary = self._preallocate_at == below_lsn == NO_LSN
+        if is_busy or is_choosing_boundary or not self.live or self.history is not self._owner.history:
+            return None
+        limits = min(self._size, self._preallocate_at) - self.offset, below_lsn, self._verified_s + _RECHECK_AGE_S
+        return AppendWindow(journal, target, self._start_lsn, self._seed, self._fence.encoded, *limits)
+
+    def adopt_write(self, batch: Batch, began_s: float) -> None:
+        """Take over a batch that a lockstep has handed to the journal, which must call `finish_write`."""
+        assert self.live and not self.queue and self._in_flight is None
+        self.try_enqueue(batch)
+        self._in_flight, self.writing_since_s = batch, began_s
 
     def _can_append(self, batch: Batch) -> bool:
         """Return whether `batch` can be written without encrypting it or switching segments first."""
         return (
             batch.is_encoded
-            and self._offset + batch.body_bytes + BATCH_HEADER_BYTES <= self._size
+            and self.offset + batch.body_bytes + BATCH_HEADER_BYTES <= self._size
             and batch.last_lsn < self._preallocator.start_lsn
         )
 
@@ -155,18 +193,21 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         self._thread_writes = True
         self.wake()
 
-    def finish_write(self, durable: bool, now_s: float) -> Acknowledgement | None:
-        """End the write in flight, and return its acknowledgement if it is verified. The caller holds the lock."""
+    def finish_write(self, durable: bool, fence: bytes | None, now_s: float) -> Acknowledgement | None:
+        """End the write in flight, and return its acknowledgement if it is verified. The caller holds the lock.
+
+        `fence` is what the fence file held after the sync, if the write has read it.
+        """
         batch, self._in_flight = self._in_flight, None
         if batch is None or not self.live or not self.queue or self.queue[0] is not batch:
             self.wake()  # the copy was withdrawn meanwhile
             return None
-        if not durable or not self.sees_own_fence():
+        if not durable or self._watch is None or not (fence == self._fence.encoded or self.sees_own_fence()):
             self._failed_lsn = batch.first_lsn
             self._write_on_thread()  # the thread retries the batch and gets the actual error
             return None
-        self._offset += batch.body_bytes + BATCH_HEADER_BYTES
-        if self._offset >= self._preallocate_at:
+        self.offset += batch.body_bytes + BATCH_HEADER_BYTES
+        if self.offset >= self._preallocate_at:
             self.wake()
         if now_s - self._verified_s > _MAX_CHECK_AGE_S:
             self._unverified = batch
@@ -178,7 +219,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         """Handle the completion of the copy's own asynchronous write. Return whether it made a commit durable."""
         now_s = self._now_s()
         with self._volume_lock:
-            acknowledgement = self.finish_write(durable, now_s)
+            acknowledgement = self.finish_write(durable, None, now_s)
         if acknowledgement is None:
             return False
         advanced = self._owner.on_acknowledged([acknowledgement], now_s)
@@ -225,7 +266,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         """Check the paths, and request the next segment if it is due."""
         began_s = self._now_s()
         self._verify_paths()
-        if self._offset >= self._preallocate_at:
+        if self.offset >= self._preallocate_at:
             self._request_next_segment(self.scl)
         self._on_paths_verified(began_s)
 
@@ -249,13 +290,13 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
     def _write(self, batch: Batch) -> None:
         size = batch.body_bytes + 64
         file = self._file
-        if file is None or self._offset + size > self._size or batch.last_lsn >= self._preallocator.start_lsn:
+        if file is None or self.offset + size > self._size or batch.last_lsn >= self._preallocator.start_lsn:
             file = self._rotate(batch.first_lsn, size)
         header, body = batch.encode(self._seed)
-        write_durable(file, header, body, self._offset)
+        write_durable(file, header, body, self.offset)
         self._verify()
-        self._offset += len(header) + len(body)
-        if self._offset >= self._preallocate_at and self.live:
+        self.offset += len(header) + len(body)
+        if self.offset >= self._preallocate_at and self.live:
             self._request_next_segment(batch.last_lsn)
 
     def _verify(self) -> None:
@@ -294,8 +335,8 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
             self._link.sync_before_rotation(self._file)
             self._verify_paths()  # the last check of this segment
         segment = self._preallocator.take(start_lsn, SEGMENT_HEADER_BYTES + min_bytes)
-        if segment is None and self._file is not None and self._offset + min_bytes <= self._size:
-            self._preallocate_at = self._offset  # the preallocated segment was not usable, so request another
+        if segment is None and self._file is not None and self.offset + min_bytes <= self._size:
+            self._preallocate_at = self.offset  # the preallocated segment was not usable, so request another
             return self._file
         self._close_segment(keep_journal=True)
         if segment is not None and segment.file is not None:
@@ -309,14 +350,15 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         self._path = cached_path(self.copy.path, SegmentName(start_lsn, self._fence.epoch).file_name())
         self._watch = self.copy.disk.watch(cached_path(self.copy.path, "fence"), FENCE_BYTES)
         self._fence_inode = self._watch.identity()
-        self._offset, self._start_lsn, self._preallocate_at = SEGMENT_HEADER_BYTES, start_lsn, self._size // 2
+        self.offset, self._start_lsn, self._preallocate_at = SEGMENT_HEADER_BYTES, start_lsn, self._size // 2
+        self._target = self.copy.disk.open_journal_target(self._file, self._watch)
         return self._file
 
     def _request_next_segment(self, last_lsn: int) -> None:
         """Request the next segment while this one still has free space."""
         self._preallocate_at = NO_LSN
         target_lsn = estimate_next_start(
-            self._start_lsn, last_lsn, self._offset - SEGMENT_HEADER_BYTES, self._size - self._offset
+            self._start_lsn, last_lsn, self.offset - SEGMENT_HEADER_BYTES, self._size - self.offset
         )
         start_lsn = self._owner.reserve_boundary(target_lsn)
         header = SegmentHeader(self._fence.epoch, start_lsn, self._start_lsn, self.copy.new_seed(), ahead=True)
@@ -336,6 +378,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         with self._volume_lock:
             file, self._file = self._file, None
             watch, self._watch = self._watch, None
+            self._target = None
             if not keep_journal and self._link.abandon(file):
                 file = None
         if file is not None:

@@ -24,7 +24,15 @@ from typing import Protocol
 
 from aurora_mysql.storage.copies.batch import Batch
 from aurora_mysql.storage.copies.journal_format import ENTRY_OVERHEAD_BYTES, TARGET_BYTES, encode_entry
-from aurora_mysql.storage.io.disk import MAX_ASYNC_BYTES, CachedWrite, File, write_all, write_durable
+from aurora_mysql.storage.io.disk import (
+    MAX_ASYNC_BYTES,
+    CachedWrite,
+    Disk,
+    File,
+    JournalCallback,
+    write_all,
+    write_durable,
+)
 from aurora_mysql.storage.io.runtime import Runtime
 from aurora_mysql.storage.quorum.journal_space import JournalSpace
 from aurora_mysql.storage.quorum.layout import VolumeOptions
@@ -40,8 +48,9 @@ class JournalMember(Protocol):
     id: int
 
     def next_batch(self) -> Batch | None: ...
+    def has_simulated_fault(self) -> bool: ...
     def begin_journaled(self, batch: Batch, now_s: float) -> tuple[bytes, CachedWrite] | None: ...
-    def finish_write(self, durable: bool, now_s: float) -> Acknowledgement | None: ...
+    def finish_write(self, durable: bool, fence: bytes | None, now_s: float) -> Acknowledgement | None: ...
     def start_writing(self) -> None: ...
     def write_alone(self) -> None: ...
     def wake(self) -> None: ...
@@ -56,10 +65,11 @@ class SharedJournal:
     """
 
     def __init__(
-        self, file: File, path: Path, seed: int, owner: CopyOwner, options: VolumeOptions, runtime: Runtime
+        self, disk: Disk, file: File, path: Path, seed: int, owner: CopyOwner, options: VolumeOptions, runtime: Runtime
     ) -> None:
         """Take ownership of the zero-filled `file`. Raises NoThreadError."""
         self._file, self._seed, self._owner = file, seed, owner
+        self._disk, self._writer = disk, disk.start_journal_writer(file)
         self._lock, self._now_s = owner.lock, runtime.now_s
         self._max_write_bytes = min(MAX_ASYNC_BYTES, options.journal_bytes // 8)
         self.path, self.inode = path, file.identity()
@@ -81,11 +91,13 @@ class SharedJournal:
         free_bytes = 0 if self.is_retired else min(self.space.free_bytes, self._max_write_bytes)
         targets: dict[Batch, list[bytes]] = {}  # one batch, unless a member lags
         cached: list[CachedWrite] = []
+        has_faults = self._disk.has_simulated_faults()
         for member in self.members:
             if (batch := member.next_batch()) is None:
                 continue
             size = TARGET_BYTES if batch in targets else TARGET_BYTES + ENTRY_OVERHEAD_BYTES + batch.body_bytes
-            if size > free_bytes or (begun := member.begin_journaled(batch, now_s)) is None:
+            is_refused = size > free_bytes or (has_faults and member.has_simulated_fault())
+            if is_refused or (begun := member.begin_journaled(batch, now_s)) is None:
                 member.write_alone()
                 continue
             free_bytes -= size
@@ -94,6 +106,25 @@ class SharedJournal:
             self.writing.append(member)
         if cached:
             self._submit(cached, targets)
+
+    @property
+    def is_asynchronous(self) -> bool:
+        return self._writer is not None
+
+    def can_write_for_all(self, entry_bytes: int, now_s: float) -> bool:
+        """Return whether `write_for_all` may write an entry of this size now."""
+        self.end_round_if_due(now_s)
+        fits = entry_bytes <= self._max_write_bytes and entry_bytes <= self.space.free_bytes
+        return fits and not (self.writing or self.is_retired or self._disk.has_simulated_faults())
+
+    def write_for_all(
+        self, batch: Batch, targets: list[bytes], cached: list[CachedWrite], ids: list[int], done: JournalCallback
+    ) -> None:
+        """Write a batch of a lockstep. `done` must either clear `writing` or call `on_written`."""
+        assert self._writer is not None
+        self.writing = self.members[:]
+        entry = encode_entry(self._seed, self.space.round_number, targets, batch.header_fields, batch.body)
+        self._writer.submit(cached, entry, self.space.reserve(len(entry), ids), done)
 
     def end_round_if_due(self, now_s: float) -> None:
         """Ask the members to sync their segments if the round is over."""
@@ -108,6 +139,7 @@ class SharedJournal:
     def retire(self) -> None:
         """Stop writing to the journal for good. A write in flight still completes."""
         if not self.is_retired:
+            self._owner.end_lockstep()
             self.is_retired = True
             self._wake_members()
             self._wakeup.notify()
@@ -121,32 +153,33 @@ class SharedJournal:
         for member in self.members:
             member.wake()
 
-    def _submit(self, cached: Sequence[CachedWrite], targets: dict[Batch, list[bytes]]) -> None:
+    def _submit(self, cached: list[CachedWrite], targets: dict[Batch, list[bytes]]) -> None:
         entries = b""
         for batch, encoded in targets.items():
-            entries += encode_entry(self._seed, self.space.round_number, encoded, *batch.encode_without_crc())
+            entries += encode_entry(self._seed, self.space.round_number, encoded, batch.header_fields, batch.body)
         offset = self.space.reserve(len(entries), [member.id for member in self.writing])
-        if not self._file.try_write_async((entries,), offset, self._on_written, cached):
+        if self._writer is not None:
+            self._writer.submit(cached, entries, offset, self.on_written)
+        else:
             self._thread_write = cached, entries, offset
             self._wakeup.notify()
 
-    def _on_written(self, durable: bool) -> bool:
-        """Acknowledge the write for its members, or have each retry alone. Return whether a commit became durable."""
+    def on_written(self, error: str | None, fence: bytes | None) -> None:
+        """Acknowledge the write for its members, or have each retry alone."""
         with self._lock:
-            now_s = self._now_s()
+            now_s, durable = self._now_s(), error is None
             members, self.writing = self.writing, []
-            acknowledged = [done for member in members if (done := member.finish_write(durable, now_s)) is not None]
+            acknowledged = [done for member in members if (done := member.finish_write(durable, fence, now_s))]
             if not durable:
-                log.warning("%s is replaced after a failed write", self.path)
+                log.warning("%s is replaced after a failed write: %s", self.path, error)
                 self.is_retired = True
             if self.is_retired:
                 self._wake_members()
                 self._wakeup.notify()
-        advanced = self._owner.on_acknowledged(acknowledged, now_s)
+        self._owner.on_acknowledged(acknowledged, now_s)
         with self._lock:
             for member in self.members:
                 member.start_writing()
-        return advanced
 
     def _run(self) -> None:
         """Perform the writes that can't be asynchronous, and close the files once the journal is retired."""
@@ -157,16 +190,17 @@ class SharedJournal:
                 if self.is_retired and not self.writing:
                     break
             if write is not None:
-                self._on_written(self._try_write(*write))
+                self.on_written(self._try_write(*write), None)
+        self._writer = None
         for file in self._files_to_close:
             file.close()
 
-    def _try_write(self, cached: Sequence[CachedWrite], entries: bytes, offset: int) -> bool:
+    def _try_write(self, cached: Sequence[CachedWrite], entries: bytes, offset: int) -> str | None:
+        """Write on the calling thread, and return the error if that fails."""
         try:
-            for segment, data, segment_offset in cached:
-                write_all(segment, data, segment_offset)
+            for target, data, segment_offset in cached:
+                write_all(target.segment, data, segment_offset)
             write_durable(self._file, b"", entries, offset)
         except OSError as error:
-            log.warning("a write through %s failed: %s", self.path, error)
-            return False
-        return True
+            return str(error)
+        return None

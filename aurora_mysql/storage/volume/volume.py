@@ -342,6 +342,7 @@ class Volume(GroupCommit):
 
     def _propose(self, membership: Membership) -> None:
         """Propose a membership version and send it to the copies. The caller holds the lock."""
+        self.end_lockstep()
         self._change.propose(membership)
         self._tracker.regroup(self._change.write_sets)
         self.history = self.history.with_membership(membership)
@@ -366,6 +367,7 @@ class Volume(GroupCommit):
 
     def _apply_membership(self) -> None:
         """Start and retire writers after a membership has reached a write quorum. The caller holds the lock."""
+        self.end_lockstep()
         change = self._change
         if change.current.phase == "settling":
             change.finish_settling()

@@ -5,6 +5,7 @@
 mod columns;
 mod context;
 mod error;
+mod journal;
 mod key;
 mod literals;
 mod packet;

@@ -173,31 +173,3 @@ def test_identity_checks_return_inode_numbers(tmp_path: Path) -> None:
         assert not LocalDisk().try_stat_async(paths, results.put_nowait)
 
     with_file(tmp_path, use)
-
-
-@pytest.mark.parametrize("read_only", [None, 0, 2])
-def test_chain_reports_once_whether_all_of_its_writes_succeeded(tmp_path: Path, read_only: int | None) -> None:
-    async def use(ring: WriteRing, file: File) -> None:
-        if not ring.supports_chains:
-            pytest.skip("this kernel has no io_uring for us")
-        errors: list[object] = []
-        asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context))
-        paths = [tmp_path / f"cached-{number}" for number in range(3)]
-        for path in paths:
-            path.touch()
-        files = [LocalDisk(ring).open(path, "read" if n == read_only else "write") for n, path in enumerate(paths)]
-        try:
-            results: asyncio.Queue[bool] = asyncio.Queue()
-            cached = [(each, b"data %d" % number, number) for number, each in enumerate(files)]
-            assert file.try_write_async((b"entry",), 5, results.put_nowait, cached)
-            assert await results.get() == (read_only is None)
-            assert file.read_at(5, 5) == (b"entry" if read_only is None else bytes(5))
-            for number, path in enumerate(paths[:read_only]):
-                assert path.read_bytes() == bytes(number) + b"data %d" % number
-            assert await append(files[1], b"the ring still works", 0)
-            assert results.empty() and not errors
-        finally:
-            for each in files:
-                each.close()
-
-    with_file(tmp_path, use)

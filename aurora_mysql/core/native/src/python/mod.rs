@@ -2,6 +2,7 @@
 
 mod convert;
 mod encoder;
+mod journal;
 mod literals;
 mod rows;
 mod store;
@@ -32,6 +33,7 @@ mod _native {
         StoreError, UnstorableError,
         convert::register_zero_dates,
         encoder::{RowEncoder, join_packets},
+        journal::{CopyFiles, JournalCompletions, JournalThread},
         literals::split_literals,
         rows::Rows,
         store::{Store, Table},
