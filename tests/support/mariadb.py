@@ -21,3 +21,10 @@ class MariaDb(PeerServer):
         install = ["mariadb-install-db", *arguments, "--skip-test-db", "--auth-root-authentication-method=normal"]
         subprocess.run(install, check=True, capture_output=True)
         return ["mariadbd", *arguments, "--skip-name-resolve", "--log-bin=binlog", "--character-set-server=utf8mb4"]
+
+
+class MariaDbWithoutBinlog(MariaDb):
+    """Run `mariadbd` without its binary log, so that a commit needs one sync."""
+
+    name = "MariaDB, no binlog"
+    configuration = ("--skip-log-bin",)

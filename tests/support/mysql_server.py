@@ -69,6 +69,13 @@ class MySqlServer(PeerServer):
         subprocess.run(client, input=b"SET sql_log_bin = 0;\n" + script, check=True, capture_output=True)
 
 
+class TunedMySqlServer(MySqlServer):
+    """Run MySQL without the log threads and the spinning that waste a small machine's CPU time."""
+
+    name = "MySQL, tuned"
+    configuration = ("--innodb-log-writer-threads=OFF", "--innodb-log-spin-cpu-pct-hwm=0")
+
+
 @contextmanager
 def temporary_mysql(options: Sequence[str] = ()) -> Iterator[MySqlServer]:
     """Run a MySQL that doesn't sync its commits, in a temporary directory."""

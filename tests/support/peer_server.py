@@ -27,6 +27,8 @@ class PeerServer(ABC):
     """
 
     name: str
+    #: The arguments that distinguish a subclass's configuration.
+    configuration: tuple[str, ...] = ()
 
     def __init__(self, directory: Path, *, options: Sequence[str] = ()) -> None:
         self._directory, self._options = directory, options
@@ -67,6 +69,7 @@ class PeerServer(ABC):
             "--log-bin-trust-function-creators=1",
             "--local-infile=1",
             "--max-connections=500",
+            *self.configuration,
             *self._options,
         ]
         self._run(command)

@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import argparse
 
-from tests.support.mariadb import MariaDb
-from tests.support.mysql_server import MySqlServer
+from tests.support.mariadb import MariaDb, MariaDbWithoutBinlog
+from tests.support.mysql_server import MySqlServer, TunedMySqlServer
 from tests.support.peer_server import PeerServer
 
-PEERS: dict[str, type[PeerServer]] = {"mysql": MySqlServer, "mariadb": MariaDb}
+PEERS: dict[str, type[PeerServer]] = {
+    "mysql": MySqlServer,
+    "mysql-tuned": TunedMySqlServer,
+    "mariadb": MariaDb,
+    "mariadb-no-binlog": MariaDbWithoutBinlog,
+}
 
 
 def add_peer_option(parser: argparse.ArgumentParser) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from contextlib import suppress
 from pathlib import Path
 
 
@@ -25,6 +26,21 @@ def list_threads(pid: int) -> set[int]:
 def thread_cpu_s(pid: int, thread_id: int) -> float:
     """Return the CPU seconds that one thread has used."""
     return int(Path(f"/proc/{pid}/task/{thread_id}/schedstat").read_text().split()[0]) / 1e9
+
+
+def find_threads(pid: int, prefix: str) -> list[int]:
+    """Return the ids of the threads whose names start with `prefix`."""
+    found = []
+    for thread_id in list_threads(pid):
+        with suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+            if Path(f"/proc/{pid}/task/{thread_id}/comm").read_text().startswith(prefix):
+                found.append(thread_id)
+    return found
+
+
+def read_disk_bytes(pid: int) -> int:
+    """Return the bytes that the process has read from disk, as opposed to the kernel's page cache."""
+    return int(Path(f"/proc/{pid}/io").read_text().partition("read_bytes:")[2].split()[0])
 
 
 def stolen_s() -> float:

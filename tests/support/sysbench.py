@@ -6,6 +6,7 @@ import re
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass
+from pathlib import Path
 
 #: Every script that sysbench ships for SQL. bulk_insert makes tables of its own shape.
 OLTP_SCRIPTS = (
@@ -21,6 +22,7 @@ OLTP_SCRIPTS = (
     "oltp_delete",  # leaves little to read or update
 )
 
+_MIN_ROWS_LOADED_PER_S = 2000
 _RATE = re.compile(r"transactions:\s+\d+\s+\(([\d.]+) per sec")
 _QUERIES = re.compile(r"queries:\s+(\d+)")
 _P95 = re.compile(r"95th percentile:\s+([\d.]+)")
@@ -35,6 +37,8 @@ class Server:
     user: str
     password: str
     database: str
+    #: Turns TLS on. sysbench reads cacert.pem, client-cert.pem and client-key.pem from this directory.
+    tls_directory: Path | None = None
 
 
 @dataclass(frozen=True)
@@ -71,15 +75,6 @@ def run(
         SysbenchError: sysbench reported an error. A custom script's deadlocks are retried.
     """
     arguments = [
-        "sysbench",
-        script,
-        "--db-driver=mysql",
-        f"--mysql-host={server.host}",
-        f"--mysql-port={server.port}",
-        f"--mysql-user={server.user}",
-        f"--mysql-password={server.password}",
-        f"--mysql-db={server.database}",
-        "--mysql-ssl=off",
         f"--threads={threads}",
         f"--time={seconds}",
         f"--rate={rate}",
@@ -90,14 +85,36 @@ def run(
         arguments.append("--mysql-ignore-errors=1213,1205")
     elif script != "bulk_insert":
         arguments += [f"--tables={tables}", f"--table-size={table_size}"]
-    done = subprocess.run([*arguments, command], capture_output=True, text=True, timeout=seconds + 300)
-    text = done.stdout + done.stderr
-    if done.returncode or "FATAL" in text:
-        wrong = [line[:300] for line in text.splitlines() if "FATAL" in line or "error" in line.lower()]
-        raise SysbenchError(f"sysbench {script} {command}: " + " | ".join(wrong[:3]))
+    timeout_s = seconds + 300 + tables * table_size / _MIN_ROWS_LOADED_PER_S
+    text = _execute(server, script, command, arguments, timeout_s)
     if command != "run":
         return Figures(0.0, 0.0)
     rate, p95, queries = _RATE.search(text), _P95.search(text), _QUERIES.search(text)
     if rate is None or p95 is None or queries is None:
         raise SysbenchError(f"sysbench {script} printed no figures: {text[-500:]}")
     return Figures(float(rate[1]), float(p95[1]), int(queries[1]))
+
+
+def describe_connection(server: Server) -> str:
+    """Return the collations and the TLS cipher that sysbench's own connections get."""
+    script = Path(__file__).with_name("sysbench_connection.lua")
+    return _execute(server, str(script), "describe", ["--verbosity=1"], 60).strip()
+
+
+def _execute(server: Server, script: str, command: str, arguments: list[str], timeout_s: float) -> str:
+    connection = [
+        "--db-driver=mysql",
+        f"--mysql-host={server.host}",
+        f"--mysql-port={server.port}",
+        f"--mysql-user={server.user}",
+        f"--mysql-password={server.password}",
+        f"--mysql-db={server.database}",
+        f"--mysql-ssl={'on' if server.tls_directory else 'off'}",
+    ]
+    words = ["sysbench", script, *connection, *arguments, command]
+    done = subprocess.run(words, capture_output=True, text=True, timeout=timeout_s, cwd=server.tls_directory)
+    text = done.stdout + done.stderr
+    if done.returncode or "FATAL" in text:
+        wrong = [line[:300] for line in text.splitlines() if "FATAL" in line or "error" in line.lower()]
+        raise SysbenchError(f"sysbench {script} {command}: " + " | ".join(wrong[:3]))
+    return text
