@@ -43,7 +43,7 @@ def unpack_columns(packed: Sequence[Any]) -> list[Row]:
     count = packed[0]
     columns = [_unpack_column(kind, data) for kind, data in packed[1:]]
     if not columns:
-        return [() for _ in range(count)]
+        raise CorruptRecordError("rows without columns")
     if any(len(column) != count for column in columns):
         raise CorruptRecordError("columns of different lengths")
     return list(zip(*columns, strict=True))

@@ -12,6 +12,13 @@ from aurora_mysql.redo.record import Row, TableChange
 
 #: The number of rows converted to Python values at a time during iteration.
 _STEP_ROWS = 2048
+#: The types that have offsets, each with the binary type of the same layout.
+_BINARY_TYPES = {
+    pa.string(): pa.binary(),
+    pa.binary(): pa.binary(),
+    pa.large_string(): pa.large_binary(),
+    pa.large_binary(): pa.large_binary(),
+}
 
 
 @final
@@ -128,4 +135,11 @@ def _write_ipc(table: pa.Table) -> bytes:
 
 def _read_ipc(data: bytes) -> pa.Table:
     with pa.ipc.open_stream(data) as reader:
-        return reader.read_all()
+        table = reader.read_all()
+    # Arrow trusts a stream's lengths and offsets. Values are not checked: a logged record must stay applicable.
+    table.validate()
+    for column in table.columns:
+        if (binary := _BINARY_TYPES.get(column.type)) is not None:
+            for chunk in column.chunks:
+                chunk.view(binary).validate(full=True)
+    return table

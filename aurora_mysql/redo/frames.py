@@ -50,5 +50,5 @@ def decode_frame_body(body: bytes | memoryview) -> Any:
     """Decode a frame's body. Raises StorageError if it is not msgpack."""
     try:
         return msgpack.unpackb(body, strict_map_key=False)
-    except (ValueError, msgpack.UnpackException) as error:
+    except (ValueError, TypeError, OverflowError, msgpack.UnpackException) as error:
         raise StorageError(f"a malformed redo stream frame: {error}") from error

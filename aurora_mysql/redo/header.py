@@ -49,6 +49,8 @@ def peek_commit_time(record: StoredRecord) -> int | None:
         raise VolumeFormatError(f"record {record.lsn} has a format that this version does not know")
     start = 2
     if payload[1] & FLAG_PARTIAL:
+        if len(payload) < start + PART_HEADER.size:
+            raise CorruptRecordError(f"record {record.lsn} is too short for a part")
         if PART_HEADER.unpack_from(payload, 2)[0]:
             return None
         start += PART_HEADER.size
@@ -62,5 +64,5 @@ def peek_commit_time(record: StoredRecord) -> int | None:
         unpacker.feed(head)
         unpacker.read_array_header()
         return int(unpacker.unpack())
-    except (ValueError, TypeError, msgpack.OutOfData, zstandard.ZstdError, struct.error) as error:
+    except (ValueError, TypeError, OverflowError, msgpack.OutOfData, zstandard.ZstdError) as error:
         raise CorruptRecordError(f"record {record.lsn} is malformed: {error}") from error

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from zlib import crc32
+
 import pytest
 
-from aurora_mysql.errors import VolumeFormatError
+from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.storage.copies import journal_format
 from aurora_mysql.storage.copies.batch import Batch
 from aurora_mysql.storage.copies.journal_format import decode_extents, encode_entry, encode_target
+from tests.support.byte_mutations import generate_mutations
 
 SEED, SEGMENT_SEED, COPY = 11, 22, 3
 
@@ -49,3 +53,18 @@ def test_newer_format_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
         entry = encode(100)
     with pytest.raises(VolumeFormatError, match="use a newer release"):
         decode(entry)
+
+
+def test_fuzzed_journal_yields_exactly_its_intact_entries() -> None:
+    entries = {offset: encode(offset, payload=b"row %d" % offset) for offset in (100, 200, 300)}
+    journal = b"".join(entries.values())
+    batches = decode(journal)
+    for mutant in generate_mutations(journal, 0, 5000):
+        assert decode(mutant) == {offset: batches[offset] for offset, entry in entries.items() if entry in mutant}
+
+
+def test_fuzzed_entry_with_a_valid_checksum_raises_only_storage_errors() -> None:
+    entry = encode(100)
+    for content in generate_mutations(entry[8:], 0, 5000):
+        with suppress(CorruptRecordError, VolumeFormatError):
+            decode(entry[:4] + crc32(content, SEED).to_bytes(4, "little") + content)

@@ -1,0 +1,98 @@
+"""Fuzz the parsers of redo records and stream frames. They may raise only their documented errors."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from datetime import date, datetime, timedelta
+from decimal import Decimal
+
+import msgpack
+import pyarrow as pa
+import pytest
+
+from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.errors import CorruptRecordError, StorageError, VolumeFormatError
+from aurora_mysql.redo import codec
+from aurora_mysql.redo.column_codec import COLUMNAR_ROWS
+from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore, is_columnar
+from aurora_mysql.redo.frame_protocol import FrameProtocol
+from aurora_mysql.redo.frames import HELLO, REDO, encode_frame, read_frame
+from aurora_mysql.redo.header import peek_commit_time
+from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange
+from aurora_mysql.storage.quorum.layout import Record
+from tests.support.byte_mutations import generate_mutations
+from tests.support.engine_world import ITEMS
+
+MUTATIONS = 2000
+ROW = (1, None, 1.5, "żółw", b"\xff", Decimal("-0.10"), date(2020, 1, 2), datetime(2020, 1, 2, 3), timedelta(hours=5))
+ARROW = pa.table({"id": [1, 2, 3], "name": ["a", None, "żółw"]})
+COMMITS = {
+    "rows": Commit(changes=[TableChange(1, [ROW], [(2,)], RowsBefore([(0, 7)], [ROW]))], counters={1: 9}),
+    "columns": Commit(changes=[TableChange(1, [ROW] * (COLUMNAR_ROWS + 1))]),
+    "arrow": Commit(changes=[TableChange(1, ColumnRows(ARROW), [], RowsBefore(ColumnsBefore((0, 1), ARROW), []))]),
+    "schema": Commit(schema=SchemaChange(CatalogDelta(tables={("d", "items"): ITEMS}), ["SELECT 1"])),
+}
+
+
+def parse_records(payloads: list[bytes]) -> None:
+    assembler = codec.CommitAssembler()
+    for lsn, payload in enumerate(payloads, start=1):
+        record = Record(lsn, 1, lsn == len(payloads), payload)
+        codec.is_large_record(payload)
+        with suppress(CorruptRecordError, VolumeFormatError):
+            peek_commit_time(record)
+        with suppress(CorruptRecordError, VolumeFormatError):
+            if (commit := assembler.feed(record)) is not None:
+                for change in filter(is_columnar, commit.changes):
+                    # DuckDB reads these buffers without checking their bounds.
+                    change.upserts.table.validate()
+                    with suppress(UnicodeDecodeError):
+                        list(change.upserts)
+
+
+@pytest.mark.parametrize("stepwise", [False, True])
+@pytest.mark.parametrize("kind", COMMITS)
+def test_damaged_record(kind: str, stepwise: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    if stepwise:
+        monkeypatch.setattr(codec, "_STREAM_FROM_BYTES", 0)
+    (payload,) = codec.encode_commit(COMMITS[kind])
+    for mutant in generate_mutations(payload, int(stepwise), MUTATIONS):
+        parse_records([mutant])
+
+
+def test_damaged_part_of_a_commit() -> None:
+    parts = codec.encode_commit(COMMITS["rows"], part_bytes=60)
+    for number, part in enumerate(parts):
+        for mutant in generate_mutations(part, number, MUTATIONS):
+            parse_records([*parts[:number], mutant, *parts[number + 1 :]])
+
+
+def test_row_count_without_columns_is_refused() -> None:
+    with pytest.raises(CorruptRecordError):
+        codec.decode_body(0, msgpack.packb((0, [(1, None, [], [1_000_000])], {}, None)))
+
+
+def test_both_frame_readers_agree_on_a_damaged_stream() -> None:
+    stream = encode_frame(HELLO, {"id": "reader", "lsn": 7}) + encode_frame(REDO, [9, [[8, 1, True, b"record"]]])
+
+    async def compare(data: bytes) -> None:
+        reader, protocol = asyncio.StreamReader(), FrameProtocol()
+        reader.feed_data(data)
+        reader.feed_eof()
+        protocol.data_received(data)
+        protocol.connection_lost(None)
+        while True:
+            try:
+                frame = await read_frame(reader)
+            except (StorageError, asyncio.IncompleteReadError) as error:
+                with pytest.raises(type(error)):
+                    await protocol.read(30)
+                return
+            assert repr(await protocol.read(30)) == repr(frame)  # NaN differs from itself
+
+    async def work() -> None:
+        for mutant in generate_mutations(stream, 0, MUTATIONS):
+            await compare(mutant)
+
+    asyncio.run(work())
