@@ -12,8 +12,6 @@ import logging
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
-from itertools import repeat
-from typing import Any
 
 import duckdb
 import msgpack
@@ -25,9 +23,9 @@ from aurora_mysql.engine.columnstore.apply_sql import RowStatements
 from aurora_mysql.engine.columnstore.crashed_tables import CrashedTables
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.key_upgrade import record_changed_collations, upgrade_keys
+from aurora_mysql.engine.columnstore.net_change import NetChange
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.commit_log import is_large
-from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.buffer import CHANGE_ROWS
 from aurora_mysql.engine.rows.case_stats import CaseStats
@@ -35,7 +33,7 @@ from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rows.irregular_values import IrregularValues
 from aurora_mysql.errors import StorageError, UnappliableError
 from aurora_mysql.redo.column_rows import ColumnRows
-from aurora_mysql.redo.record import Commit, Row, SchemaChange, TableChange
+from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
 from aurora_mysql.util.gil import yield_gil
 
 log = logging.getLogger(__name__)
@@ -48,48 +46,6 @@ _ROWS_PER_YIELD = 1000
 _ROWS_PER_MEMORY_CHECK = 5000
 #: DuckDB's free memory is checked before committing a larger batch.
 _LARGE_BATCH_ROWS, _LARGE_BATCH_BYTES = 10_000, 1 << 20
-
-
-@dataclass(slots=True)
-class _Pending:
-    """The net change of a batch to one table.
-
-    `images` has the last image of each key (None if deleted), and `replaced` the keys that may already exist in DuckDB.
-    `duplicates` has the earlier rows of keys inserted twice, which earlier versions allowed. These rows are kept so
-    that the table's contents don't depend on batch boundaries.
-    """
-
-    images: dict[Key, Row | None] = field(default_factory=dict)
-    replaced: list[Key] = field(default_factory=list)
-    duplicates: dict[Key, list[Row]] = field(default_factory=dict)
-
-    def add(self, keys: TableKeys, change: TableChange) -> None:
-        images, replaced, before = self.images, self.replaced, change.before
-        of_values, of_row = keys.values_key, keys.row_key
-        for values in change.deletes:
-            key = of_values(values)
-            if key not in images:
-                replaced.append(key)
-            images[key] = None
-            self.duplicates.pop(key, None)
-        old_rows: Iterable[tuple[Any, ...] | None]
-        if before is None:
-            old_rows = repeat(())  # no before-images, so any key may exist
-        elif before.upserts is None:
-            old_rows = repeat(None)
-        else:
-            old_rows = before.upserts
-        for row, old in zip(change.upserts, old_rows, strict=False):
-            key = of_row(row)
-            # If the key occurred earlier in the batch, its stored row is already accounted for.
-            if key not in images:
-                if old is not None:
-                    replaced.append(key)
-            elif old is not None:
-                self.duplicates.pop(key, None)
-            elif (earlier := images[key]) is not None:
-                self.duplicates.setdefault(key, []).append(earlier)
-            images[key] = row
 
 
 @dataclass(slots=True)
@@ -210,10 +166,12 @@ class Applier:
         con = self._column_store.root
         catalog = self.catalog
         rows = 0
+        table_id: int | None
         if self._staged_change is None:
             con.execute(parse_cached(con, "BEGIN"))
         try:
-            pending: dict[int, _Pending] = {}
+            pending: dict[int, NetChange] = {}
+            large: list[Commit] = []
             for number, commit in enumerate(commits, start=1):
                 if not urgent and not number % _COMMITS_PER_YIELD:
                     yield_gil()
@@ -221,21 +179,24 @@ class Applier:
                     rows += self._flush(catalog, pending)
                     self._current_table_id = None
                     catalog = self._change_schema(catalog, commit.schema)
-                for change in _merge_columnar_changes(commit.changes):
+                changes: Iterable[TableChange | _ColumnarChange] = commit.changes
+                if is_large(commit):
+                    large.append(commit)
+                    changes = _merge_columnar_changes(commit.changes)
+                for change in changes:
                     if change.table_id in self.crashed.ids:
                         continue
-                    self._current_table_id = change.table_id
-                    layout = self._layout(catalog, change.table_id)
+                    table_id = self._current_table_id = change.table_id
                     if isinstance(change, _ColumnarChange):
-                        before = {change.table_id: pending.pop(change.table_id, _Pending())}
-                        rows += self._flush(catalog, before) + self._change_columns(layout, change)
+                        if table_id in pending:
+                            rows += self._flush(catalog, {table_id: pending.pop(table_id)})
+                        rows += self._change_columns(self._layout(catalog, table_id), change)
                         continue
                     if len(change.upserts) + len(change.deletes) > _ROWS_PER_YIELD:
                         yield_gil()
-                    table_changes = pending.get(change.table_id)
-                    if table_changes is None:
-                        table_changes = pending[change.table_id] = _Pending()
-                    table_changes.add(layout.keys, change)
+                    if table_id not in pending:
+                        pending[table_id] = NetChange(self._layout(catalog, table_id).keys)
+                    pending[table_id].add(change)
             rows += self._flush(catalog, pending)
             self._current_table_id = None
             metadata: dict[str, bytes] = {}
@@ -255,7 +216,7 @@ class Applier:
             # Avoid UPDATE: DuckDB can't checkpoint while an open transaction may need the old value.
             con.execute(parse_cached(con, "DELETE FROM vol.main.aurora_applied"))
             con.execute(parse_cached(con, "INSERT INTO vol.main.aurora_applied VALUES ($1)"), [commits[-1].lsn])
-            with self._column_store.memory.relaxed() if self._may_lack_memory(commits) else nullcontext():
+            with self._column_store.memory.relaxed() if self._may_lack_memory(commits, large) else nullcontext():
                 con.execute(parse_cached(con, "COMMIT"))
         except Exception as error:
             self._staged_change = None
@@ -290,7 +251,7 @@ class Applier:
             self.unevictable_bytes = self._column_store.unevictable_bytes()
         return True
 
-    def _may_lack_memory(self, commits: Sequence[Commit]) -> bool:
+    def _may_lack_memory(self, commits: Sequence[Commit], large: Sequence[Commit]) -> bool:
         """Return True if the COMMIT may exceed the memory limit.
 
         Changing the limit makes DuckDB release all free pages, which slows bulk work by a tenth. Querying memory use
@@ -298,7 +259,7 @@ class Applier:
         """
         if self._column_store.has_open_cursors:
             return True
-        if any([commit.schema is not None for commit in commits]) or _is_large_batch(filter(is_large, commits)):
+        if any([commit.schema is not None for commit in commits]) or _is_large_batch(large):
             return not self._column_store.has_headroom()
         return not self._column_store.memory.is_ample(
             self.unevictable_bytes + sum([commit.size_bytes for commit in commits])
@@ -381,20 +342,18 @@ class Applier:
             )
         return layout
 
-    def _flush(self, catalog: Catalog, pending: dict[int, _Pending]) -> int:
+    def _flush(self, catalog: Catalog, pending: dict[int, NetChange]) -> int:
         rows = 0
         for table_id, table_changes in pending.items():
-            images, replaced = table_changes.images, table_changes.replaced
-            if not images:
+            if not table_changes:
                 continue
             self._current_table_id = table_id
             layout = self._layout(catalog, table_id)
-            if len(images) > _ROWS_PER_YIELD:
+            if len(table_changes) > _ROWS_PER_YIELD:
                 yield_gil()
-            layout.delete(replaced)
-            layout.insert([row for row in images.values() if row is not None])
-            layout.insert([row for earlier in table_changes.duplicates.values() for row in earlier])
-            rows += len(images)
+            layout.delete(table_changes.replaced)
+            layout.insert(table_changes.list_rows())
+            rows += len(table_changes)
         pending.clear()
         return rows
 

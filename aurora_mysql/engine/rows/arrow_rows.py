@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from decimal import Decimal
+from itertools import chain
 from typing import Any
 
 import pyarrow as pa
@@ -110,6 +111,14 @@ def arrow_array(values: Sequence[Any], kind: Any) -> Any:
     return pa.array(values, type=kind)
 
 
+def _transpose(rows: Sequence[Row], width: int) -> list[list[Any]]:
+    """Return the columns of `rows`. `zip` would keep an iterator for each row, which triggers garbage collections."""
+    if set(map(len, rows)) - {width}:
+        raise ValueError(f"a row does not have {width} values")
+    values = list(chain.from_iterable(rows))
+    return [values[position::width] for position in range(width)]
+
+
 class ArrowLayout:
     """Converts the rows of one table definition to Arrow, and updates the value statistics as it does so.
 
@@ -162,7 +171,7 @@ class ArrowLayout:
         return pa.table(arrays, names=[f"k{i}" for i in range(len(arrays))])
 
     def rows(self, rows: Sequence[Row]) -> Any:
-        columns: Sequence[Sequence[Any]] = list(zip(*rows, strict=True)) if rows else [() for _ in self.names]
+        columns = _transpose(rows, len(self.names))
         arrays = [self._array(values, kind) for values, kind in zip(columns, self.types, strict=True)]
         self._record_string_stats(arrays)
         for position, collation in self.hidden:
@@ -170,7 +179,7 @@ class ArrowLayout:
         return pa.table(arrays, names=self._schema_names)
 
     def keys(self, keys: Sequence[Key]) -> Any:
-        columns: Sequence[Sequence[Any]] = list(zip(*keys, strict=True)) if keys else [() for _ in self.key_names]
+        columns = _transpose(keys, len(self.key_names))
         arrays = [self._array(values, kind) for values, kind in zip(columns, self.key_types, strict=True)]
         return pa.table(arrays, names=[f"k{i}" for i in range(len(arrays))])
 

@@ -14,6 +14,7 @@ from enum import IntFlag
 from typing import Any, NamedTuple
 
 import msgpack
+import numpy as np
 
 from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.catalog.duckdb_schema import duckdb_collation, quote
@@ -41,6 +42,7 @@ class CaseFlags(IntFlag):
 
 
 _OFFSET = struct.Struct("<i")
+_LETTERS = 26
 _SAMPLE_ROWS = 10_000
 #: DuckDB expression that computes the :class:`CaseFlags` of a column.
 _CASE_FLAGS_SQL = (
@@ -142,10 +144,9 @@ def _detect_cases(texts: bytes, known: int) -> int:
     """Return the letter cases in `texts` that are not `known` yet. Non-ASCII strings count as mixed."""
     if not texts.isascii():
         return CaseFlags.BOTH
-    flags = 0
-    # islower() and isupper() avoid a copy, but return False for strings without letters.
-    if not known & CaseFlags.UPPER and not texts.islower() and texts.lower() != texts:
-        flags |= CaseFlags.UPPER
-    if not known & CaseFlags.LOWER and not texts.isupper() and texts.upper() != texts:
-        flags |= CaseFlags.LOWER
+    codes, flags = np.frombuffer(texts, np.uint8), 0
+    for case, first in ((CaseFlags.UPPER, "A"), (CaseFlags.LOWER, "a")):
+        # The subtraction wraps around, so only the letters of this case end up below 26.
+        if not known & case and (codes - np.uint8(ord(first))).min(initial=_LETTERS) < _LETTERS:
+            flags |= case
     return flags

@@ -49,7 +49,9 @@ class StoreFile:
         self.get_horizon_lsn, self.on_failure = get_horizon_lsn, on_failure
         self.store: Store | None = None
         self._flush_bytes = min(options.row_store_bytes // 8, _MAX_FLUSH_BYTES)
-        self.overload_bytes = max(_OVERLOAD_FACTOR * self._flush_bytes, _MIN_OVERLOAD_BYTES)
+        # Flushes that fall behind get larger, and so cheaper per row. They may use what the page cache leaves free.
+        spare_bytes = options.row_store_bytes // 4
+        self.overload_bytes = max(_OVERLOAD_FACTOR * self._flush_bytes, spare_bytes, _MIN_OVERLOAD_BYTES)
         self._memory_file_limit_bytes = max(options.row_store_bytes // 2, _MIN_MEMORY_BYTES)
         self._is_in_memory = False
         self._open_lock = threading.Lock()

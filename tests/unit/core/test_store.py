@@ -90,6 +90,20 @@ def test_reads_are_consistent_while_another_thread_flushes(file):
         flushing.result()
 
 
+def test_reads_are_consistent_during_a_flush_of_several_transactions(file):
+    store, table = create(file)
+    table.finish_load(0)
+    with ThreadPoolExecutor(1) as pool:
+        for lsn in range(1, 4):
+            rows = [(key, key * lsn % 97, str(lsn)) for key in range(lsn, 13_000)]
+            table.apply([(lsn - 1,)], rows, lsn, lsn)
+            flushing, is_done = pool.submit(store.flush, lsn), False
+            while not is_done:
+                is_done = flushing.done()
+                assert read_all(table, lsn, 1) == rows
+            assert flushing.result() and store.memtable_bytes == 0
+
+
 def test_commits_take_precedence_over_rows_that_are_loaded_later(file):
     store, table = create(file)
     table.apply([(1,)], [(2, 21, "new")], 1, 0)

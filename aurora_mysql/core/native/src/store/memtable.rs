@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
+use super::inline_key::InlineKey;
 use super::record::{Bytes, Record, join_entry};
 
 /// The approximate cost of a map entry and its allocations.
@@ -21,10 +22,10 @@ pub fn find_visible(versions: &[Version], lsn: u64) -> Option<&Version> {
 }
 
 /// The entries of a secondary index, each with the number of versions that have it.
-type Index = BTreeMap<Box<[u8]>, usize>;
+type Index = BTreeMap<InlineKey, usize>;
 
 pub struct Memtable {
-    pub rows: BTreeMap<Bytes, Vec<Version>>,
+    pub rows: BTreeMap<InlineKey, Vec<Version>>,
     pub indexes: Vec<Index>,
     pub size_bytes: usize,
     /// An older snapshot can't be served, because a version that it needs may be gone.
@@ -37,22 +38,22 @@ impl Memtable {
     }
 
     /// Adds the newest version of a row, and drops those that no snapshot at or after `horizon_lsn` sees.
-    pub fn insert(&mut self, key: Bytes, version: Version, horizon_lsn: u64) {
-        self.size_bytes += estimate_bytes(&key, &version);
+    pub fn insert(&mut self, key: &[u8], version: Version, horizon_lsn: u64) {
+        self.size_bytes += estimate_bytes(key, &version);
         for (index, index_key) in self.indexes.iter_mut().zip(Record(&version.record).index_keys()) {
-            *index.entry(join_entry(index_key, &key)).or_default() += 1;
+            *index.entry(join_entry(index_key, key)).or_default() += 1;
         }
-        let versions = self.rows.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
+        let versions = self.rows.entry(InlineKey::concat(&[key])).or_insert_with(|| Vec::with_capacity(1));
         versions.push(version);
         let obsolete = versions.partition_point(|version| version.lsn <= horizon_lsn).saturating_sub(1);
         if obsolete > 0 {
             self.min_lsn = self.min_lsn.max(versions[obsolete].lsn);
-            self.size_bytes -= release(&mut self.indexes, &key, versions.drain(..obsolete));
+            self.size_bytes -= release(&mut self.indexes, key, versions.drain(..obsolete));
         }
     }
 
     /// Drops a version that the file now has, and all older ones.
-    pub fn remove_flushed(&mut self, key: &Bytes, record: &Bytes) {
+    pub fn remove_flushed(&mut self, key: &InlineKey, record: &Bytes) {
         let Entry::Occupied(mut entry) = self.rows.entry(key.clone()) else { return };
         let versions = entry.get_mut();
         if let Some(last) = versions.iter().position(|version| Arc::ptr_eq(&version.record, record)) {

@@ -1,11 +1,12 @@
 //! The row store: all rows and indexes of the loaded tables, readable as of an LSN.
 //!
 //! A commit only adds versions to a table's memtable. A flush moves the versions that every snapshot sees to a redb
-//! file in one sorted batch. It raises the table's `min_lsn`, publishes the new file snapshot, and only then trims the
+//! file in key order. It raises the table's `min_lsn`, publishes the new file snapshot, and only then trims the
 //! memtable. A reader locks the memtable before it takes the file snapshot, so it finds each version in one of them.
 
 mod entry_buffer;
 mod file;
+mod inline_key;
 mod memtable;
 pub mod record;
 pub mod scan;
@@ -22,12 +23,15 @@ use redb::{Database, ReadableDatabase, WriteTransaction};
 use crate::error::Result;
 use entry_buffer::EntryBuffer;
 use file::{EncryptedFile, FileUsage};
+use inline_key::InlineKey;
 use memtable::{Memtable, Version, find_visible};
 use record::{Bytes, Record, Schema, Write, join_entry};
-use trees::{DUPLICATE_KEY, Snapshot, TreeId, insert_entries, write_records};
+use trees::{DUPLICATE_KEY, IndexChanges, Snapshot, TreeId, insert_entries, write_records};
 
 /// A background thread releases a memtable's lock after this many rows, so that statements wait only briefly.
 const ROWS_PER_LOCK: usize = 256;
+/// A flush commits after this many rows, so that it can reuse the pages that it has replaced.
+const ROWS_PER_WRITE: usize = 4096;
 /// A load writes its index entries when they take this much memory, in transactions of this many entries.
 const MAX_BUFFERED_BYTES: usize = 96 << 20;
 const ENTRIES_PER_WRITE: usize = 100_000;
@@ -64,8 +68,8 @@ impl Table {
     }
 
     /// Returns the memtable's records as of `horizon_lsn`, and refuses the snapshots that don't see them all.
-    fn prepare_flush(&self, horizon_lsn: u64) -> Vec<Write> {
-        let (mut writes, mut newest_lsn, mut from) = (Vec::new(), 0, Bound::<Bytes>::Unbounded);
+    fn prepare_flush(&self, horizon_lsn: u64) -> Vec<(InlineKey, Bytes)> {
+        let (mut writes, mut newest_lsn, mut from) = (Vec::new(), 0, Bound::<InlineKey>::Unbounded);
         loop {
             let memtable = self.memtable.read().unwrap();
             let mut rows = memtable.rows.range((from, Bound::Unbounded));
@@ -80,10 +84,6 @@ impl Table {
         }
         self.raise_min_lsn(newest_lsn);
         writes
-    }
-
-    fn write(&self, transaction: &WriteTransaction, writes: &[Write]) -> Result<()> {
-        write_records(transaction, self.id, self.schema.indexes.len() - 1, writes, self.is_loading.load(SeqCst))
     }
 }
 
@@ -139,7 +139,7 @@ impl Store {
         self.change_memtable(table, |memtable| {
             if !table.is_dropped.load(SeqCst) {
                 for (key, record) in writes {
-                    memtable.insert(key, Version { lsn, record }, horizon_lsn);
+                    memtable.insert(&key, Version { lsn, record }, horizon_lsn);
                 }
             }
         });
@@ -152,7 +152,9 @@ impl Store {
             return Err(DUPLICATE_KEY);
         }
         if !writes.is_empty() {
-            self.write_table(table, |transaction| write_records(transaction, table.id, 0, &writes, true))?;
+            self.write_table(table, |transaction| {
+                write_records(transaction, table.id, &mut IndexChanges::new(0), &writes, true)
+            })?;
         }
         let mut buffers = table.loaded_entries.lock().unwrap();
         for (key, record) in writes {
@@ -187,7 +189,7 @@ impl Store {
     pub fn flush(&self, horizon_lsn: u64) -> Result<usize> {
         let _writing = self.write_lock.lock().unwrap();
         let tables: Vec<_> = self.tables.lock().unwrap().values().cloned().collect();
-        let transaction = self.database.begin_write()?;
+        let mut transaction = self.database.begin_write()?;
         let (mut flushed, mut freed_bytes) = (Vec::new(), 0);
         for table in &tables {
             if table.is_dropped.load(SeqCst) {
@@ -198,7 +200,16 @@ impl Store {
             }
             let writes = table.prepare_flush(horizon_lsn);
             if !writes.is_empty() {
-                table.write(&transaction, &writes)?;
+                let mut changes = IndexChanges::new(table.schema.indexes.len() - 1);
+                for part in writes.chunks(ROWS_PER_WRITE) {
+                    write_records(&transaction, table.id, &mut changes, part, table.is_loading.load(SeqCst))?;
+                    if part.len() == ROWS_PER_WRITE {
+                        // Readers can't tell that the flush is incomplete, because the memtable still has these rows.
+                        self.publish(transaction)?;
+                        transaction = self.database.begin_write()?;
+                    }
+                }
+                changes.write(&transaction, table.id)?;
                 flushed.push((table, writes));
             }
         }

@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use super::inline_key::InlineKey;
 use crate::error::{Error, Result};
 use crate::key;
 use crate::value::{Kind, MAX_ROW_BYTES, Value};
@@ -52,8 +53,8 @@ impl<'a> Record<'a> {
 }
 
 /// Returns an entry of a secondary index: the index key, the primary key, and the length of the former.
-pub fn join_entry(index_key: &[u8], primary_key: &[u8]) -> Box<[u8]> {
-    [index_key, primary_key, &(index_key.len() as u16).to_le_bytes()].concat().into()
+pub fn join_entry(index_key: &[u8], primary_key: &[u8]) -> InlineKey {
+    InlineKey::concat(&[index_key, primary_key, &(index_key.len() as u16).to_le_bytes()])
 }
 
 /// Returns the index key and the primary key of an entry.

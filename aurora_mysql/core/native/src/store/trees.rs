@@ -1,12 +1,13 @@
 //! The B-trees in the store's file: one for each index of each table.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, Deref};
 use std::sync::{Arc, Mutex};
 
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, TableDefinition, TableError, WriteTransaction};
 
-use super::record::{Record, Write, join_entry};
+use super::inline_key::InlineKey;
+use super::record::{Bytes, Record, join_entry};
 use crate::error::{Error, Result};
 
 type Slice = &'static [u8];
@@ -59,12 +60,16 @@ impl Snapshot {
 }
 
 /// An index entry, and whether it is inserted rather than removed.
-type EntryChange = (Box<[u8]>, bool);
+type EntryChange = (InlineKey, bool);
 
 /// Collects the changes to a table's secondary indexes, to write them in key order.
-struct IndexChanges(Vec<Vec<EntryChange>>);
+pub struct IndexChanges(Vec<Vec<EntryChange>>);
 
 impl IndexChanges {
+    pub fn new(secondary_indexes: usize) -> Self {
+        Self(vec![Vec::new(); secondary_indexes])
+    }
+
     fn replace(&mut self, key: &[u8], old: Record, new: Record) {
         let (mut old_keys, mut new_keys) = (old.index_keys(), new.index_keys());
         for changes in &mut self.0 {
@@ -76,7 +81,7 @@ impl IndexChanges {
         }
     }
 
-    fn write(self, transaction: &WriteTransaction, table: u64) -> Result<()> {
+    pub fn write(self, transaction: &WriteTransaction, table: u64) -> Result<()> {
         for (mut changes, index) in self.0.into_iter().zip(1..).filter(|(changes, _)| !changes.is_empty()) {
             changes.sort_unstable();
             let mut tree = TreeId(table, index).open(transaction)?;
@@ -127,18 +132,17 @@ pub fn insert_entries(transaction: &WriteTransaction, id: TreeId, mut entries: &
 
 pub const DUPLICATE_KEY: Error = Error::Unstorable("several rows have the same primary key");
 
-/// Writes records with distinct, ascending keys, and updates the first `secondary_indexes` indexes.
+/// Writes records with distinct, ascending keys, and adds what the indexes need to `changes`.
 ///
 /// A loaded record never replaces a committed one. While `is_loading`, deleted rows leave tombstones for that purpose.
 pub fn write_records(
     transaction: &WriteTransaction,
     table: u64,
-    secondary_indexes: usize,
-    writes: &[Write],
+    changes: &mut IndexChanges,
+    writes: &[(impl Deref<Target = [u8]>, Bytes)],
     is_loading: bool,
 ) -> Result<()> {
     let mut rows = TreeId(table, 0).open(transaction)?;
-    let mut changes = IndexChanges(vec![Vec::new(); secondary_indexes]);
     let is_stored = |record: &[u8]| is_loading || !Record(record).is_deleted();
     let (inside, after) = split_at_end(&rows, writes, |write| &write.0)?;
     for (key, record) in inside {
@@ -156,6 +160,5 @@ pub fn write_records(
     for (key, record) in after {
         changes.replace(key, Record::TOMBSTONE, Record(record));
     }
-    append(&mut rows, after.iter().map(|(key, record)| (&**key, &**record)).filter(|(_, record)| is_stored(record)))?;
-    changes.write(transaction, table)
+    append(&mut rows, after.iter().map(|(key, record)| (&**key, &**record)).filter(|(_, record)| is_stored(record)))
 }
