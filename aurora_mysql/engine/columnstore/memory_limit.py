@@ -25,13 +25,13 @@ class MemoryLimit:
     """The memory limit of one database. Use only on the thread that owns `connection`."""
 
     def __init__(self, connection: duckdb.DuckDBPyConnection, normal_bytes: int) -> None:
-        self._connection, self._normal_bytes = connection, normal_bytes
+        self._connection, self.normal_bytes = connection, normal_bytes
         self._system_bytes = memory_bytes()
         self._set(normal_bytes)
 
     def is_ample(self, needed_bytes: int) -> bool:
         """Return True if the normal limit is in effect and is several times `needed_bytes`."""
-        return 8 * needed_bytes < self._normal_bytes == self._limit_bytes
+        return 8 * needed_bytes < self.normal_bytes == self._limit_bytes
 
     def has_headroom(self, used_bytes: int, file_bytes: int) -> bool:
         """Return True if a COMMIT is safe within the normal limit.
@@ -39,7 +39,7 @@ class MemoryLimit:
         `used_bytes` is the data outside the file, in memory or spilled. A COMMIT may copy that data, load the file's
         indexes, and compete with a new query.
         """
-        return 2 * used_bytes + file_bytes + _QUERY_RESERVE_BYTES < self._normal_bytes == self._limit_bytes
+        return 2 * used_bytes + file_bytes + _QUERY_RESERVE_BYTES < self.normal_bytes == self._limit_bytes
 
     def try_raise_for(self, error: Exception) -> bool:
         """Double the limit and return True if `error` is a lack of memory. The end of :meth:`relaxed` resets it."""
@@ -63,7 +63,7 @@ class MemoryLimit:
 
     def _restore(self) -> None:
         """Restore the normal limit, or else set one just above current use so that an oversized query fails."""
-        target_bytes = self._normal_bytes
+        target_bytes = self.normal_bytes
         while target_bytes < self._limit_bytes:
             try:
                 self._set(target_bytes)

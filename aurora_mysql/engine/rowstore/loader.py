@@ -22,6 +22,7 @@ from aurora_mysql.core._native import Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.rowstore.layout import Batch
+from aurora_mysql.engine.rowstore.load_order import SIZE_FUNCTIONS, plan_ranges
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.rowstore.unapplied import LoggedChange
@@ -41,7 +42,8 @@ _LOAD_BYTES = 8 << 20
 _FETCH_ROWS, _CONVERT_ROWS = 4096, 16_384
 #: The sizes of strings are measured unless their declared length is at most this.
 _SHORT_LENGTH = 255
-_SIZE_FUNCTIONS = {"VARCHAR": "strlen", "BLOB": "octet_length"}
+#: A load sorts at most 1/N of DuckDB's memory limit at a time.
+_SORT_MEMORY_DIVISOR = 16
 
 
 def count_rows(change: TableChange) -> int:
@@ -209,9 +211,13 @@ class TableLoader:
         cursor, is_complete = self._column_store.borrow(), False
         try:
             batch_rows = _choose_batch_rows(cursor, stored)
-            result = cursor.sql(stored.layout.build_select())
-            with result.to_arrow_reader(batch_rows) as reader:
-                yield from (batch for batch in reader if batch.num_rows)
+            ranges = [""]
+            if stored.keys.is_integer and not stored.policy.is_small and batch_rows == _FETCH_ROWS:
+                range_bytes = self._column_store.memory.normal_bytes // _SORT_MEMORY_DIVISOR
+                ranges = plan_ranges(cursor, stored.keys.table, stored.policy.rows, range_bytes)
+            for clauses in ranges:
+                with cursor.sql(f"{stored.layout.build_select()} {clauses}").to_arrow_reader(batch_rows) as reader:
+                    yield from (batch for batch in reader if batch.num_rows)
             is_complete = True
         finally:
             self._column_store.release(cursor, reusable=is_complete)
@@ -223,7 +229,7 @@ def _choose_batch_rows(cursor: duckdb.DuckDBPyConnection, stored: TableRows) -> 
     sizes = [
         f"coalesce(max({function}({quote(column.name)})), 0)"
         for column in table.columns
-        if (function := _SIZE_FUNCTIONS.get(duckdb_type(column.type)))
+        if (function := SIZE_FUNCTIONS.get(duckdb_type(column.type)))
         and not 0 < (column.type.length or 0) <= _SHORT_LENGTH
     ]
     if not sizes or not stored.policy.rows:
