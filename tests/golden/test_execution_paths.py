@@ -38,6 +38,7 @@ FILES_FOR_PATH = {
         "expressions/over_columns",
         "expressions/string_functions",
         "expressions/temporal_functions",
+        "programs/fulltext",
         "types/row_order",
     ),
 }

@@ -6,10 +6,8 @@ import random
 from collections.abc import Iterator
 
 #: Extreme lengths, and msgpack's markers for nil, containers, infinity, extensions and long values.
-_TOKENS = [
-    bytes.fromhex(token)
-    for token in "00 ff 00000000 ffffffff ffffff7f c0 80 81 90 91 cb7ff0000000000000 d6ff ceffffffff dd dbff".split()
-]
+_HEX_TOKENS = "00 ff 00000000 ffffffff ffffff7f c0 80 81 90 91 cb7ff0000000000000 d6ff ceffffffff dd dbff"
+_TOKENS = [bytes.fromhex(token) for token in _HEX_TOKENS.split()]
 
 
 def generate_mutations(data: bytes, seed: int, count: int) -> Iterator[bytes]:

@@ -30,6 +30,7 @@ from aurora_mysql.sql.dml.rows.row_template import substitute_literals
 from aurora_mysql.sql.dml.rows.some_rows import SomeRowsUpdate
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter, is_ignorable, is_strict
 from aurora_mysql.sql.dml.target_check import is_write_source
+from aurora_mysql.sql.evaluator.column_resolver import ColumnResolver
 from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB, RowFunction, compile_row_expression
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.query.memory.key_access import Access
@@ -399,9 +400,12 @@ def plan_update(
     if joins and (order is not None or limit is not None):
         raise mysql_error(1221, "UPDATE", "LIMIT" if order is None else "ORDER BY")
     is_plain = single and not extras and sequential is None
-    if is_plain and where is not None and order is None and limit is None:
-        table = next(iter(tables.values()))
-        if table.key_index is not None and plan_ctx.uses_row_store:
+    if is_plain and where is not None and limit is None:
+        alias, table = next(iter(tables.items()))
+        # One row needs no sorting, but only the translator reports an invalid ORDER BY.
+        columns = ColumnResolver([(alias.lower(), table)], plan_ctx)
+        has_valid_order = order is None or all(columns.resolve(item.this) for item in order.expressions)
+        if table.key_index is not None and plan_ctx.uses_row_store and has_valid_order:
             plan.keys = key_sources(where.this, table, source.alias_or_name)
             if plan.keys is not None and not plan.ignore:
                 plan.one_row = _plan_fast_path(next(iter(targets.values())), plan.keys, plan_ctx)

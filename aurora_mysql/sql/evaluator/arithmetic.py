@@ -98,9 +98,19 @@ def _double_operator(op: str) -> Callable[[Any, Any], float]:
     return combine
 
 
+def _divide_doubles(x: Any, y: Any) -> float:
+    if not y or not math.isfinite(quotient := float(x) / float(y)):
+        raise FallbackToDuckDB
+    return quotient
+
+
 def compile_division(compiler: Compiler, node: exp.Div) -> CompiledExpr:
-    """Compile ``a / b`` for exact numbers. A division by zero falls back to DuckDB, which warns."""
+    """Compile ``a / b``. A division by zero falls back to DuckDB, which warns."""
     a, b = to_number(compiler.compile(node.this)), to_number(compiler.compile(node.expression))
+    if "double" in (a.t.kind, b.t.kind) and a.t.display_scale is None and b.t.display_scale is None:
+        compiler.require_fallback()
+        t = types.computed_double([a.t, b.t], compiler.plan_ctx.settings.div_precision_increment)
+        return map_values((a, b), t, _divide_doubles)
     if (
         not {a.t.kind, b.t.kind} <= {"int", "uint", "decimal"}
         or a.t.display_scale is not None

@@ -116,6 +116,8 @@ def _comparable(
         if any(part.t.display_scale is not None for part in (a, b)):
             raise UnsupportedExpression
         if "double" in kinds:
+            if kinds & {"int", "uint"} and any(part.t.kind == "double" and part.constant for part in (a, b)):
+                raise UnsupportedExpression  # MySQL may convert the constant, and compare large integers exactly.
             return map_value(a, types.DOUBLE, float), map_value(b, types.DOUBLE, float)
         return a, b
     for text, number in ((a, b), (b, a)):

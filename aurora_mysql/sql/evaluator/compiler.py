@@ -6,6 +6,7 @@ compiling raises `UnsupportedExpression`. For a value that it doesn't cover, the
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from decimal import Decimal
@@ -36,6 +37,7 @@ from aurora_mysql.sql.functions.compiled import (
     RowFunction,
     UnsupportedExpression,
     in_common_type,
+    map_nullable,
     map_value,
     map_values,
     to_condition,
@@ -56,6 +58,8 @@ _MAX_TIME_SLICED_CALL_DEPTH = 400
 _MAX_CONDITION_STEPS = 1000
 #: A longer integer literal may not fit a BIGINT, so its plan would not work for other values.
 _MAX_INTEGER_DIGITS = 18
+#: The metadata key of a placeholder for a column of an outer query. Its value is (parameter index, type).
+OUTER_VALUE = "outer_value"
 _UTF8_INTRODUCERS = frozenset(("_utf8mb4", "_utf8mb3", "_utf8"))
 
 
@@ -75,7 +79,7 @@ class SubqueryPlanner(Protocol):
         ...
 
     def compile_subquery(self, compiler: RowCompiler, node: exp.Expression) -> CompiledExpr:
-        """Compile EXISTS, a scalar subquery, or the set of values of the subquery in an IN predicate."""
+        """Compile EXISTS, MATCH, a scalar subquery, or the set of values of the subquery in an IN predicate."""
         ...
 
 
@@ -277,7 +281,12 @@ def _literal(compiler: RowCompiler, node: exp.Literal) -> CompiledExpr:
             raise UnsupportedExpression
         value = int(text)
         return typed_as(SqlType("int", precision=len(text) if index is None else _MAX_INTEGER_DIGITS))
-    if "e" in text.lower() or len(text) > types.MAX_DIGITS:
+    if "e" in text.lower():
+        value = float(text)
+        if not math.isfinite(value):
+            raise UnsupportedExpression
+        return typed_as(types.DOUBLE)
+    if len(text) > types.MAX_DIGITS:
         raise UnsupportedExpression
     integer_part, _, fraction = text.partition(".")
     if (
@@ -316,6 +325,13 @@ def _column(compiler: RowCompiler, node: exp.Column) -> CompiledExpr:
     if t.kind == "wide":
         raise UnsupportedExpression
     return CompiledExpr(t, lambda row, params, ctx: row[position], column=position)
+
+
+def _outer_value(_: RowCompiler, node: exp.Placeholder) -> CompiledExpr:
+    if OUTER_VALUE not in node.meta:
+        raise UnsupportedExpression
+    index, t = node.meta[OUTER_VALUE]
+    return CompiledExpr(t, lambda row, params, ctx: params[index], constant=True, index=index)
 
 
 def _variable(compiler: RowCompiler, name: str, scope: str | None, t: types.SqlType) -> CompiledExpr:
@@ -394,12 +410,20 @@ def _in(compiler: RowCompiler, node: exp.In) -> CompiledExpr:
         return map_values((value, value_set), types.BOOL, lambda match, values: int(match in values))
     if node.args.get("query") is not None:
         value, expected = compiler.compile(node.this), _subquery(compiler, node)
-        if value.t.kind not in ("int", "uint"):
+        if value.t.kind not in ("int", "uint") or value.t.is_year:
             raise UnsupportedExpression
-        return map_values((value, expected), types.BOOL, lambda match, values: int(match in values))
+        return map_nullable((value, expected), types.BOOL, _is_among)
     if not node.expressions or any(node.args.get(key) for key in ("unnest", "field")):
         raise UnsupportedExpression
     return compile_in(compiler, compiler.compile(node.this), compiler.compile_all(node.expressions))
+
+
+def _is_among(value: int | None, values: frozenset[int | None]) -> int | None:
+    if value is None:
+        return None if values else 0
+    if value in values:
+        return 1
+    return None if None in values else 0
 
 
 def _subquery(compiler: RowCompiler, node: exp.Expression) -> CompiledExpr:
@@ -475,6 +499,8 @@ _HANDLERS: dict[type[exp.Expression], Callable[[RowCompiler, Any], CompiledExpr]
     exp.Exists: _subquery,
     exp.Subquery: _subquery,
     **dict.fromkeys(SYNTAX_FUNCTIONS, _builtin_call),
+    exp.MatchAgainst: _subquery,
+    exp.Placeholder: _outer_value,
     exp.SessionParameter: _system_variable,
     exp.Parameter: _user_variable,
     exp.NullSafeEQ: conditions.comparison,

@@ -18,6 +18,7 @@ from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.functions.compiled import (
     CompiledExpr,
     Compiler,
+    FallbackToDuckDB,
     RowFunction,
     UnsupportedExpression,
     common_collation,
@@ -29,7 +30,7 @@ from aurora_mysql.sql.functions.compiled import (
     to_string,
 )
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.udf.like import like_in
+from aurora_mysql.sql.udf.like import like_in, matches_exactly
 
 
 def comparison(compiler: Compiler, node: exp.Binary) -> CompiledExpr:
@@ -106,8 +107,31 @@ def _compile_like(compiler: Compiler, part: CompiledExpr, pattern: CompiledExpr)
     return map_values((part, pattern), types.BOOL, lambda text, like_: int(like_in(text, like_, "\\", collation)))
 
 
+def _compile_binary_like(compiler: Compiler, part: CompiledExpr, pattern: CompiledExpr) -> CompiledExpr:
+    """Compile LIKE BINARY for ASCII strings, whose characters are their bytes."""
+    if part.t.kind != "string" or part.t.conflict or compiler.plan_ctx.has_non_utf8_literals:
+        raise UnsupportedExpression
+    compiler.require_fallback()
+
+    def matches(text: str, like_: str) -> int:
+        if not (text.isascii() and like_.isascii()):
+            raise FallbackToDuckDB
+        return int(matches_exactly(like_, text))
+
+    return map_values((limit_length(part), limit_length(pattern)), types.BOOL, matches)
+
+
+def _is_binary_literal(node: exp.Expression) -> bool:
+    is_binary = isinstance(node, exp.Cast) and node.to.this == exp.DataType.Type.BINARY and not node.to.expressions
+    return is_binary and node.this.is_string
+
+
 def like(compiler: Compiler, node: exp.Like) -> CompiledExpr:
-    match = _compile_like(compiler, compiler.compile(node.this), compiler.compile(node.expression))
+    part, pattern = compiler.compile(node.this), node.expression
+    if _is_binary_literal(pattern):
+        match = _compile_binary_like(compiler, part, compiler.compile(pattern.this))
+    else:
+        match = _compile_like(compiler, part, compiler.compile(pattern))
     return map_value(match, types.BOOL, lambda value: int(not value)) if node.args.get("negate") else match
 
 

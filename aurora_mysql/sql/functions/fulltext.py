@@ -22,6 +22,7 @@ from aurora_mysql.sql.functions.fulltext_ngram import NgramParser
 from aurora_mysql.sql.functions.fulltext_query import (
     MAX_LENGTH,
     MIN_LENGTH,
+    RELEVANCE_ADJUSTMENTS,
     STOP_WORDS,
     Group,
     Node,
@@ -37,8 +38,6 @@ from aurora_mysql.sql.functions.registry import special
 _COLUMN_SEPARATOR = "\x01"
 #: DuckDB plans one string much faster than a list of literals.
 _STOP = f"string_split({text_literal(' '.join(sorted(STOP_WORDS)))}, ' ')"
-#: The amount that each boolean operator adds to its operand's relevance.
-_RELEVANCE_ADJUSTMENTS = {">": 1.0, "<": -1.0, "~": -1.0}
 
 
 @special("match", syntax={exp.MatchAgainst: ("expressions",)})
@@ -72,7 +71,7 @@ def match_against(translator: ExpressionTranslator, node: exp.MatchAgainst, scop
         return TypedSql("CAST(0 AS DOUBLE)", types.DOUBLE)
     words = search.words(relation.sql_alias)
     statistics = f"{{'w': {words}, 'v': {search.frequencies()}, 'n': {search.rows()}}}"
-    sql = f"list_transform([{statistics}], lambda x: {relevance})[1]"
+    sql = f"list_transform([{statistics}], lambda _ft: {relevance})[1]"
     sql = f"CAST(CAST({sql} AS FLOAT) AS DOUBLE)"
     if scope.clause == "where clause" and not scope.relevance:
         keys = [f"{relation.sql_alias}.{quote(name)}" for name in table.key_columns]
@@ -95,7 +94,7 @@ def _column(translator: ExpressionTranslator, item: exp.Expression, scope: Scope
 
 
 def _constant(translator: ExpressionTranslator, item: exp.Expression, scope: Scope) -> str | None:
-    """Return the search string, and pin it in the plan."""
+    """Return the search string, on which the generated SQL depends."""
     if isinstance(item, exp.Parameter):
         translator.builder.cacheable = False
         value = translator.builder.plan_ctx.ctx.user_variables.get(item.name.lower())
@@ -105,14 +104,16 @@ def _constant(translator: ExpressionTranslator, item: exp.Expression, scope: Sco
         e = translator.expr(item, scope)
         if not e.is_literal:
             raise unsupported("AGAINST with an expression")
-        value = translator.constant(e)
+        if e.param_index is not None:
+            translator.builder.plan_ctx.mark_inlined(e.param_index)
+        value = e.value
     if isinstance(value, bytes):
         return value.decode("utf-8", "replace")
     return None if value is None else str(value)
 
 
 def _weight(frequency: str) -> str:
-    return f"pow(CASE WHEN {frequency} = x.n THEN log10(1.0001) ELSE log10(x.n / {frequency}) END, 2)"
+    return f"pow(CASE WHEN {frequency} = _ft.n THEN log10(1.0001) ELSE log10(_ft.n / {frequency}) END, 2)"
 
 
 def _score(count: str, frequency: str) -> str:
@@ -123,8 +124,8 @@ def _score(count: str, frequency: str) -> str:
 class _Search:
     """Builds the SQL of one search.
 
-    In that SQL, `x.w` is the list of a row's words, `x.v` maps each query word to the number of rows that have it, and
-    `x.n` is the number of rows.
+    In that SQL, `_ft.w` is the list of a row's words, `_ft.v` maps each query word to the number of rows that have it,
+    and `_ft.n` is the number of rows.
     """
 
     def __init__(self, table: Table, columns: list[str], ngrams: NgramParser | None, *, folded: bool) -> None:
@@ -181,7 +182,7 @@ class _Search:
             f"w IN (SELECT unnest({inner}) FROM {self._table.physical_name} AS fx "
             f"WHERE list_has_any({inner}, [{literals}]))"
         )
-        return f"COALESCE(list_sum(list_transform(x.w, lambda w: COALESCE({_weight('x.v[w]')}, 0))), 0)"
+        return f"COALESCE(list_sum(list_transform(_ft.w, lambda w: COALESCE({_weight('_ft.v[w]')}, 0))), 0)"
 
     def boolean(self, group: Group) -> str:
         matched, score = self._group(group)
@@ -205,16 +206,16 @@ class _Search:
         word = self._literal(term.word)
         if term.prefix:
             self._word_filters.append(f"starts_with(w, {word})")
-            hits = f"list_sort(list_filter(x.w, lambda w: starts_with(w, {word}) AND x.v[w] IS NOT NULL))"
+            hits = f"list_sort(list_filter(_ft.w, lambda w: starts_with(w, {word}) AND _ft.v[w] IS NOT NULL))"
             # InnoDB weighs all words with the prefix as one, and counts only the first of them in a row.
-            prefixed = f"list_filter(map_keys(x.v), lambda k: starts_with(k, {word}))"
-            frequency = f"list_sum(list_transform({prefixed}, lambda k: x.v[k]))"
+            prefixed = f"list_filter(map_keys(_ft.v), lambda k: starts_with(k, {word}))"
+            frequency = f"list_sum(list_transform({prefixed}, lambda k: _ft.v[k]))"
             return f"len({hits}) > 0", _score(f"len(list_filter({hits}, lambda w: w = {hits}[1]))", frequency)
         if not self._is_indexed(term.word):
             return "FALSE", "CAST(0 AS FLOAT)"
         self._word_filters.append(f"w = {word}")
-        count = f"len(list_filter(x.w, lambda w: w = {word}))"
-        return f"list_contains(x.w, {word})", _score(count, f"(x.v[{word}] * {repeats})")
+        count = f"len(list_filter(_ft.w, lambda w: w = {word}))"
+        return f"list_contains(_ft.w, {word})", _score(count, f"(_ft.v[{word}] * {repeats})")
 
     def _phrase(self, phrase: Phrase) -> tuple[str, str]:
         score = " + ".join(self._scores(phrase.words))
@@ -222,11 +223,11 @@ class _Search:
             return "FALSE", "CAST(0 AS FLOAT)"
         literals = ", ".join(self._literal(word) for word in phrase.words)
         if phrase.distance:
-            near = f"list_has_all(x.w[i : i + {phrase.distance - 1}], [{literals}])"
-            return f"len(list_filter(range(1, len(x.w) + 1), lambda i: {near})) > 0", score
+            near = f"list_has_all(_ft.w[i : i + {phrase.distance - 1}], [{literals}])"
+            return f"len(list_filter(range(1, len(_ft.w) + 1), lambda i: {near})) > 0", score
         size = len(phrase.words)
-        same = f"x.w[i : i + {size - 1}] = [{literals}]"
-        return f"len(list_filter(range(1, len(x.w) - {size - 2}), lambda i: {same})) > 0", score
+        same = f"_ft.w[i : i + {size - 1}] = [{literals}]"
+        return f"len(list_filter(range(1, len(_ft.w) - {size - 2}), lambda i: {same})) > 0", score
 
     def _group(self, group: Group) -> tuple[str, str]:
         required: list[str] = []
@@ -242,7 +243,7 @@ class _Search:
                 required.append(matched)
             elif item.operator != "~":
                 optional.append(matched)
-            change = _RELEVANCE_ADJUSTMENTS.get(item.operator)
+            change = RELEVANCE_ADJUSTMENTS.get(item.operator)
             if change is not None:
                 score = f"CAST({change} AS FLOAT) + {score}"
             scores.append(f"CASE WHEN {matched} THEN {score} ELSE CAST(0 AS FLOAT) END")

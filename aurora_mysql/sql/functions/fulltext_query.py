@@ -14,6 +14,8 @@ STOP_WORDS = word_set("""
     will with und www
 """)
 MIN_LENGTH, MAX_LENGTH = 3, 84
+#: The amount that each boolean operator adds to its operand's relevance.
+RELEVANCE_ADJUSTMENTS = {">": 1.0, "<": -1.0, "~": -1.0}
 
 _WORD = re.compile(r"\w+")
 _TOKEN = re.compile(r'\s*(?:(?P<op>[+\-<>~()@*])|(?P<phrase>"[^"]*")|(?P<word>\w+)|(?P<other>.))', re.DOTALL)

@@ -10,17 +10,25 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.model import Column
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.plan import EncoderFactory
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.evaluator.compiler import RowCompiler
+from aurora_mysql.sql.evaluator.comparisons import COMPARISONS
+from aurora_mysql.sql.evaluator.compiler import OUTER_VALUE, RowCompiler
 from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.expressions.types import SqlType
 from aurora_mysql.sql.functions.aggregates import contains_aggregate
-from aurora_mysql.sql.functions.compiled import CompiledExpr, FallbackToDuckDB, RowFunction, UnsupportedExpression
+from aurora_mysql.sql.functions.compiled import (
+    CompiledExpr,
+    FallbackToDuckDB,
+    RowFunction,
+    UnsupportedExpression,
+    parse_exact_integer,
+)
 from aurora_mysql.sql.query.memory.base import MemoryFirst
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.syntax.parentheses import conjuncts, unwrap
@@ -30,6 +38,10 @@ from aurora_mysql.sql.syntax.parser import LIST_PARAM
 _MAX_ANSWERS = 256
 #: Processor time for these answers, those to the questions within them included. Each may go through a small table.
 MAX_WORK_S = 0.005
+
+_TEXT_TYPES = frozenset(("char", "varchar"))
+#: The types of the outer columns that a correlated subquery may use.
+_OUTER_TYPES = INTEGER_TYPES | _TEXT_TYPES | {"date", "datetime"}
 
 #: What an answer's rows become.
 _Reduce = Callable[[Sequence[Row]], Value]
@@ -109,7 +121,7 @@ class Answers:
     def of(self, given: tuple[Value, ...], ctx: SessionContext) -> Value:
         """Raises Lacking, and Doubt when memory does not know."""
         if given not in self._known:
-            if None in given or len(self._known) >= _MAX_ANSWERS or self._work_s > MAX_WORK_S:
+            if len(self._known) >= _MAX_ANSWERS or self._work_s > MAX_WORK_S:
                 raise FallbackToDuckDB
             if self._now is None:
                 raise Lacking(self, given)
@@ -165,12 +177,15 @@ def scalar(c: RowCompiler, node: exp.Subquery) -> CompiledExpr:
     return _asked(c, query, _type_of(c, query), _only)
 
 
-def listed(c: RowCompiler, node: exp.Expression) -> CompiledExpr:
-    """The integers that a subquery gives, none of them NULL; of the type of one."""
+def listed(c: RowCompiler, node: exp.Expression, collect: Callable[[list[Value]], Value] = frozenset) -> CompiledExpr:
+    """Compile the subquery of ``integer IN (...)``. `collect` receives its values, as integers or NULL."""
     query = unwrap(node)
     if _type_of(c, query).kind != "int":
-        raise UnsupportedExpression
-    return _asked(c, query, types.INT, _integers)
+        assert c.inner is not None
+        located = c.inner.names_of(query).locate(query.expressions[0].unalias())
+        if located is None or located[0].type.name not in _TEXT_TYPES:
+            raise UnsupportedExpression
+    return _asked(c, query, types.INT, lambda rows: collect(_integers(rows)))
 
 
 def counted(c: RowCompiler, query: exp.Expression) -> CompiledExpr:
@@ -193,7 +208,11 @@ def with_answers(ast: exp.Select, c: RowCompiler) -> exp.Select:
     for part in conjuncts(ast.args["where"]):
         try:
             if isinstance(part, exp.In) and part.args.get("query") is not None:
-                asked = listed(c, part.args["query"])
+                t = c.compile(part.this).t
+                if t.kind not in ("int", "uint") or t.is_year:
+                    continue
+                # A conjunct that is NULL rejects a row just as a false one does.
+                asked = listed(c, part.args["query"], _drop_nulls)
                 if not asked.constant:
                     continue
                 part.set("query", None)
@@ -221,7 +240,7 @@ def _type_of(c: RowCompiler, query: exp.Expression) -> SqlType:
 def _asked(c: RowCompiler, query: exp.Expression, t: SqlType, reduce: _Reduce) -> CompiledExpr:
     if c.inner is None or c.constants is None:
         raise UnsupportedExpression
-    query, taken = _with_values(query, c)
+    query, taken, not_null = _with_values(query, c)
     plan = c.inner.plan(query, len(taken))
     if plan is None:
         raise UnsupportedExpression
@@ -231,18 +250,22 @@ def _asked(c: RowCompiler, query: exp.Expression, t: SqlType, reduce: _Reduce) -
     answers = c.constants.ask(EachRow(question))
 
     def answer(row: Row, params: Sequence[Value], ctx: SessionContext) -> Value:
+        if None in [row[position] for position in not_null]:
+            raise FallbackToDuckDB
         found: Any = answers(row, params, ctx)
         return found.of(tuple([row[position] for position in taken]), ctx)
 
     return CompiledExpr(t, answer)
 
 
-def _with_values(query: exp.Expression, c: RowCompiler) -> tuple[exp.Expression, list[int]]:
-    """`query` with literals for the integer columns of the rows around it; where these stand in the rows. They become
-    the last of the statement's values. Raises Beyond for other columns."""
+def _with_values(query: exp.Expression, c: RowCompiler) -> tuple[exp.Expression, list[int], list[int]]:
+    """Replace the outer columns in `query` with parameters, which follow the statement's own.
+
+    Returns the new query, the columns' positions in the outer row, and the positions whose values must not be NULL.
+    """
     assert c.inner is not None
     assert c.constants is not None
-    own, taken = c.inner.names_of(query), list[int]()
+    own, taken, not_null = c.inner.names_of(query), list[int](), list[int]()
     outer = [
         node
         for node in query.find_all(exp.Column)
@@ -250,20 +273,42 @@ def _with_values(query: exp.Expression, c: RowCompiler) -> tuple[exp.Expression,
     ]
     outer = [node for node in outer if c.names.count_matches(node)]
     if not outer:
-        return query, taken
+        return query, taken, not_null
     query = c.plan_ctx.track_temporary(query.copy())
     for node in list(query.find_all(exp.Column)):
         if isinstance(node.this, exp.Star) or own.count_matches(node) or not c.names.count_matches(node):
             continue
         place = c.names.locate(node)
-        if place is None or place[0].type.name not in INTEGER_TYPES:
+        if place is None:
             raise UnsupportedExpression
         if place[1] not in taken:
             taken.append(place[1])
+        index = c.constants.literals + taken.index(place[1])
+        if _replace_outer_column(node, query, place[0], index):
+            not_null.append(place[1])
+    return query, taken, not_null
+
+
+def _replace_outer_column(node: exp.Column, query: exp.Expression, column: Column, index: int) -> bool:
+    """Replace `node` with a parameter. Return True if that is a literal, which can use an index but can't be NULL."""
+    operand: exp.Expression = node
+    while isinstance(operand.parent, exp.Paren):
+        operand = operand.parent
+    is_compared = type(operand.parent) in COMPARISONS
+    is_cast = isinstance(operand.parent, exp.Cast)
+    if column.type.name in INTEGER_TYPES and not is_cast:
         literal = exp.Literal.number(0)
-        literal.meta["param"] = c.constants.literals + taken.index(place[1])
-        node.replace(literal)
-    return query, taken
+        literal.meta["param"] = index
+        (operand if is_compared else node).replace(literal)
+        return True
+    # Elsewhere the name might refer to an alias or to a deeper query's table, or be the argument of an outer aggregate.
+    is_unambiguous = node.table and node.find_ancestor(exp.Where, exp.Select) is query.args.get("where")
+    if not (is_unambiguous and (is_compared or is_cast) and column.type.name in _OUTER_TYPES):
+        raise UnsupportedExpression
+    placeholder = exp.Placeholder()
+    placeholder.meta[OUTER_VALUE] = index, types.from_column_type(column.type)
+    node.replace(placeholder)
+    return False
 
 
 def _only(rows: Sequence[Row]) -> Value:
@@ -283,8 +328,9 @@ def _whole(rows: Sequence[Row]) -> Value:
     return found
 
 
-def _integers(rows: Sequence[Row]) -> Value:
-    found = [row[0] for row in rows]
-    if None in found:
-        raise FallbackToDuckDB
-    return found
+def _integers(rows: Sequence[Row]) -> list[Value]:
+    return [parse_exact_integer(row[0]) if isinstance(row[0], str) else row[0] for row in rows]
+
+
+def _drop_nulls(values: list[Value]) -> list[Value]:
+    return [value for value in values if value is not None]

@@ -20,7 +20,7 @@ from aurora_mysql.sql.expressions.types import SqlType
 from aurora_mysql.sql.functions.aggregates import contains_aggregate
 from aurora_mysql.sql.functions.compiled import CompiledExpr, UnsupportedExpression, to_condition
 from aurora_mysql.sql.query.locking import LockClause
-from aurora_mysql.sql.query.memory import questions
+from aurora_mysql.sql.query.memory import fulltext, questions
 from aurora_mysql.sql.query.memory.base import MemoryFirst
 from aurora_mysql.sql.query.memory.derived import Place, column_type_of, fold, is_sortable, row_keys_of, sort_keys_of
 from aurora_mysql.sql.query.memory.from_parts import from_parts
@@ -65,6 +65,11 @@ def memory_select(
     names = _names(ast, plan_ctx)
     if names is None or (ast.args.get("operation_modifiers") and isinstance(general, Unanswered)):
         return None
+    search = fulltext.prepare_search(ast, names, is_locking=lock is not None)
+    if search is None:
+        return None
+    if search is not ast:
+        ast = plan_ctx.track_temporary(search)
     # Where one way gives up, the next one is tried.
     ways: list[tuple[exp.Select, RowCompiler, Access]] = []
     c = _compiler(names, plan_ctx)
@@ -125,6 +130,7 @@ class _Inner:
 
     def __init__(self, plan_ctx: PlanContext) -> None:
         self._plan_ctx = plan_ctx
+        self._table_rows: CompiledExpr | None = None
 
     def plan(self, query: exp.Expression, more: int = 0) -> MemorySelect | None:
         if _is_too_deep(self._plan_ctx):
@@ -145,6 +151,9 @@ class _Inner:
         return names
 
     def compile_subquery(self, compiler: RowCompiler, node: exp.Expression) -> CompiledExpr:
+        if isinstance(node, exp.MatchAgainst):
+            self._table_rows = self._table_rows or fulltext.compile_table_rows(compiler)
+            return fulltext.compile_match(compiler, node, self._table_rows)
         if isinstance(node, exp.Exists):
             return questions.exists(compiler, node)
         if isinstance(node, exp.Subquery):
