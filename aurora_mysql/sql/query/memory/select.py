@@ -45,6 +45,8 @@ class Locking:
     table: Table
     wish: LockClause
     searched: SearchedRanges | None
+    #: The other tables of a join, each with the position of its first column.
+    joined: Sequence[tuple[Table, int]] = ()
 
 
 #: With a longer literal, functions may take long for each row.
@@ -221,26 +223,31 @@ class MemorySelect(MemoryFirst):
         if locking.searched is not None:
             ranges = locking.searched.bind(params, ctx)
             await tx.lock_ranges(table, ranges, mode=wish.mode, nowait=wish.nowait)
-        locked: set[tuple[Value, ...]] = set()
-        key_at = table.key_positions
+        targets = [(target, start, set[Row]()) for target, start in ((table, 0), *locking.joined)]
         for _ in range(MAX_ROUNDS):
             rows = await self.access.rows(ctx, tx, params, latest=True, enough=self._enough(params))
             if rows is None:
                 return None
             if self.limit is not None:
+                if locking.joined and len(rows) > self.limit(params):
+                    return None  # the join order would decide which rows are locked
                 rows = list(self._arranged(rows, list, params))
-            keys = [tuple([row[at] for at in key_at]) for row in rows]
-            fresh = [key for key in keys if key not in locked]
-            if not fresh:
+            were_locked = True
+            for target, start, locked in targets:
+                keys = dict.fromkeys([tuple([row[start + at] for at in target.key_positions]) for row in rows])
+                # The key is NULL where an outer join found no match.
+                if fresh := [key for key in keys if key not in locked and None not in key]:
+                    await tx.lock_keys(target, fresh, mode=wish.mode, nowait=wish.nowait)
+                    locked.update(fresh)
+                    were_locked = False
+            if were_locked:
                 return rows
-            await tx.lock_keys(table, fresh, mode=wish.mode, nowait=wish.nowait)
-            locked.update(fresh)
         raise mysql_error(1205)
 
     def _locked_at_once(self, locking: Locking) -> FindAtOnce | None:
         """As :meth:`_locked`, where nothing must be waited for, in an open transaction."""
         table, searched = locking.table, locking.searched
-        if locking.wish.mode != "X":
+        if locking.wish.mode != "X" or locking.joined:
             return None
 
         def find(ctx: SessionContext, params: Sequence[Value], enough: int | None) -> Sequence[Row] | None:

@@ -183,6 +183,11 @@ def _plan(
         if plan.sorting or plan.groups is not None:
             return None
         alias, table = c.names.tables[0]
+        if len(c.names.tables) > 1:
+            # The enclosing LockingQuery locks the gaps of a join.
+            starts = [(joined, start) for (_, joined), start in zip(c.names.tables, c.names.starts, strict=True)]
+            plan.locking = Locking(table, lock, None, starts[1:])
+            return None if c.constants.has_subqueries else plan
         searched = searched_ranges(ast.args["where"], table, alias)
         plan.locking = Locking(table, lock, searched if plan.limit is None else search_under_limit(searched))
     return plan
@@ -263,7 +268,7 @@ def _by_search(ast: exp.Select, c: RowCompiler, lock: LockClause | None) -> Acce
     if not c.names.tables:
         return OneRow() if where is None and lock is None else None
     if len(c.names.tables) > 1 or c.names.derived:
-        return None if lock is not None else join_access(ast, c)
+        return None if lock is not None and (lock.implied or c.names.derived) else join_access(ast, c)
     if where is None:
         return None
     return range_access(where.this, c.names) or key_access(where.this, c)

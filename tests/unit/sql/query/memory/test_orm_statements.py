@@ -82,6 +82,13 @@ def test_correlated_subqueries(check: Check) -> None:
     check([query.format(condition) for condition in fast], [query.format(condition) for condition in others])
 
 
+def test_locking_joins(check: Check) -> None:
+    query = "SELECT t.id, u.name FROM t {} JOIN t u ON u.id = t.parent WHERE t.id IN (1, 2, 4) ORDER BY t.id {}"
+    fast = [query.format(side, end) for side in ("", "LEFT") for end in ("FOR SHARE", "LIMIT 21 FOR UPDATE")]
+    # At REPEATABLE READ, DuckDB still finds the gaps to lock.
+    check(["SET transaction_isolation = 'READ-COMMITTED'", *fast], [query.format("", "LIMIT 1 FOR UPDATE")])
+
+
 def test_full_text_relevance(check: Check) -> None:
     rng = random.Random(0)
     operands = ("red", "Red", "rose", "ros*", "wine", "the", "th*", "none", "(garden >red)", "(+wine -red)")
