@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
-use rustls::crypto::ring::{Ticketer, default_provider};
+use rustls::crypto::ring::{self, Ticketer};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -33,7 +33,8 @@ pub struct TlsConfig(Vec<Arc<ServerConfig>>);
 impl TlsConfig {
     /// Takes DER certificates, a PKCS #8 key, and the IANA numbers of the allowed cipher suites in order of preference.
     pub fn new(chain: Vec<Vec<u8>>, key: Vec<u8>, cipher_suites: &[u16]) -> Result<Self, TlsError> {
-        let mut provider = default_provider();
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange, but avoids a second crypto library")]
+        let mut provider = ring::default_provider();
         let find_suite = |id: &u16| provider.cipher_suites.iter().find(|suite| u16::from(suite.suite()) == *id);
         provider.cipher_suites = cipher_suites.iter().filter_map(find_suite).copied().collect();
         let chain = chain.into_iter().map(Into::into).collect();
