@@ -106,6 +106,20 @@ class RowEncoder:
     def __call__(self, row: Sequence[Any]) -> bytes: ...
     def encode_all(self, rows: Sequence[_Row]) -> list[bytes]: ...
 
+@final
+class Collation:
+    """Holds each code point's key and weights, or None if it isn't covered. Binary collations have neither."""
+
+    def __init__(
+        self, pads: bool, max_byte: int, keys: Sequence[bytes | None] | None, levels: Sequence[Sequence[bytes | None]]
+    ) -> None: ...
+
+@final
+class Plan:
+    """Holds a statement that the core can execute. `native/src/exec/plan.rs` defines the JSON document."""
+
+    def __init__(self, json: str, collations: Sequence[Collation]) -> None: ...
+
 def join_packets(packets: Sequence[bytes], sequence: int, max_bytes: int) -> bytes | None:
     """Concatenate packets and number them from `sequence`. Return None if they exceed `max_bytes`."""
 

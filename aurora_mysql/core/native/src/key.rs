@@ -8,6 +8,8 @@ use crate::value::{DAY_US, Kind, Value};
 
 /// No encoded value starts with this byte, so `prefix + END` sorts after every key that starts with `prefix`.
 pub const END: u8 = 0xff;
+/// `prefix + AFTER_NULL` sorts after the keys that continue with NULL, and before all other continuations.
+pub const AFTER_NULL: u8 = NULL + 1;
 const NULL: u8 = 0;
 const STRING: u8 = 1;
 const ZERO: u8 = 0x40;

@@ -2,9 +2,11 @@
 //!
 //! Only the `python` module uses the interpreter. Everything else can run on any thread without the GIL.
 
+mod collation;
 mod columns;
 mod context;
 mod error;
+mod exec;
 mod journal;
 mod key;
 mod literals;

@@ -57,7 +57,7 @@ impl RowPacket {
         true
     }
 
-    fn append_string(&mut self, data: &[u8]) {
+    pub fn append_string(&mut self, data: &[u8]) {
         let (marker, size) = match data.len() {
             0..251 => (None, 1),
             251..0x1_0000 => (Some(0xfc), 2),

@@ -6,7 +6,7 @@
 pub const MAX_ROW_BYTES: usize = 1 << 20;
 pub const DAY_US: i64 = 86_400_000_000;
 /// The days from 0001-01-01 to 9999-12-31, counted from 1970-01-01. Other days stand for MySQL's zero dates.
-const CALENDAR_DAYS: std::ops::RangeInclusive<i64> = -719_162..=2_932_896;
+pub const CALENDAR_DAYS: std::ops::RangeInclusive<i64> = -719_162..=2_932_896;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value<'a> {
@@ -27,7 +27,8 @@ pub enum Value<'a> {
 }
 
 /// The storage type of a column.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Kind {
     Int,
     Unsigned,
@@ -58,6 +59,10 @@ impl Kind {
 }
 
 impl Value<'_> {
+    pub fn is_null(&self) -> bool {
+        matches!(self, Self::Null)
+    }
+
     /// Appends the value to an encoded row. Of a huge string, it copies only enough to make the row too large.
     pub fn write(self, row: &mut Vec<u8>) {
         let (tag, number, data): (u8, i128, &[u8]) = match self {

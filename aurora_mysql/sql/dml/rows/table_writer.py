@@ -66,7 +66,7 @@ class TableWriter:
         self._default_expressions: dict[str, RowExpression] = {}
         #: CHECK constraints, and the CHECK OPTIONs (error 1369) of the views that the statement writes through.
         self.checks: list[tuple[str, int, RowExpression]] = [
-            (check.name, 3819, RowExpression(_parse_expression(check.expression), table, plan_ctx))
+            (check.name, 3819, RowExpression(parse_stored_expression(check.expression), table, plan_ctx))
             for check in table.checks
             if check.enforced
         ]
@@ -74,20 +74,27 @@ class TableWriter:
         self.partition_value: RowExpression | None = None
         rule = None if table.partitioning is None else table.partitioning.row_condition()
         if table.partitioning is not None and rule is not None:
-            self.checks.append(("from column_list", 1526, RowExpression(_parse_expression(rule), table, plan_ctx)))
+            self.checks.append(
+                ("from column_list", 1526, RowExpression(parse_stored_expression(rule), table, plan_ctx))
+            )
             if "COLUMNS" not in table.partitioning.method:
-                self.partition_value = RowExpression(_parse_expression(table.partitioning.expression), table, plan_ctx)
+                self.partition_value = RowExpression(
+                    parse_stored_expression(table.partitioning.expression), table, plan_ctx
+                )
         self.generated = [
-            (position, RowExpression(for_column(_parse_expression(column.generated), column, table), table, plan_ctx))
+            (
+                position,
+                RowExpression(for_column(parse_stored_expression(column.generated), column, table), table, plan_ctx),
+            )
             for position, column in enumerate(self.columns)
             if column.generated is not None
         ]
         for column in self.columns:
             if column.default is not None and column.default_is_expr:
-                default = for_column(_parse_expression(column.default), column, table)
+                default = for_column(parse_stored_expression(column.default), column, table)
                 self._default_expressions[column.name] = RowExpression(default, table, plan_ctx)
             elif column.default is not None:
-                self._defaults[column.name] = _parse_default_literal(column)
+                self._defaults[column.name] = parse_default_literal(column)
 
     def get_converters(self, ctx: SessionContext, *, lenient: bool = False) -> list[Converter]:
         key = (ctx.settings, lenient)
@@ -348,16 +355,16 @@ def get_implicit_value(column: Column) -> Value:
     return value
 
 
-def _parse_expression(text: str) -> exp.Expression:
+def parse_stored_expression(text: str) -> exp.Expression:
     tree = sqlglot.parse_one(f"SELECT {text}", dialect="mysql")
     allow_old_syntax(tree)
     node: exp.Expression = tree.expressions[0]
     return node.pop()
 
 
-def _parse_default_literal(column: Column) -> Value:
+def parse_default_literal(column: Column) -> Value:
     """Parse a literal default, which the catalog stores as SQL text: 'abc', 5, NULL, b'1'."""
-    node = _parse_expression(column.default or "NULL")
+    node = parse_stored_expression(column.default or "NULL")
     if isinstance(node, exp.Null):
         return None
     if isinstance(node, exp.Neg):

@@ -136,7 +136,7 @@ def sign(x: float) -> int:
 native("mod", arity=2)(lambda translator, args: arithmetic.modulo(translator.builder, args[0], args[1]))
 
 
-@native("abs", arity=1)
+@native("abs", arity=1, opcode="abs")
 def abs_(_: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     n = as_number(args[0])
     if n.type.kind == "wide":

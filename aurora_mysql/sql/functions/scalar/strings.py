@@ -60,7 +60,15 @@ _MAX_UNGUARDED_PADDING = 1000
 _MAX_REPLACED_CHARS = 1 << 20
 
 
-@builtin("length", "octet_length", args=(BYTES,), returns=types.INT, sql="octet_length({0})", infallible=True)
+@builtin(
+    "length",
+    "octet_length",
+    args=(BYTES,),
+    opcode="length",
+    returns=types.INT,
+    sql="octet_length({0})",
+    infallible=True,
+)
 def length(data: bytes) -> int:
     return len(data)
 
@@ -70,7 +78,15 @@ def bit_length(data: bytes) -> int:
     return len(data) * 8
 
 
-@builtin("char_length", "character_length", args=(STRING,), returns=types.INT, sql="length({0})", infallible=True)
+@builtin(
+    "char_length",
+    "character_length",
+    args=(STRING,),
+    opcode="char_length",
+    returns=types.INT,
+    sql="length({0})",
+    infallible=True,
+)
 def char_length(value: str) -> int:
     return len(value)
 
@@ -84,6 +100,7 @@ def _char_length_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str | Non
 @builtin(
     "concat",
     rest=(STRING,),
+    opcode="concat",
     min_args=1,
     returns=string_like(ALL),
     joins=ALL,
@@ -122,6 +139,7 @@ def _chain(operator: str, operands: list[str]) -> str:
 @builtin(
     "concat_ws",
     rest=(STRING,),
+    opcode="concat_ws",
     min_args=2,
     returns=string_like(ALL),
     joins=ALL,
@@ -156,12 +174,16 @@ _UPPER_CASE = _CaseMap(lambda character: converted if len(converted := character
 _LOWER_CASE = _CaseMap(lambda character: character if character == "ẞ" else character.lower()[0])
 
 
-@builtin("upper", "ucase", args=(STRING,), returns=SAME_STRING, max_length=first_length, infallible=True)
+@builtin(
+    "upper", "ucase", args=(STRING,), opcode="upper", returns=SAME_STRING, max_length=first_length, infallible=True
+)
 def upper(value: str) -> str:
     return value.upper() if value.isascii() else value.translate(_UPPER_CASE)
 
 
-@builtin("lower", "lcase", args=(STRING,), returns=SAME_STRING, max_length=first_length, infallible=True)
+@builtin(
+    "lower", "lcase", args=(STRING,), opcode="lower", returns=SAME_STRING, max_length=first_length, infallible=True
+)
 def lower(value: str) -> str:
     return value.lower() if value.isascii() else value.translate(_LOWER_CASE)
 

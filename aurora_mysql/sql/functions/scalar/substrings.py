@@ -52,6 +52,7 @@ substring = builtin(
     args=(STRING, INT, INT),
     returns=SAME_STRING,
     udf="my_substring",
+    opcode="substring",
     keeps_characters=True,
     infallible=True,
     syntax={exp.Substring: ("this", "start", "length")},
@@ -104,7 +105,7 @@ _string_end = partial(
 )
 
 
-@_string_end("left")
+@_string_end("left", opcode="left")
 def left(value: str, count: int) -> str:
     return value[: max(count, 0)]
 
@@ -117,7 +118,7 @@ def _left_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql:
     return f"left({as_string(value)}, {_count_sql(args[1])})"
 
 
-@_string_end("right")
+@_string_end("right", opcode="right")
 def right(value: str, count: int) -> str:
     return value[-count:] if count > 0 else ""
 

@@ -4,6 +4,7 @@ mod convert;
 mod encoder;
 mod journal;
 mod literals;
+mod plan;
 mod rows;
 mod store;
 mod tls;
@@ -35,6 +36,7 @@ mod _native {
         encoder::{RowEncoder, join_packets},
         journal::{CopyFiles, JournalCompletions, JournalThread},
         literals::split_literals,
+        plan::{Collation, Plan},
         rows::Rows,
         store::{Store, Table},
         tls::{TlsConfig, TlsError, TlsSession},

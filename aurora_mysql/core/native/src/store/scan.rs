@@ -58,9 +58,33 @@ type Step = std::result::Result<(), Stop>;
 impl Store {
     /// Returns the rows in the scan's ranges, or `None` if the snapshot is too old or the scan too expensive.
     pub fn scan(&self, table: &Table, scan: &Scan) -> Result<Option<RowSet>> {
+        // For each row, `found` has where its primary key starts in `data`, and the row that follows the key.
+        let (mut data, mut found) = (Vec::new(), Vec::new());
+        let completed = self.visit(table, scan, |key, row| {
+            let start = data.len();
+            if scan.sort_by_key {
+                data.extend_from_slice(key);
+            }
+            found.push((start, data.len()..data.len() + row.len()));
+            data.extend_from_slice(row);
+            found.len() < scan.limit && data.len() <= MAX_RESULT_BYTES
+        })?;
+        if !completed || data.len() > MAX_RESULT_BYTES {
+            return Ok(None);
+        }
+        if scan.sort_by_key {
+            found.sort_by_key(|(start, row)| &data[*start..row.start]);
+        }
+        Ok(Some(RowSet::new(data, found.into_iter().map(|(_, row)| row).collect())))
+    }
+
+    /// Passes primary keys and rows to `accept` until it returns false. Returns false if the scan declines.
+    ///
+    /// `accept` applies the limit. It runs under the memtable's lock, so it must not use the store.
+    pub fn visit(&self, table: &Table, scan: &Scan, accept: impl FnMut(&[u8], &[u8]) -> bool) -> Result<bool> {
         let memtable = table.memtable.read().unwrap();
         if scan.lsn < memtable.min_lsn || table.is_loading.load(SeqCst) || table.is_dropped.load(SeqCst) {
-            return Ok(None);
+            return Ok(false);
         }
         let snapshot = self.snapshot.read().unwrap().clone();
         let rows = snapshot.tree(TreeId(table.id, 0))?;
@@ -70,35 +94,32 @@ impl Store {
             memtable: &memtable,
             rows: rows.as_deref(),
             index: index.as_deref(),
-            data: Vec::new(),
-            found: Vec::new(),
+            accept,
             examined: 0,
             skipped: 0,
             max_read_time: READ_TIME.get() + MAX_READ_TIME,
         };
         let ranges = if scan.limit == 0 { &[] } else { scan.ranges };
         match ranges.iter().try_for_each(|range| reader.read(range)) {
-            Ok(()) | Err(Stop::LimitReached) => Ok(Some(reader.finish())),
-            Err(Stop::Declined) => Ok(None),
+            Ok(()) | Err(Stop::LimitReached) => Ok(true),
+            Err(Stop::Declined) => Ok(false),
             Err(Stop::Failed(error)) => Err(error),
         }
     }
 }
 
-struct Reader<'a> {
+struct Reader<'a, F> {
     scan: &'a Scan<'a>,
     memtable: &'a Memtable,
     rows: Option<&'a Tree>,
     index: Option<&'a Tree>,
-    data: Vec<u8>,
-    /// For each result row, where its primary key starts in `data`, and the row that follows the key.
-    found: Vec<(usize, Range<usize>)>,
+    accept: F,
     examined: usize,
     skipped: usize,
     max_read_time: Duration,
 }
 
-impl Reader<'_> {
+impl<F: FnMut(&[u8], &[u8]) -> bool> Reader<'_, F> {
     fn read(&mut self, range: &KeyRange) -> Step {
         let (scan, memtable) = (self.scan, self.memtable);
         match range {
@@ -130,7 +151,7 @@ impl Reader<'_> {
     /// Adds a record to the result, unless it is deleted or was reached through the entry of another version.
     fn examine(&mut self, key: &[u8], record: Option<&[u8]>, index_key: Option<&[u8]>) -> Step {
         self.examined += 1;
-        if self.examined > MAX_ENTRIES || self.data.len() > MAX_RESULT_BYTES || READ_TIME.get() > self.max_read_time {
+        if self.examined > MAX_ENTRIES || READ_TIME.get() > self.max_read_time {
             return Err(Stop::Declined);
         }
         let record = record.map_or(Record::TOMBSTONE, Record);
@@ -141,20 +162,7 @@ impl Reader<'_> {
             self.skipped += 1;
             return Ok(());
         }
-        let (row, start) = (record.row().ok_or(Stop::Declined)?, self.data.len());
-        if self.scan.sort_by_key {
-            self.data.extend_from_slice(key);
-        }
-        self.found.push((start, self.data.len()..self.data.len() + row.len()));
-        self.data.extend_from_slice(row);
-        if self.found.len() < self.scan.limit { Ok(()) } else { Err(Stop::LimitReached) }
-    }
-
-    fn finish(mut self) -> RowSet {
-        if self.scan.sort_by_key {
-            self.found.sort_by_key(|(start, row)| &self.data[*start..row.start]);
-        }
-        RowSet::new(self.data, self.found.into_iter().map(|(_, row)| row).collect())
+        if (self.accept)(key, record.row().ok_or(Stop::Declined)?) { Ok(()) } else { Err(Stop::LimitReached) }
     }
 }
 

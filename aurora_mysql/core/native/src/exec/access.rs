@@ -1,0 +1,254 @@
+//! Finds rows through an index, and overlays the transaction's own changes on them.
+
+use std::ops::Bound::{Excluded, Included};
+
+use bumpalo::collections::Vec as ArenaVec;
+
+use super::plan::{Expr, Index, KeyPart, Search, Source};
+use super::query::Sink;
+use super::{BYTES_PER_WORK, Execution, MAX_WORK, ROW_WORK, Row, SEARCH_WORK, require};
+use crate::context::{Attempt, Declined, TableSnapshot, TableWrites};
+use crate::key;
+use crate::store::scan::{KeyRange, Scan};
+use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value, Values};
+
+/// If the first rows of a range were not enough, the range is read again with a limit that is this much larger.
+const LIMIT_GROWTH: usize = 8;
+
+/// An encoded primary key and row.
+#[derive(Clone, Copy, PartialEq)]
+pub struct StoredRow<'a> {
+    pub key: &'a [u8],
+    pub data: &'a [u8],
+}
+
+/// Encodes normalized values of the first columns of an index.
+pub fn encode_key(index: &Index, values: &[Value]) -> Attempt<Vec<u8>> {
+    let mut encoded = Vec::with_capacity(32);
+    for (part, &value) in index.parts.iter().zip(values) {
+        key::append(&mut encoded, part.kind, value).map_err(|_| Declined)?;
+    }
+    Ok(encoded)
+}
+
+/// Returns the entries that start with `prefix`, and whose next value is within the inclusive bounds.
+fn make_range(index: &Index, prefix: &[Value], low: Option<Value>, high: Option<Value>) -> Attempt<KeyRange> {
+    if index.is_whole_key && prefix.len() == index.parts.len() {
+        return Ok(KeyRange::Point(encode_key(index, prefix)?));
+    }
+    let (mut start, mut end) = (encode_key(index, prefix)?, encode_key(index, prefix)?);
+    for (encoded, bound) in [(&mut start, low), (&mut end, high)] {
+        if let Some(bound) = bound {
+            key::append(encoded, index.parts[prefix.len()].kind, bound).map_err(|_| Declined)?;
+        }
+    }
+    if low.is_none() && high.is_some() {
+        start.push(key::AFTER_NULL);
+    }
+    end.push(key::END);
+    Ok(KeyRange::Between(start, end))
+}
+
+impl<'a> Execution<'a> {
+    pub fn visit_search(
+        &mut self,
+        source: &'a Source,
+        search: &'a Search,
+        wanted: usize,
+        sink: Sink<'_, 'a>,
+    ) -> Attempt<bool> {
+        let index = &search.index;
+        let (_, snapshot) = self.snapshots.iter().find(|(table, _)| *table == index.table).ok_or(Declined)?;
+        let (low, high) = (self.evaluate_bound(&search.low)?, self.evaluate_bound(&search.high)?);
+        if low == Some(Value::Null) || high == Some(Value::Null) {
+            return Ok(true);
+        }
+        let mut unsorted = ArenaVec::new_in(self.arena);
+        for prefix in self.list_prefixes(search)? {
+            self.check_date_order(snapshot, index, prefix)?;
+            let range = make_range(index, prefix, low, high)?;
+            if search.sorts_rows {
+                unsorted.extend_from_slice(self.fetch(snapshot, index, &range, usize::MAX, false)?);
+                continue;
+            }
+            let (mut visited, mut limit) = (0, wanted.max(1));
+            loop {
+                let rows = self.fetch(snapshot, index, &range, limit, search.backwards)?;
+                if !self.visit_stored(source, rows.get(visited..).ok_or(Declined)?, sink)? {
+                    return Ok(false);
+                }
+                if rows.len() < limit || matches!(range, KeyRange::Point(_)) {
+                    break;
+                }
+                (visited, limit) = (limit, limit * LIMIT_GROWTH);
+            }
+        }
+        self.sort_rows(source, search, &mut unsorted)?;
+        self.visit_stored(source, &unsorted, sink)
+    }
+
+    pub fn visit_stored(&mut self, source: &Source, rows: &[StoredRow<'a>], sink: Sink<'_, 'a>) -> Attempt<bool> {
+        for row in rows {
+            self.load(source, row);
+            if !sink(self)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Decodes the columns that the statement uses into the source's slots.
+    pub fn load(&mut self, source: &Source, row: &StoredRow<'a>) {
+        let slots = &mut self.slots[source.first_slot..][..source.width];
+        slots.iter_mut().zip(Values(row.data)).for_each(|(slot, value)| *slot = value);
+    }
+
+    pub fn decode(&self, data: &'a [u8]) -> Row<'a> {
+        ArenaVec::from_iter_in(Values(data), self.arena).into_bump_slice()
+    }
+
+    pub fn sort_rows(&mut self, source: &Source, search: &'a Search, rows: &mut [StoredRow<'a>]) -> Attempt<()> {
+        rows.sort_by_key(|row| row.key);
+        if rows.len() > 1 && !search.sort_keys.is_empty() {
+            let keyed = self.arena.alloc_slice_try_fill_iter(rows.iter().map(|row| {
+                self.load(source, row);
+                Ok((self.evaluate_keys(&search.sort_keys)?, *row))
+            }))?;
+            keyed.sort_by_key(|(keys, _)| *keys);
+            rows.iter_mut().zip(keyed).for_each(|(row, (_, sorted))| *row = *sorted);
+        }
+        Ok(())
+    }
+
+    fn evaluate_bound(&mut self, bound: &'a Option<Expr>) -> Attempt<Option<Value<'a>>> {
+        bound.as_ref().map(|bound| self.evaluate(bound)).transpose()
+    }
+
+    /// Returns the distinct combinations of the searched values, in index order and without NULLs.
+    pub fn list_prefixes(&mut self, search: &'a Search) -> Attempt<&'a [Row<'a>]> {
+        let arena = self.arena;
+        let mut prefixes = bumpalo::vec![in arena; Row::default()];
+        for choices in &search.prefix {
+            let values = self.evaluate_choices(choices)?;
+            self.charge(prefixes.len() * values.len() * ROW_WORK)?;
+            for prefix in std::mem::replace(&mut prefixes, ArenaVec::new_in(arena)) {
+                for value in values.iter().filter(|value| !value.is_null()) {
+                    prefixes.push(arena.alloc_slice_fill_with(prefix.len() + 1, |at| *prefix.get(at).unwrap_or(value)));
+                }
+            }
+        }
+        prefixes.iter().copied().flatten().try_for_each(|&value| self.charge_for(value))?;
+        // A value that can't be encoded declines when its range is built.
+        prefixes.sort_by_cached_key(|prefix| encode_key(&search.index, prefix).ok());
+        prefixes.dedup();
+        Ok(prefixes.into_bump_slice())
+    }
+
+    /// Declines if the range column has a date such as '2024-00-15', which the index keeps after all valid dates.
+    fn check_date_order(&mut self, snapshot: &TableSnapshot, index: &Index, prefix: Row) -> Attempt<()> {
+        if let Some(KeyPart { kind: Kind::Date | Kind::DateTime, .. }) = index.parts.get(prefix.len()) {
+            let end = Value::Int(((CALENDAR_DAYS.end() + 1) * DAY_US).into());
+            require(self.fetch(snapshot, index, &make_range(index, prefix, Some(end), None)?, 1, false)?.is_empty())?;
+        }
+        Ok(())
+    }
+
+    /// Returns the normalized values that `row` has in an index.
+    pub fn extract_key(&self, index: &Index, row: &[Value<'a>]) -> Attempt<Row<'a>> {
+        let values = index.parts.iter().map(|part| self.normalize(part.collation, row[part.position]));
+        Ok(self.arena.alloc_slice_try_fill_iter(values)?)
+    }
+
+    /// Returns the first row that has the normalized `values` in an index.
+    pub fn find(&mut self, snapshot: &TableSnapshot, index: &Index, values: Row) -> Attempt<Option<StoredRow<'a>>> {
+        Ok(self.fetch(snapshot, index, &make_range(index, values, None, None)?, 1, false)?.first().copied())
+    }
+
+    /// Returns the first `limit` rows of a range, as the transaction sees them.
+    fn fetch(
+        &mut self,
+        snapshot: &TableSnapshot,
+        index: &Index,
+        range: &KeyRange,
+        limit: usize,
+        backwards: bool,
+    ) -> Attempt<&'a [StoredRow<'a>]> {
+        self.charge(SEARCH_WORK)?;
+        let (writes, mut work) = (self.context.writes(index.table), self.work);
+        let row_work = if index.number == 0 { ROW_WORK } else { SEARCH_WORK };
+        let mut rows = ArenaVec::new_in(self.arena);
+        let ranges = std::slice::from_ref(range);
+        let scan = Scan { index: index.number, ranges, lsn: snapshot.lsn, limit, backwards, ..Scan::default() };
+        let completed = snapshot.store.visit(&snapshot.table, &scan, |key, data| {
+            work += row_work + data.len() / BYTES_PER_WORK;
+            if !writes.is_some_and(|writes| writes.contains_key(key)) {
+                rows.push(self.copy_row(key, data));
+            }
+            rows.len() < limit && work <= MAX_WORK
+        });
+        // After a storage error, Python repeats the read and replaces the store.
+        require(matches!(completed, Ok(true)))?;
+        if let Some(writes) = writes {
+            let committed = rows.len();
+            work += self.add_own_rows(writes, index, range, &mut rows)?;
+            if rows.len() > committed.max(1) {
+                self.restore_order(index, &mut rows, backwards)?;
+                rows.truncate(limit);
+            }
+        }
+        self.charge(work - self.work)?;
+        Ok(rows.into_bump_slice())
+    }
+
+    fn copy_row(&self, key: &[u8], data: &[u8]) -> StoredRow<'a> {
+        StoredRow { key: self.arena.alloc_slice_copy(key), data: self.arena.alloc_slice_copy(data) }
+    }
+
+    fn encode_entry(&self, index: &Index, row: &StoredRow<'a>) -> Attempt<Vec<u8>> {
+        encode_key(index, self.extract_key(index, self.decode(row.data))?)
+    }
+
+    /// Appends the transaction's rows in `range`, and returns the work. Stops early if the work is too much.
+    fn add_own_rows(
+        &self,
+        writes: &TableWrites,
+        index: &Index,
+        range: &KeyRange,
+        rows: &mut ArenaVec<StoredRow<'a>>,
+    ) -> Attempt<usize> {
+        let (candidates, entries) = match range {
+            KeyRange::Point(key) => (writes.range::<[u8], _>((Included(&key[..]), Included(&key[..]))), None),
+            KeyRange::Between(low, high) if low >= high => return Ok(0),
+            KeyRange::Between(low, high) if index.number > 0 => (writes.range::<[u8], _>(..), Some(low..high)),
+            KeyRange::Between(low, high) => (writes.range::<[u8], _>((Included(&low[..]), Excluded(&high[..]))), None),
+        };
+        let mut work = 0;
+        for (key, change) in candidates {
+            work += ROW_WORK + change.after.as_ref().map_or(0, |data| data.len() / BYTES_PER_WORK);
+            if work > MAX_WORK {
+                break;
+            }
+            let Some(data) = &change.after else { continue };
+            let row = self.copy_row(key, data);
+            match &entries {
+                Some(entries) if !entries.contains(&&self.encode_entry(index, &row)?) => {}
+                _ => rows.push(row),
+            }
+        }
+        Ok(work)
+    }
+
+    fn restore_order(&self, index: &Index, rows: &mut [StoredRow<'a>], backwards: bool) -> Attempt<()> {
+        rows.sort_by_key(|row| row.key);
+        if index.number > 0 {
+            let entries = rows.iter().map(|row| Ok((self.encode_entry(index, row)?, *row)));
+            let mut entries = entries.collect::<Attempt<Vec<_>>>()?;
+            entries.sort_by(|a, b| a.0.cmp(&b.0));
+            rows.iter_mut().zip(entries).for_each(|(row, (_, sorted))| *row = sorted);
+        }
+        if backwards {
+            rows.reverse();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,70 @@
+//! Locks the rows of writes and locking reads, which are named by whole primary or unique keys.
+//!
+//! For a key without a matching row, Python locks a gap. The core has no gap locks, so it declines.
+
+use bumpalo::collections::Vec as ArenaVec;
+
+use super::access::StoredRow;
+use super::plan::{Access, Index, Source};
+use super::{Execution, Row, require};
+use crate::context::{Attempt, Declined, LockMode, LockRequest};
+
+impl<'a> Execution<'a> {
+    /// Locks and returns the newest versions of a source's rows. Declines if it names more than `max_rows` keys.
+    pub fn lock_rows(&mut self, source: &'a Source, max_rows: usize) -> Attempt<&'a [StoredRow<'a>]> {
+        let Access::Lock(search, locking) = &source.access else { return Err(Declined) };
+        let mode = if locking.is_exclusive { LockMode::Exclusive } else { LockMode::Shared };
+        let keys = self.list_prefixes(search)?;
+        require((1..=max_rows).contains(&keys.len()))?;
+        if let ([key], [], 0) = (keys, &source.filters[..], search.index.number) {
+            let row = self.lock_key(&search.index, key, mode, locking.may_wait)?.ok_or(Declined)?;
+            return Ok(self.arena.alloc([row]));
+        }
+        // Python doesn't lock rows that fail the condition, so all rows are tested before any is locked.
+        let latest = self.context.read_latest(search.index.table, mode)?;
+        let mut rows = ArenaVec::new_in(self.arena);
+        for key in keys {
+            let row = self.find(&latest, &search.index, key)?.ok_or(Declined)?;
+            self.load(source, &row);
+            require(self.passes(&source.filters)?)?;
+            rows.push(row);
+        }
+        self.sort_rows(source, search, &mut rows)?;
+        for &row in &rows {
+            self.lock_found_row(&locking.primary_key, row, mode, locking.may_wait)?;
+        }
+        Ok(rows.into_bump_slice())
+    }
+
+    /// Locks a row that was read without a lock, and declines if it has changed since.
+    pub fn lock_found_row(
+        &mut self,
+        primary: &Index,
+        row: StoredRow<'a>,
+        mode: LockMode,
+        may_wait: bool,
+    ) -> Attempt<()> {
+        let key = self.extract_key(primary, self.decode(row.data))?;
+        require(self.lock_key(primary, key, mode, may_wait)? == Some(row))
+    }
+
+    /// Locks a normalized primary key, and returns its row.
+    pub fn lock_key(
+        &mut self,
+        primary: &Index,
+        key: Row,
+        mode: LockMode,
+        may_wait: bool,
+    ) -> Attempt<Option<StoredRow<'a>>> {
+        let latest = self.context.lock(LockRequest { table: primary.table, index: None, key, mode, may_wait })?;
+        self.find(&latest, primary, key)
+    }
+
+    /// Locks a normalized value of a unique index, and returns the row that has it.
+    pub fn lock_unique_value(&mut self, name: &str, index: &Index, key: Row) -> Attempt<Option<StoredRow<'a>>> {
+        let request =
+            LockRequest { table: index.table, index: Some(name), key, mode: LockMode::Exclusive, may_wait: true };
+        let latest = self.context.lock(request)?;
+        self.find(&latest, index, key)
+    }
+}

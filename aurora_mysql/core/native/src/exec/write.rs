@@ -1,0 +1,125 @@
+//! Runs UPDATE and DELETE, and checks the constraints of written rows.
+
+use super::access::StoredRow;
+use super::plan::{Access, Assignments, Column, Expr, Lookup, Source, Target};
+use super::{Execution, Row, require};
+use crate::context::{Attempt, Declined, LockMode, RowChange, Written};
+use crate::store::record::Bytes;
+use crate::value::{MAX_ROW_BYTES, Value};
+
+impl<'a> Execution<'a> {
+    pub fn update(&mut self, target: &'a Target, source: &'a Source, assignments: &'a Assignments) -> Attempt<Written> {
+        let rows = self.lock_rows(source, usize::MAX)?;
+        let (matched, mut changed) = (rows.len() as u64, 0);
+        for &row in rows {
+            changed += u64::from(self.update_row(target, row, assignments)?);
+        }
+        Ok(Written {
+            affected_rows: if self.context.flags().counts_found_rows { matched } else { changed },
+            info: format!("Rows matched: {matched}  Changed: {changed}  Warnings: 0"),
+            ..Written::default()
+        })
+    }
+
+    pub fn delete(&mut self, source: &'a Source, children: &[Lookup]) -> Attempt<Written> {
+        let Access::Lock(search, _) = &source.access else { return Err(Declined) };
+        let children = if self.context.flags().checks_foreign_keys { children } else { &[] };
+        let rows = self.lock_rows(source, usize::MAX)?;
+        for row in rows {
+            // No child can appear meanwhile, because its writer would have to lock this row.
+            for child in children {
+                if let Some(key) = self.extract_reference(child, self.decode(row.data))? {
+                    let latest = self.context.read_latest(child.index.table, LockMode::Shared)?;
+                    require(self.find(&latest, &child.index, key)?.is_none())?;
+                }
+            }
+            let change = RowChange { before: Some(row.data.into()), after: None };
+            self.context.write(search.index.table, row.key.into(), change)?;
+        }
+        Ok(Written { affected_rows: rows.len() as u64, ..Written::default() })
+    }
+
+    /// Applies assignments to a locked row, and returns true if that changed it.
+    pub fn update_row(
+        &mut self,
+        target: &'a Target,
+        row: StoredRow<'a>,
+        assignments: &'a Assignments,
+    ) -> Attempt<bool> {
+        let (table, old) = (target.primary_key.table, self.decode(row.data));
+        self.set_slots(target.first_slot, old);
+        if self.assign(target, &assignments.explicit)? == old {
+            return Ok(false);
+        }
+        let new = &*self.arena.alloc_slice_copy(self.assign(target, &assignments.automatic)?);
+        let has_changed = |position: usize| old[position] != new[position];
+        let changes_any =
+            |test: fn(&Column) -> bool| (0..old.len()).any(|at| test(&target.columns[at]) && has_changed(at));
+        require(!changes_any(|column| column.is_fixed))?;
+        for (name, index) in &target.unique_keys {
+            if index.parts.iter().any(|part| has_changed(part.position)) {
+                let key = self.extract_key(index, new)?;
+                require(key.contains(&Value::Null) || self.lock_unique_value(name, index, key)?.is_none())?;
+            }
+        }
+        self.check_row(target, new)?;
+        for parent in target.parents.iter().filter(|parent| parent.positions.iter().copied().any(has_changed)) {
+            self.lock_parent(parent, new)?;
+        }
+        if changes_any(|column| column.is_indexed) {
+            self.context.check_no_gap_locks(table)?;
+        }
+        let change = RowChange { before: Some(row.data.into()), after: Some(self.encode_row(new)?) };
+        self.context.write(table, row.key.into(), change)?;
+        Ok(true)
+    }
+
+    /// Changes the row in the target's slots, so that each assignment sees the earlier ones, and returns it.
+    fn assign(&mut self, target: &Target, assignments: &'a [(usize, Expr)]) -> Attempt<&[Value<'a>]> {
+        for (position, expr) in assignments {
+            let value = self.evaluate(expr)?;
+            self.slots[target.first_slot + position] = self.convert(&target.columns[*position], value)?;
+        }
+        Ok(&self.slots[target.first_slot..][..target.columns.len()])
+    }
+
+    pub fn convert(&self, column: &Column, value: Value<'a>) -> Attempt<Value<'a>> {
+        match value {
+            Value::Null => require(column.is_nullable).map(|()| value),
+            _ => column.storage.convert(value, self.arena).ok_or(Declined),
+        }
+    }
+
+    pub fn encode_row(&mut self, row: &[Value]) -> Attempt<Bytes> {
+        let mut data = Vec::with_capacity(256);
+        for &value in row {
+            self.charge_for(value)?;
+            value.write(&mut data);
+        }
+        require(data.len() <= MAX_ROW_BYTES)?;
+        Ok(data.into())
+    }
+
+    /// Declines if a CHECK constraint is false.
+    pub fn check_row(&mut self, target: &'a Target, row: &[Value<'a>]) -> Attempt<()> {
+        self.set_slots(target.first_slot, row);
+        target.checks.iter().try_for_each(|check| require(self.test(check)? != Some(false)))
+    }
+
+    pub fn lock_parent(&mut self, parent: &Lookup, row: &[Value<'a>]) -> Attempt<()> {
+        if self.context.flags().checks_foreign_keys
+            && let Some(key) = self.extract_reference(parent, row)?
+        {
+            self.lock_key(&parent.index, key, LockMode::Shared, true)?.ok_or(Declined)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the normalized values of a foreign key, or `None` if one is NULL.
+    fn extract_reference(&self, lookup: &Lookup, row: &[Value<'a>]) -> Attempt<Option<Row<'a>>> {
+        let parts = lookup.index.parts.iter().zip(&lookup.positions);
+        let key =
+            self.arena.alloc_slice_try_fill_iter(parts.map(|(part, &at)| self.normalize(part.collation, row[at])))?;
+        Ok((!key.contains(&Value::Null)).then_some(key))
+    }
+}

@@ -1,0 +1,47 @@
+"""Chooses how the core encodes a query's values, given the column definitions that the client receives."""
+
+from __future__ import annotations
+
+from mysql_mimic.types import ColumnType as WireType
+
+from aurora_mysql.sql.native.operands import Data, ValueType, require
+from aurora_mysql.sql.result import ResultColumn
+from aurora_mysql.sql.result_types import NOT_FIXED, UNSIGNED, ZEROFILL
+
+_INTEGER_BYTES: dict[int, int] = {
+    WireType.TINY: 1,
+    WireType.SHORT: 2,
+    WireType.INT24: 4,
+    WireType.LONG: 4,
+    WireType.LONGLONG: 8,
+}
+_STRING_TYPES = (
+    WireType.VAR_STRING,
+    WireType.STRING,
+    WireType.TINY_BLOB,
+    WireType.BLOB,
+    WireType.MEDIUM_BLOB,
+    WireType.LONG_BLOB,
+)
+_PLAIN_TYPES: dict[int, str] = {
+    **dict.fromkeys(_STRING_TYPES, "String"),
+    WireType.JSON: "Json",
+    WireType.DATE: "Date",
+    WireType.FLOAT: "Float",
+    WireType.DOUBLE: "Double",
+}
+
+
+def describe_result_type(column: ResultColumn, value_type: ValueType) -> Data:
+    """Return the plan's `ResultType`. The core declines a value that doesn't have this type."""
+    code = column.type_code
+    require(not column.flags & ZEROFILL and column.byte_codec in (None, "utf-8"))
+    if code in _INTEGER_BYTES:
+        return {"Unsigned" if column.flags & UNSIGNED else "Signed": _INTEGER_BYTES[code]}
+    if code == WireType.NEWDECIMAL:
+        require(value_type.scale == column.decimals)
+        return {"Decimal": column.decimals}
+    if code in (WireType.DATETIME, WireType.TIMESTAMP):
+        return {"DateTime": column.decimals}
+    require(code not in (WireType.FLOAT, WireType.DOUBLE) or column.decimals == NOT_FIXED)
+    return _PLAIN_TYPES.get(code, "Other")

@@ -1,0 +1,125 @@
+"""Describes a written table to the core: how values are stored, and its constraints."""
+
+from __future__ import annotations
+
+from aurora_mysql.catalog.model import Column, ForeignKey, Table
+from aurora_mysql.catalog.values.converters import INTEGER_RANGES, TEXT_BYTES
+from aurora_mysql.sql.dml.rows.table_writer import parse_stored_expression
+from aurora_mysql.sql.native.builder import PlanBuilder
+from aurora_mysql.sql.native.collations import MAX_BYTES
+from aurora_mysql.sql.native.expressions import ExpressionCompiler
+from aurora_mysql.sql.native.indexes import TableIndexes, find_positions
+from aurora_mysql.sql.native.limits import require_small_tree
+from aurora_mysql.sql.native.operands import Data, NotNativeError, Operand, Source, describe_type, require
+from aurora_mysql.sql.native.scope import Scope
+
+
+def compile_stored_expression(scope: Scope, text: str) -> Operand:
+    """Compile a default or a CHECK constraint."""
+    node = scope.builder.plan_ctx.track_temporary(parse_stored_expression(text))
+    require_small_tree(node)
+    return ExpressionCompiler(scope).compile(node)
+
+
+def describe_target(builder: PlanBuilder, source: Source, written: set[int]) -> Data:
+    """Return the plan's `Target`, with the constraints that involve the `written` columns."""
+    table = source.table
+    assert table is not None
+    require(table.partitioning is None and all(column.generated is None for column in table.columns))
+    indexes = TableIndexes(builder, table)
+    automatic = {at for at, column in enumerate(table.columns) if column.auto_increment}
+
+    unique_keys, parents = [], []
+    for index in table.indexes:
+        positions = find_positions(table, index.columns)
+        if index.declared_unique and not written.isdisjoint(positions):
+            require(index.unique and not any(part.length for part in index.parts))
+            if index is not table.key_index:
+                require(automatic.isdisjoint(positions))  # Constraints are checked before the id is generated.
+                unique_keys.append((index.name, indexes.describe_lockable(positions)))
+    for key in table.foreign_keys:
+        positions = find_positions(table, key.columns)
+        if not written.isdisjoint(positions):
+            require(automatic.isdisjoint(positions))
+            parents.append(_describe_parent(builder, table, key))
+
+    indexed = {at for index in table.indexes for at in find_positions(table, index.columns)}
+    referenced = {name.lower() for _, key in _list_children(builder, table) for name in key.ref_columns}
+    columns = [
+        {
+            "storage": _describe_storage(builder, column),
+            "is_nullable": column.nullable,
+            "is_indexed": at in indexed,
+            "is_fixed": at in table.key_positions or at in automatic or column.name.lower() in referenced,
+        }
+        for at, column in enumerate(table.columns)
+    ]
+    scope = Scope(builder, sources=[source])
+    return {
+        "first_slot": source.first_slot,
+        "columns": columns,
+        "primary_key": indexes.describe_lockable(table.key_positions),
+        "unique_keys": unique_keys,
+        "parents": parents,
+        "checks": [compile_stored_expression(scope, check.expression).data for check in table.checks if check.enforced],
+    }
+
+
+def describe_children(builder: PlanBuilder, table: Table) -> list[Data]:
+    """Return the lookups that find the rows which reference a row of `table`."""
+    children = _list_children(builder, table)
+    return [_describe_lookup(builder, table, key.ref_columns, child, key.columns) for child, key in children]
+
+
+def _list_children(builder: PlanBuilder, table: Table) -> list[tuple[Table, ForeignKey]]:
+    return builder.plan_ctx.catalog.referencing.get((table.database, table.name), [])
+
+
+def _describe_parent(builder: PlanBuilder, table: Table, key: ForeignKey) -> Data:
+    parent = builder.plan_ctx.catalog.table(key.ref_database, key.ref_table)
+    if parent is None:
+        raise NotNativeError
+    lookup = _describe_lookup(builder, table, key.columns, parent, key.ref_columns)
+    require(lookup["index"]["is_whole_key"])
+    return lookup
+
+
+def _describe_lookup(
+    builder: PlanBuilder, table: Table, names: tuple[str, ...], other: Table, other_names: tuple[str, ...]
+) -> Data:
+    for name, other_name in zip(names, other_names, strict=True):
+        # With foreign_key_checks off, DDL can leave a key whose columns don't match.
+        own, referenced = table.column(name), other.column(other_name)
+        require(own and referenced and describe_type(own.type) == describe_type(referenced.type))
+    index = TableIndexes(builder, other).describe_lockable(find_positions(other, other_names))
+    return {"index": index, "positions": find_positions(table, names)}
+
+
+def _describe_storage(builder: PlanBuilder, column: Column) -> Data:
+    declared, settings = column.type, builder.plan_ctx.settings
+    name, scale = declared.name, declared.scale or 0
+    length = TEXT_BYTES.get(name, 1 if declared.length is None else declared.length)
+    storage: Data = "Other"
+    match describe_type(declared).kind:
+        case "int":
+            low, high = INTEGER_RANGES[name, declared.unsigned]
+            storage = {"Int": {"min": low, "max": high}}
+        case "decimal":
+            storage = {
+                "Decimal": {"precision": declared.length or 10, "scale": scale, "is_unsigned": declared.unsigned}
+            }
+        case "double" if not declared.unsigned:
+            storage = "Double"
+        case "text" if max_byte := MAX_BYTES.get(declared.charset or ""):
+            limits = {"max_length": length, "counts_chars": name not in TEXT_BYTES, "max_byte": max_byte}
+            storage = {"Text": {**limits, "trims": name == "char"}}
+        case "bytes":
+            storage = {"Bytes": {"min_length": length if name == "binary" else 0, "max_length": length}}
+        case "enum":
+            storage = {"Enum": declared.values}
+        case "date":
+            storage = "Date"
+        case "datetime" if name == "datetime" or settings.zone_name == "UTC":
+            rounds = not settings.date_rules.truncates_fractions
+            storage = {"DateTime": {"digits": scale, "rounds": rounds, "is_timestamp": name == "timestamp"}}
+    return storage
