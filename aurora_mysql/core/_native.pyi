@@ -55,6 +55,97 @@ class Rows(Sequence[_Row]):
     def take(self, numbers: Sequence[int]) -> Rows: ...
 
 @final
+class Counters:
+    """Holds the next AUTO_INCREMENT value of each table, or 0 while the table's definition decides it."""
+
+    def get(self, table: int) -> int: ...
+    def get_all(self) -> dict[int, int]: ...
+    def compare_and_set(self, table: int, expected: int, next: int) -> bool: ...
+    def raise_to(self, table: int, next: int) -> None: ...
+    def record_explicit(self, table: int, value: int, initial: int) -> None: ...
+    def release(self, table: int, first: int, end: int) -> None: ...
+    def is_checked(self, table: int) -> bool: ...
+    def mark_checked(self, table: int) -> None: ...
+    def reset_checks(self) -> None: ...
+    def forget(self, table: int) -> None: ...
+
+@final
+class Core:
+    """Holds an instance's native sessions and their threads. `core/types.py` names the fields of the tuples."""
+
+    def __init__(self, counters: Counters, threads: int) -> None: ...
+    def fileno(self) -> int:
+        """Return a descriptor that becomes readable when there are commits, records or sessions to take."""
+    def poll(self) -> list[int]:
+        """Reset the descriptor, and return the sessions that Python must recall."""
+    def stop(self) -> None: ...
+    def publish(self, visible_lsn: int, allows_views: bool, is_writer: bool) -> None: ...
+    def publish_table(self, id: int, table: Table | None) -> None:
+        """Make a table readable or unreadable. A readable table must have every visible commit."""
+    def set_deadline(self, monotonic_s: float) -> None:
+        """Decline all statements after this time."""
+    def get_horizon_lsn(self) -> int: ...
+    def find_views_before(self, lsn: int) -> list[int]: ...
+    def find_writers(self, table: int, only_inserting: bool) -> list[int]: ...
+    def claim(self, resources: Iterable[object]) -> list[int]:
+        """Stop granting the lock manager's `resources`, and return the sessions that hold them."""
+    def unclaim(self, resources: Sequence[object]) -> None: ...
+    def is_key_locked(self, resource: object) -> bool: ...
+    def take_commits(self) -> tuple[list[int], float, list[_Row]]:
+        """Return the next group's sessions, total queue time and changes. Unless it is empty, call this again later."""
+    def clear_commits(self) -> list[int]:
+        """Empty the commit queue, and return its sessions, which Python must recall."""
+    def finish_commits(self, sessions: Sequence[int], lsn: int) -> list[tuple[int, bytes]]:
+        """Release a visible group's locks and respond. Return the responses for sockets that the core doesn't have."""
+    def take_records(self) -> list[_Row]: ...
+    def take_totals(self) -> list[tuple[_Row, _Row]]:
+        """Return the slowest execution and the totals of each statement that has run without a record."""
+    def take_hits(self) -> dict[int, int]: ...
+    def take_counts(self) -> list[int]: ...
+
+@final
+class Statement:
+    """Wraps a plan, or "BEGIN", "COMMIT" or "ROLLBACK".
+
+    A command's values replace `params` at the positions `given`, and must equal them at those that are `pinned`.
+    `header` has a query's column packets and the next sequence number. Records contain `tag`.
+    """
+
+    def __init__(
+        self,
+        action: Plan | str,
+        tag: object,
+        params: _Row,
+        given: Sequence[int],
+        pinned: Sequence[int],
+        header: tuple[bytes, int] | None,
+    ) -> None: ...
+
+@final
+class StatementCache:
+    def __init__(self, short_decimal_digits: int) -> None: ...
+    def add(self, sql: str, statement: Statement) -> None:
+        """Use `statement` for every text that differs from `sql` only in its literals."""
+    def clear(self) -> None: ...
+
+@final
+class Session:
+    """Runs one client's commands. Call :meth:`leave` before Python uses the session's state, and before dropping it."""
+
+    id: int
+
+    def __init__(self, core: Core, id: int, options: _Row) -> None: ...
+    def bind_prepared(self, id: int, statement: Statement, types: bytes) -> None: ...
+    def unbind_prepared(self, id: int) -> None: ...
+    def execute(self, command: bytes) -> bytes | None:
+        """Return the response, which is empty if a commit was queued. Return None if Python must run the command."""
+    def lend_socket(self, socket: Any, tls: TlsSession | None) -> None:
+        """Serve the socket on a worker thread until :meth:`leave`. Raises OSError without a thread or descriptor."""
+    def get_activity(self) -> tuple[float, _Row | None]:
+        """Return the age of the last command, and its record if it waits for its commit."""
+    def leave(self) -> _Row: ...
+
+@final
 class Store:
     """Keeps tables in an empty temporary `file`. Any thread may call the methods of a store and of its tables."""
 

@@ -1,4 +1,4 @@
-"""Per-table AUTO_INCREMENT counters, owned by the event loop.
+"""Per-table AUTO_INCREMENT counters, which the event loop shares with the native core's threads.
 
 Counters are logged with commits, so a promoted reader continues from the end of the log.
 """
@@ -11,6 +11,7 @@ import msgpack
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.catalog.type_names import INTEGER_BITS
+from aurora_mysql.core._native import Counters
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Commit
 
@@ -36,26 +37,30 @@ class AutoIncrement:
 
     def __init__(self, packed: bytes | None) -> None:
         """Restore the counters from `packed`, which :meth:`encode_if_changed` produced for the DuckDB file."""
-        self._next: dict[int, int] = {} if packed is None else msgpack.unpackb(packed, strict_map_key=False)
-        self._logged = dict(self._next)
-        self._highest_explicit: dict[int, int] = {}
+        self._logged: dict[int, int] = {} if packed is None else msgpack.unpackb(packed, strict_map_key=False)
+        self.counters = Counters()
+        for table_id, value in self._logged.items():
+            self.counters.raise_to(table_id, value)
         #: The next hidden key of tables that also have an AUTO_INCREMENT column. It is not logged.
         self._next_separate_key: dict[int, int] = {}
-        #: Tables whose counters were compared with their rows.
-        self._checked: set[int] = set()
         self._is_packed = True
 
-    def next(self, table: Table, count: int = 1) -> int:
+    def next(self, table: Table, count: int = 1, *, step: int = 1, offset: int = 1) -> int:
         """Reserve `count` consecutive values and return the first. A rollback does not release them.
+
+        The first value equals `offset` modulo `step`.
 
         Raises:
             MySQLError: 1467 if the counter is exhausted.
         """
-        first = self.peek(table)
-        if first + count > AUTO_INCREMENT_LIMIT:
-            raise mysql_error(1467)
-        self._next[table.id] = first + count
-        return first
+        while True:
+            stored = self.counters.get(table.id)
+            lowest = stored or max(table.auto_increment, 1)
+            first = lowest + (offset - lowest) % step
+            if first + count > AUTO_INCREMENT_LIMIT:
+                raise mysql_error(1467)
+            if self.counters.compare_and_set(table.id, stored, first + count):
+                return first
 
     def next_hidden_key(self, table: Table, count: int = 1) -> int:
         """Reserve `count` consecutive hidden keys and return the first."""
@@ -74,26 +79,23 @@ class AutoIncrement:
 
     def release(self, table: Table, first: int, count: int) -> None:
         """Return unused numbers from :meth:`next`, unless the counter has moved or one of them was stored since."""
-        if self._next.get(table.id) == first + count and first > self._highest_explicit.get(table.id, 0):
-            self._next[table.id] = first
+        if first > 0 and first + count <= AUTO_INCREMENT_LIMIT:
+            self.counters.release(table.id, first, first + count)
 
     def bump(self, table: Table, value: float) -> None:
         """Keep the counter above `value`, which a statement has stored in the AUTO_INCREMENT column."""
-        number = round(value)
-        if number > self._highest_explicit.get(table.id, 0):
-            self._highest_explicit[table.id] = number
-        if number >= self.peek(table):
-            self._next[table.id] = min(number + 1, AUTO_INCREMENT_LIMIT)
+        if (number := min(round(value), AUTO_INCREMENT_LIMIT)) > 0:
+            self.counters.record_explicit(table.id, number, min(table.auto_increment, AUTO_INCREMENT_LIMIT))
 
     def unchecked_columns(self, table: Table) -> list[str]:
         """Return the generated columns of `table` if :meth:`raise_above_stored` must run before the next insert."""
-        if table.id in self._checked or table.temporary:
+        if self.counters.is_checked(table.id) or table.temporary:
             return []
         return [column.name for column in table.columns if column.auto_increment or column.name == HIDDEN_KEY]
 
     def is_checked(self, table: Table) -> bool:
         """Return whether :meth:`raise_above_stored` was called for `table`."""
-        return table.id in self._checked
+        return self.counters.is_checked(table.id)
 
     def raise_above_stored(self, table: Table, highest: Mapping[str, float]) -> None:
         """Move the counters above the `highest` stored value of each generated column.
@@ -106,15 +108,15 @@ class AutoIncrement:
                 self._next_separate_key[table.id] = max(current, round(value) + 1)
             else:
                 self.bump(table, value)
-        self._checked.add(table.id)
+        self.counters.mark_checked(table.id)
 
     def reset_checks(self) -> None:
         """Require new checks of the counters, since another writer or a backtrack may have added rows."""
-        self._checked.clear()
+        self.counters.reset_checks()
 
     def peek(self, table: Table) -> int:
-        """Return the next value without reserving it."""
-        return self._next.get(table.id) or max(table.auto_increment, 1)
+        """Return the next value without reserving it. The core may take it at any time."""
+        return self.counters.get(table.id) or max(table.auto_increment, 1)
 
     def unlogged_counters(self, table_ids: Iterable[int]) -> dict[int, int]:
         """Return the counters of these tables that the next commit must log.
@@ -124,32 +126,30 @@ class AutoIncrement:
         """
         counters = {}
         for table_id in table_ids:
-            value = self._next.get(table_id)
-            if value is not None and self._logged.get(table_id) != value:
+            value = self.counters.get(table_id)
+            if value and self._logged.get(table_id) != value:
                 counters[table_id] = value
         return counters
 
     def record_commit(self, commit: Commit) -> None:
         for table_id, value in commit.counters.items():
-            self._next[table_id] = max(value, self._next.get(table_id, 0))
+            self.counters.raise_to(table_id, value)
             self._logged[table_id] = max(value, self._logged.get(table_id, 0))
             self._is_packed = False
 
     def apply_table_option(self, table: Table) -> None:
         """Raise the counter to the table's AUTO_INCREMENT option."""
-        self._next[table.id] = max(table.auto_increment, self._next.get(table.id, 0))
+        self.counters.raise_to(table.id, min(table.auto_increment, AUTO_INCREMENT_LIMIT))
 
     def forget(self, table_id: int) -> None:
-        self._next.pop(table_id, None)
+        self.counters.forget(table_id)
         self._logged.pop(table_id, None)
-        self._highest_explicit.pop(table_id, None)
         self._next_separate_key.pop(table_id, None)
-        self._checked.discard(table_id)
 
     def encode_if_changed(self) -> bytes | None:
         """Return all counters encoded, or None if no commit has changed them since the last call."""
         if self._is_packed:
             return None
         self._is_packed = True
-        packed: bytes = msgpack.packb(self._next)
+        packed: bytes = msgpack.packb(self.counters.get_all())
         return packed

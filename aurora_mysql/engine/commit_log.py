@@ -61,6 +61,8 @@ class InFlight:
     finish: Callable[[], None] | None = None
     done: Done | None = field(default=None, repr=False)
     begun_s: float = field(default_factory=time.perf_counter)
+    #: The native core logs several transactions as one commit.
+    transactions: int = 1
 
     def tell(self, error: Exception | None) -> None:
         """Tell the client, unless it was told before. What goes wrong with one must not keep it from the others."""
@@ -174,7 +176,7 @@ class CommitLog:
             if self._fenced is not None:
                 raise mysql_error(1836)
             future: asyncio.Future[None] = self._loop.create_future()
-            self._submit(commit, finish, _resolving(future), changes)
+            self.enqueue(InFlight(commit, [], finish, _resolving(future)), changes)
         except BaseException:
             if finish is not None:
                 finish()
@@ -190,18 +192,20 @@ class CommitLog:
     def submit(self, commit: Commit, finish: Callable[[], None] | None, done: Done) -> None:
         """As :meth:`commit`, for a commit that is not large while :attr:`takes_at_once`; it never waits.
 
-        `done` is called on the loop, in a later turn. When that turn ends the commit is visible and `finish` was called
+        `done` is called on the loop, in a later turn. By then the commit is visible and `finish` was called
         (1180 apart: see :meth:`commit`), and so it is with all commits that became durable together.
 
         Raises:
             TypeError: a row has something that is not a storage value; neither is called then.
         """
-        self._submit(commit, finish, done, None)
+        self.enqueue(InFlight(commit, [], finish, done))
 
-    def _submit(self, commit: Commit, finish: Callable[[], None] | None, done: Done, changes: bytes | None) -> None:
+    def enqueue(self, item: InFlight, changes: bytes | None = None) -> None:
+        """Encode a commit and queue it as :meth:`submit` does. `changes` are its encoded rows, if known."""
+        commit = item.commit
         # Times grow with LSNs, whatever the clock does: "everything until T" is a prefix of the log.
         commit.commit_time_us = self._last_time_us = max(time.time_ns() // 1000, self._last_time_us + 1)
-        item = InFlight(commit, encode_commit(commit, changes), finish, done)
+        item.parts = encode_commit(commit, changes)
         self._gathered.append(item)
         if len(self._gathered) > 1:
             return
@@ -304,15 +308,15 @@ class CommitLog:
             return
         if self._blocked:
             self._loop.call_soon(self._append_blocked)
-        # Clients first: while the answers are on their way, what they mean comes true. It is all one turn of the loop.
-        for item in done:
-            item.tell(None)
+        # A client that has its OK may read on a core thread at once, so the rows must be visible and unlocked first.
         self._on_durable(done)
         now_s = time.perf_counter()
         for item in done:
-            self.durations.add(now_s - item.begun_s)
+            self.durations.add(now_s - item.begun_s, item.transactions)
             if item.finish is not None:
                 item.finish()
+        for item in done:
+            item.tell(None)
             self._count_rows(item.commit)
 
     def _count_rows(self, commit: Commit) -> None:

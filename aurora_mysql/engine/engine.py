@@ -23,6 +23,7 @@ from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.columnstore.database import Bootstrap
 from aurora_mysql.engine.commit_log import CommitLog, InFlight, WritableVolume
 from aurora_mysql.engine.ddl_lock import DdlLock
+from aurora_mysql.engine.native_commits import NativeCommits
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -42,6 +43,8 @@ def metadata_timeout_s(ctx: ClientSession, options: EngineOptions) -> float:
 
 class Engine(EngineState):
     """Starts transactions, ingests and commits redo, changes the schema and checkpoints the file."""
+
+    native_commits: NativeCommits
 
     @cached_property
     def _ddl_lock(self) -> DdlLock:
@@ -75,6 +78,7 @@ class Engine(EngineState):
             hydrating=hydrating,
             failed_before=failed_before,
         )
+        engine.native_commits = NativeCommits(engine)
         engine.apply_queue.start()
         if engine.hydration is not None:
             engine.hydration.start()
@@ -131,6 +135,7 @@ class Engine(EngineState):
     def _make_visible(self, commit: Commit) -> None:
         self.visible_lsn = commit.lsn
         self.last_commit_time_us = commit.commit_time_us
+        self._publish()
 
     async def ingest(self, commits: Sequence[Commit], vdl: int) -> None:
         """Make durable commits visible, in LSN order (on a reader, or before becoming the writer).
@@ -168,13 +173,16 @@ class Engine(EngineState):
             on_durable=self._handle_durable,
             last_time_us=self.last_commit_time_us,
         )
+        self._publish()
         return self._log
 
     def become_reader(self) -> None:
         """Refuse writes from now on (the volume was closed or fenced)."""
         if self._log is not None:
+            self.native.recall_all()
             self._log.fenced()
             self._log = None
+            self._publish()
 
     def _handle_durable(self, items: list[InFlight]) -> None:
         for item in items:
@@ -183,8 +191,7 @@ class Engine(EngineState):
                 self.auto_increment.record_commit(commit)
             self.apply_queue.add(commit)
         self.row_store.install([item.commit for item in items])
-        self.visible_lsn = items[-1].commit.lsn
-        self.last_commit_time_us = items[-1].commit.commit_time_us
+        self._make_visible(items[-1].commit)
         if self.on_durable is not None:
             self.on_durable(items)
 
@@ -267,6 +274,7 @@ class Engine(EngineState):
             return commit.lsn
 
     def _swap_catalog(self, delta: CatalogDelta, lsn: int) -> None:
+        self.native.recall_all()  # their plans and privileges may change
         before = self.catalog
         self.catalog = before.apply(delta)
         self.row_store.schema_changed(lsn)
@@ -338,6 +346,8 @@ class Engine(EngineState):
 
     async def close(self) -> None:
         """Roll back open transactions, stop the applier and close DuckDB."""
+        self.native.recall_all()
+        self.native_commits.close()
         for transaction in list(self.transactions.values()):
             await transaction.rollback()
         self.become_reader()

@@ -5,12 +5,15 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
+import os
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
 from aurora_mysql.catalog.model import Catalog, Table
+from aurora_mysql.core._native import Core
+from aurora_mysql.core._native import Table as NativeTable
 from aurora_mysql.engine.auto_increment import AutoIncrement
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
@@ -25,6 +28,7 @@ from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.locks.gaps import KeyRange
 from aurora_mysql.engine.locks.global_read_lock import GlobalReadLock
 from aurora_mysql.engine.locks.manager import LockManager, LockOwner
+from aurora_mysql.engine.native_sessions import NativeSessions
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
@@ -36,6 +40,8 @@ from aurora_mysql.util.threads import ThreadPool
 
 #: Maximum number of threads for DuckDB calls. A thread is started only when all others are busy.
 _MAX_THREADS = 256
+#: The core's threads share one latch, so more of them would mostly wait for each other.
+_MAX_CORE_THREADS = 8
 
 log = logging.getLogger(__name__)
 
@@ -109,13 +115,16 @@ class EngineState:
         self.crashed = self._applier.crashed.ids
         self.visible_lsn = self._applier.applied_lsn
         self.last_commit_time_us = self._applier.applied_time_us
-        self.locks = LockManager()
+        self.auto_increment = AutoIncrement(self.column_store.meta("counters"))
+        threads = min(len(os.sched_getaffinity(0)), _MAX_CORE_THREADS)
+        self.native = NativeSessions(Core(self.auto_increment.counters, threads))
+        self.locks = LockManager(self.native)
         self.global_read_lock = GlobalReadLock(self.locks)
+        #: The open transactions, without those in the native core.
         self.transactions: dict[int, OpenTransaction] = {}
         self._transaction_ids = itertools.count(1)
         self._keys: dict[int, TableKeys] = {}
         self._layouts: dict[int, ArrowLayout] = {}
-        self.auto_increment = AutoIncrement(self.column_store.meta("counters"))
         self._log: CommitLog | None = None
         self.failure: Exception | None = None
         #: Called on the loop with every batch of durable commits (the redo stream).
@@ -141,12 +150,15 @@ class EngineState:
             self.executor,
             keys_of=self._keys_of_id,
             get_horizon_lsn=self._get_horizon_lsn,
+            on_readable=self._publish_table,
+            take_native_hits=self.native.core.take_hits,
         )
         #: The last ingested schema changes, each with the LSN that was visible before it. Two suffice: a read view
         #: that begins during one change is pinned before the next one is applied.
         self._schema_changes: deque[tuple[int, Commit]] = deque(maxlen=2)
         #: Transactions with a read view, by id.
         self.read_views: dict[int, ReadView] = {}
+        self._publish()
 
     @property
     def applied_lsn(self) -> int:
@@ -167,6 +179,20 @@ class EngineState:
     def log(self) -> CommitLog | None:
         """The writer's commit log, or None on a reader."""
         return self._log
+
+    @property
+    def can_commit_now(self) -> bool:
+        """True if a small commit can go to the log without waiting."""
+        if self._log is None or not self._log.takes_at_once:
+            return False
+        return self.apply_queue.has_capacity and not self.global_read_lock.is_requested
+
+    def _publish(self) -> None:
+        """Show the visible state to the core's threads."""
+        self.native.core.publish(self.visible_lsn, self.row_store.bulk_lsn <= self.applied_lsn, self._log is not None)
+
+    def _publish_table(self, table_id: int, table: NativeTable | None) -> None:
+        self.native.core.publish_table(table_id, None if table_id in self.crashed else table)
 
     def keys_of(self, table: Table) -> TableKeys:
         keys = self._keys.get(table.id)
@@ -201,11 +227,12 @@ class EngineState:
         return next(self._transaction_ids)
 
     def _get_horizon_lsn(self) -> int:
-        views = self.read_views
-        return min([view.snapshot_lsn for view in views.values()]) if views else self.visible_lsn
+        return min([self.native.core.get_horizon_lsn(), *[view.snapshot_lsn for view in self.read_views.values()]])
 
     async def _pin_views(self, lsn: int) -> None:
         """Open DuckDB snapshots for read views older than `lsn` that have only used the row store so far."""
+        await self.native.wait_for_views(lsn, lambda: self.apply_queue.is_awaited)
+        self.native.recall(self.native.core.find_views_before(lsn))
         older = [view for view in self.read_views.values() if view.snapshot_lsn < lsn and not view.is_pinned]
         if older:
             await asyncio.gather(*(view.pin() for view in older))
@@ -229,7 +256,10 @@ class EngineState:
 
     def _handle_applied(self, batch: list[Commit]) -> None:
         self.crashed = self._applier.crashed.ids
+        for table_id in self.crashed:
+            self._publish_table(table_id, None)
         self.row_store.applied(batch)
+        self._publish()
 
     def _handle_failure(self, error: Exception) -> None:
         self.failure = error

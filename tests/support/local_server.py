@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -21,6 +21,7 @@ from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.execution.event_scheduler import EventScheduler
 from aurora_mysql.sql.execution.executor import Executor
 from aurora_mysql.sql.show.information_schema.relations import SYSTEM_TABLES
+from tests.support.engine_world import MemoryVolume
 from tests.support.schema_session import SchemaSession, with_session
 
 
@@ -30,6 +31,16 @@ class LocalServer:
 
     port: int
     services: InstanceServices
+    volume: MemoryVolume
+    loop: asyncio.AbstractEventLoop
+
+    def call(self, function: Callable[[], Any]) -> Any:
+        """Run `function` on the server's event loop, and return its result."""
+
+        async def run() -> Any:
+            return function()
+
+        return asyncio.run_coroutine_threadsafe(run(), self.loop).result(30)
 
     def connect(self, **options: Any) -> pymysql.Connection:
         options = {"user": "admin", "database": "d", "autocommit": True, "ssl_disabled": True, **options}
@@ -58,7 +69,8 @@ def run_local_server(path: Path) -> Iterator[LocalServer]:
         executor = Executor(services)
         server, scheduler = SqlServer(executor, services, ServerOptions(path, tls=False)), EventScheduler(executor)
         scheduler.start()
-        started.set_result(LocalServer(await server.add_listener("127.0.0.1", 0), services))
+        port = await server.add_listener("127.0.0.1", 0)
+        started.set_result(LocalServer(port, services, session.volume, server.loop))
         await asyncio.to_thread(stop.wait)
         await scheduler.stop()
         await server.stop(0.2)

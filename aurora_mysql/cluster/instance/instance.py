@@ -184,14 +184,18 @@ class Instance(InstanceContext):
             if not lease.is_valid(self.config.machine_silence_s):
                 log.warning("the writer lease expired because too few machines renewed it; exiting")
                 self._exit_now(EXIT_FENCED)
-            self.server.awake_until_s = lease.until_s
+            self._serve_until(lease.until_s)
             return
         if now_s > self.server.awake_until_s and self._role.volume is not None:
             try:
                 self._role.volume.verify_epoch()
             except FencedError as error:
                 self.on_fenced(str(error))
-        self.server.awake_until_s = now_s + _WRITER_CHECK_INTERVAL_S
+        self._serve_until(now_s + _WRITER_CHECK_INTERVAL_S)
+
+    def _serve_until(self, deadline_s: float) -> None:
+        self.server.awake_until_s = deadline_s
+        self.server.services.engine.native.core.set_deadline(deadline_s)
 
     async def _start(self) -> None:
         config = self.config

@@ -98,6 +98,7 @@ class InstanceMetrics:
             *metrics.collect_stalls(instance.stall_detector.stalls, instance.stall_detector.max_stall_s),
         ]
         if services is not None:
+            services.statements.flush()
             families += metrics.collect_sessions(
                 services.processes, services.status, services.variables.max_connections
             )

@@ -137,6 +137,11 @@ class ApplyQueue:
         """True while at most `dirty_rows_limit` rows are pending."""
         return self.pending_rows <= self._options.dirty_rows_limit or not self.pending
 
+    @property
+    def is_awaited(self) -> bool:
+        """True while a statement waits for the applier."""
+        return bool(self._waiters or self._schema_changes)
+
     async def wait_for_capacity(self) -> None:
         while not self.has_capacity:
             await self.wait(self.pending[0].lsn)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any
 
 from aurora_mysql.engine.locks.deadlocks import Deadlock, WaitGraph
@@ -24,6 +24,7 @@ from aurora_mysql.engine.locks.shared_lock import (
     SharedLock,
     Waiter,
 )
+from aurora_mysql.engine.native_sessions import NativeSessions
 from aurora_mysql.errors import mysql_error
 
 __all__ = ["Interruptible", "LockManager", "LockOwner", "Resource", "Waiter", "join_modes"]
@@ -42,6 +43,14 @@ _JOIN: dict[frozenset[str], str] = {
 }
 
 
+#: The strongest mode in which native transactions use each kind of resource that is not a key.
+_NATIVE_MODES: dict[object, str] = {"m": "S", "t": "IX", "global": "IX"}
+
+
+def _kind_of(resource: Resource) -> object:
+    return resource[0] if isinstance(resource, tuple) else None
+
+
 def join_modes(held: str, wanted: str) -> str:
     """The mode that grants both `held` and `wanted`."""
     return held if held == wanted else _JOIN[frozenset({held, wanted})]
@@ -58,9 +67,15 @@ class LockManager:
 
     What one owner holds and nobody waits for, as nearly every locked row, has no lock of its own but names that owner,
     who knows the mode.
+
+    Before it grants a lock that could conflict with a native transaction, the manager claims the resource in the core
+    and recalls its holders from there. It thus knows every owner that a waiter waits for.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, native: NativeSessions | None = None) -> None:
+        self._native = native
+        #: The claimed table-level resources, and the mode that native transactions need on each.
+        self._blocking: dict[Resource, str] = {}
         self._locks: dict[Resource, SharedLock | LockOwner] = {}
         self._graph = WaitGraph()
         self.deadlocks = 0
@@ -77,6 +92,13 @@ class LockManager:
 
     def try_acquire(self, owner: LockOwner, resource: Resource, mode: str) -> bool:
         """Grant at once if possible; True when `owner` now holds `resource` in a mode that covers `mode`."""
+        native_mode = _NATIVE_MODES.get(_kind_of(resource))
+        if native_mode is None:
+            if resource not in self._locks:
+                self._claim((resource,))
+        elif native_mode not in COMPATIBLE[mode] and resource not in self._blocking:
+            self._blocking[resource] = native_mode
+            self._claim((resource,))
         lock = self._locks.get(resource)
         if lock is None:
             self._locks[resource] = owner
@@ -114,9 +136,32 @@ class LockManager:
             resources = [resource for resource in resources if held(resource) not in (mode, "X")]
             if not self._locks.keys().isdisjoint(resources):
                 return False
+        if self._claim(resources) and not self._locks.keys().isdisjoint(resources):
+            self._unclaim_unused(resources)
+            return False
         self._locks.update(dict.fromkeys(resources, owner))
         owner.held.update(dict.fromkeys(resources, mode))
         return True
+
+    def _claim(self, resources: Sequence[Resource]) -> bool:
+        """Keep native transactions from `resources`, and recall those that hold one. Return whether there were any."""
+        if self._native is None or not (holders := self._native.core.claim(resources)):
+            return False
+        self._native.recall(holders)
+        return True
+
+    def _unclaim_unused(self, resources: Iterable[Resource]) -> None:
+        """Let the core grant those of `resources` for which no conflicting lock is held or awaited any more."""
+        unused = []
+        for resource in resources:
+            if _kind_of(resource) not in _NATIVE_MODES:
+                if resource not in self._locks:
+                    unused.append(resource)
+            elif resource in self._blocking and self.is_free(resource, self._blocking[resource]):
+                del self._blocking[resource]
+                unused.append(resource)
+        if unused and self._native is not None:
+            self._native.core.unclaim(unused)
 
     def _shared(self, resource: Resource, owner: LockOwner) -> SharedLock:
         """A lock of its own for what `owner` had alone."""
@@ -133,7 +178,7 @@ class LockManager:
         """Whether somebody new would get `resource` in `mode` at once."""
         lock = self._locks.get(resource)
         if lock is None:
-            return True
+            return self._native is None or not self._native.core.is_key_locked(resource)
         return lock.is_free(mode) if isinstance(lock, SharedLock) else lock.held[resource] in COMPATIBLE[mode]
 
     async def acquire(
@@ -169,6 +214,8 @@ class LockManager:
         if gap in gaps:
             return
         gaps[gap] = None
+        if resource not in self._locks:
+            self._claim((resource,))
         lock = self._locks.setdefault(resource, owner)
         owner.held[resource] = "G"
         if lock is not owner:
@@ -246,6 +293,7 @@ class LockManager:
             self._ended(waiter)
             if lock.leave(waiter):
                 self._admit(lock)
+            self._unclaim_unused((lock.resource,))
 
     def _ended(self, waiter: Waiter) -> None:
         """It waits no more, also before its task runs again: else a cycle would be seen where there is none."""
@@ -272,13 +320,14 @@ class LockManager:
         if isinstance(lock, SharedLock):
             lock.give(owner, mode)
             self._admit(lock)
+        self._unclaim_unused((resource,))
 
     def release_all(self, owner: LockOwner) -> None:
         held, owner.held = owner.held, {}
         owner.gaps.clear()
         self._release(owner, held)
 
-    def _release(self, owner: LockOwner, held: Iterable[Resource]) -> None:
+    def _release(self, owner: LockOwner, held: Collection[Resource]) -> None:
         """Others may have `held`, which `owner` had."""
         locks = self._locks
         for resource in held:
@@ -291,6 +340,7 @@ class LockManager:
                     self._admit(lock)
                 elif not lock.holders:
                     del locks[resource]
+        self._unclaim_unused(held)
 
     def release_in_pieces(self, owner: LockOwner) -> None:
         """As :meth:`release_all`, for an owner that is never used again. Many locks go in several turns of the loop."""
@@ -319,6 +369,8 @@ class LockManager:
 
     def listed(self) -> Iterator[tuple[Resource, LockOwner, str, Waiter | None]]:
         """Every lock held (no waiter) and wanted: (resource, owner, mode, waiter)."""
+        if self._native is not None:
+            self._native.recall_all()
         for resource, lock in self._locks.items():
             if not isinstance(lock, SharedLock):
                 yield resource, lock, lock.held[resource], None

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Executor
 from pathlib import Path
 
-from aurora_mysql.core._native import Store
+from aurora_mysql.core._native import Store, Table
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.keys import TableKeys
@@ -40,7 +40,10 @@ class RowStore:
         *,
         keys_of: Callable[[int], TableKeys | None],
         get_horizon_lsn: Callable[[], int],
+        on_readable: Callable[[int, Table | None], None],
+        take_native_hits: Callable[[], dict[int, int]],
     ) -> None:
+        self._on_readable, self._take_native_hits = on_readable, take_native_hits
         self._keys_of, self._get_horizon_lsn = keys_of, get_horizon_lsn
         self.file = StoreFile(directory, options, executor, get_horizon_lsn, self._replace_store)
         self.loader = TableLoader(self.file, column_store, apply_queue, executor, self.changed_lsn)
@@ -56,13 +59,21 @@ class RowStore:
 
     @property
     def hits(self) -> int:
+        self._collect_hits()
         return self._earlier_hits + sum([stored.hits for stored in list(self._tables.values())])
+
+    def _collect_hits(self) -> None:
+        for table_id, hits in self._take_native_hits().items():
+            if table_id in self._tables:
+                self._tables[table_id].hits += hits
+            else:
+                self._earlier_hits += hits
 
     def table(self, table_id: int) -> TableRows | None:
         """Return the state of a table, or None if the catalog has no such table."""
         stored = self._tables.get(table_id)
         if stored is None and (keys := self._keys_of(table_id)) is not None:
-            stored = self._tables[table_id] = TableRows(keys, self.file)
+            stored = self._tables[table_id] = TableRows(keys, self.file, self._on_readable)
         return stored
 
     async def load(self, stored: TableRows, *, only_if_small: bool = False) -> bool:
@@ -130,6 +141,7 @@ class RowStore:
         stored.bulk_lsn = self.bulk_lsn = lsn
         if stored.duplicates:
             stored.duplicates, stored.duplicates_searched = {}, False
+        self._collect_hits()
         stored.policy.record_bulk_change(count_rows(change), stored.hits)
         if stored.policy.should_unload():
             stored.unload()

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property
 
 from aurora_mysql.core import _native
@@ -27,16 +27,17 @@ KeyRanges = Sequence[tuple[Key, Key]]
 class TableRows:
     """Belongs to the event loop. Reads return None if DuckDB must answer."""
 
-    def __init__(self, keys: TableKeys, file: StoreFile) -> None:
-        self.keys, self._file = keys, file
+    def __init__(
+        self, keys: TableKeys, file: StoreFile, on_readable: Callable[[int, _native.Table | None], None]
+    ) -> None:
+        self.keys, self._file, self._on_readable = keys, file, on_readable
         self.policy = LoadPolicy()
         self.unapplied = UnappliedRows(keys)
         #: The LSN of the newest bulk change, which `unapplied` lacks.
         self.bulk_lsn = 0
         #: The native table, from the start of its load.
         self.native: _native.Table | None = None
-        #: The same table, while it has every commit.
-        self.readable: _native.Table | None = None
+        self._readable: _native.Table | None = None
         #: The changes that `task` has yet to apply to the native table.
         self.backlog: deque[LoggedChange] = deque()
         self.backlog_rows = 0
@@ -48,17 +49,27 @@ class TableRows:
         self.duplicates_searched = False
         self.hits = 0
 
+    @property
+    def readable(self) -> _native.Table | None:
+        """The native table, while it has every commit."""
+        return self._readable
+
+    @readable.setter
+    def readable(self, table: _native.Table | None) -> None:
+        self._readable = table
+        self._on_readable(self.keys.table.id, table)
+
     @cached_property
     def layout(self) -> StoreLayout:
         return StoreLayout(self.keys)
 
     def get(self, key: Key, lsn: int) -> Sequence[Row] | None:
         """Return the row with a normalized key as of `lsn`, as a sequence of at most one row."""
-        if self.readable is None:
+        if self._readable is None:
             return None
         self.hits += 1
         try:
-            return self.readable.get(key, lsn)
+            return self._readable.get(key, lsn)
         except StoreError as error:
             self._report(error)
             return None
@@ -75,11 +86,11 @@ class TableRows:
         sort_by_key: bool = False,
     ) -> Sequence[Row] | None:
         """Return up to `limit` rows in `ranges` of an index as of `lsn`. Index 0 is the primary key."""
-        if self.readable is None:
+        if self._readable is None:
             return None
         self.hits += 1
         try:
-            return self.readable.scan(index, ranges, lsn, limit, offset, backwards, sort_by_key)
+            return self._readable.scan(index, ranges, lsn, limit, offset, backwards, sort_by_key)
         except StoreError as error:
             self._report(error)
             return None

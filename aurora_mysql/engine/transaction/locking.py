@@ -135,11 +135,12 @@ class TransactionLocks(TransactionRows):
         if self.locks_ranges:
             await self._acquire(("t", table.id), "IX" if mode == "X" else "IS", nowait=nowait)
             # First without the gaps: the transaction that is waited for may insert further rows there.
-            waits = engine.locks.waits
+            earlier = engine.locks.waits, len(engine.transactions)
             await self._lock_incoming(table, ranges, mode, nowait=nowait)
             for wanted in ranges:
                 engine.locks.add_gap(self.owner, gap_resource(table), wanted)
-            if engine.locks.waits == waits:
+            # Rows can have arrived only during a wait, or from native transactions, which the gap lock has recalled.
+            if (engine.locks.waits, len(engine.transactions)) == earlier:
                 return
         else:
             ranges = [r for r in ranges if r.is_point]
@@ -148,6 +149,8 @@ class TransactionLocks(TransactionRows):
     async def _lock_incoming(self, table: Table, ranges: Sequence[KeyRange], mode: str, *, nowait: bool) -> None:
         """Lock the uncommitted rows that other transactions have put into `ranges`."""
         engine = self._engine
+        if ranges:
+            engine.native.recall_writers(table.id, only_inserting=True)
         incoming = [
             (other, ("r", table.id, key))
             for other in engine.transactions.values()

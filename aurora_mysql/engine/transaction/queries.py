@@ -337,6 +337,8 @@ class TransactionQueries(TransactionView):
         if last_lsn > engine.applied_lsn:
             await engine.apply_queue.wait(last_lsn)
         dirty = self.isolation == "READ-UNCOMMITTED" and not latest
+        for table in tables if dirty else ():
+            engine.native.recall_writers(table.id)
         writers: list[OpenTransaction] = [*engine.transactions.values()] if dirty else [self]
         own = [t for t in tables if t.temporary or any(tx.writes_to(t) for tx in writers)]
         cursor = await self._borrow_with_overlay(own, writers)

@@ -38,14 +38,7 @@ def is_writable_now(engine: EngineState, table: Table, key: Key) -> bool:
 
 def _takes_rows(engine: EngineState, table: Table) -> bool:
     """The log takes a commit now, and no range of the table is kept free of new rows."""
-    log = engine.log
-    return (
-        log is not None
-        and log.takes_at_once
-        and not engine.global_read_lock.is_requested
-        and engine.apply_queue.has_capacity
-        and not engine.locks.is_held(gap_resource(table))
-    )
+    return engine.can_commit_now and not engine.locks.is_held(gap_resource(table))
 
 
 class RowWrite(LockOwner):

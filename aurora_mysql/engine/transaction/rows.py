@@ -31,6 +31,7 @@ class TransactionRows(TransactionView):
             return row
         if not lsn:
             if self.isolation == "READ-UNCOMMITTED" and not table.temporary:
+                self._engine.native.recall_writers(table.id)
                 for other in self._engine.transactions.values():
                     written, row = other.own_row(table, normal)
                     if written:

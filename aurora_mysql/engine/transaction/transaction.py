@@ -12,6 +12,7 @@ from typing import Any
 from aurora_mysql.catalog.collations.keys import has_irregular_chars, to_version_2
 from aurora_mysql.catalog.duckdb_schema import key_collations
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.types import NativeTransaction
 from aurora_mysql.engine.commit_log import ENCODE_ASIDE_ROWS, Done, is_large
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.buffer import RedoBuffer
@@ -39,6 +40,24 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
         snapshot_lsn: LSN of the read view once it exists, else 0. The view is a number until something must be read
             from DuckDB, or until DuckDB is about to move past it (:meth:`pin`).
     """
+
+    def take_over(self, native: NativeTransaction) -> None:
+        """Continue a transaction that began in the native core."""
+        engine = self._engine
+        self.started_s -= native.age_s
+        for resource, mode in native.locks:
+            self._used_tables.add(resource[1])
+            if engine.is_writer and not engine.locks.try_acquire(self.owner, resource, mode):
+                raise AssertionError(f"both the core and Python have granted a lock on table {resource[1]}")
+        if native.view_lsn is not None:
+            self.snapshot_lsn, engine.read_views[self.id] = native.view_lsn, self
+            self._ctx.seen_lsn = max(self._ctx.seen_lsn, native.view_lsn)
+        for table_id, before, after in native.rows:
+            keys = engine.keys_of(engine.catalog.tables_by_id[table_id])
+            if after is not None:
+                self._buffer.put(keys, after, before)
+            elif before is not None:
+                self._buffer.delete(keys, before)
 
     # Writing goes into the buffer; the caller holds the locks.
 
@@ -158,7 +177,7 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
         """
         if not self.active:
             return 0
-        self._deactivate()
+        self.deactivate()
         engine = self._engine
         try:
             if self._snapshot is not None:
@@ -194,13 +213,13 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
 
     async def freeze(self) -> tuple[list[TableChange], RedoBuffer]:
         """End reading and writing, and return the write set. The caller takes over the locks or calls `discard`."""
-        self._deactivate()
+        self.deactivate()
         await self._close_snapshot()
         return await self._changes(), self._buffer
 
     def discard(self) -> None:
         """Drop everything, whether or not the transaction is frozen."""
-        self._deactivate()
+        self.deactivate()
         self._close()
 
     async def _changes(self) -> list[TableChange]:
@@ -217,12 +236,7 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
         if not self._buffer or not self.active:
             return True if self.end_at_once() else None
         log = engine.log
-        if (
-            log is None
-            or not log.takes_at_once
-            or engine.global_read_lock.is_requested
-            or not engine.apply_queue.has_capacity
-        ):
+        if log is None or not engine.can_commit_now:
             return None
         if any(table_id >= FIRST_ID for table_id in self._buffer.tables) or self.rows_written > ENCODE_ASIDE_ROWS:
             return None
@@ -239,13 +253,13 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
             done(error)
 
         log.submit(commit, self._close, told)
-        self._deactivate()
+        self.deactivate()
         return False
 
     async def rollback(self) -> None:
         """Drop everything. Never fails."""
         if self.active:
-            self._deactivate()
+            self.deactivate()
             self._log_numbers()
             try:
                 await self._close_snapshot()
@@ -267,12 +281,12 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
         if self._snapshot is not None or self._opening is not None or self._buffer:
             return False
         if self.active:
-            self._deactivate()
+            self.deactivate()
             self._close()
         return True
 
-    def _deactivate(self) -> None:
-        """It reads no more."""
+    def deactivate(self) -> None:
+        """End the read view. The locks stay until the commit is decided."""
         self.active = False
         self._engine.read_views.pop(self.id, None)
 

@@ -10,6 +10,8 @@ from collections.abc import Coroutine
 from functools import partial
 from typing import Any
 
+from aurora_mysql.core._native import Session
+from aurora_mysql.core.types import Departure
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.eager_tasks import run_eagerly
 from aurora_mysql.session.mysql.packet_channel import PacketChannel, Phase, ProxiedClient
@@ -106,6 +108,40 @@ class Channel(PacketChannel):
             return  # the caller of start_eagerly() continues
         if self.phase == Phase.COMMAND and (self._unread_bytes or self._reading_paused):
             self.process()
+
+    # --- the native core ---
+
+    @property
+    def may_use_core(self) -> bool:
+        """True if nothing needs to see the session's state after each command."""
+        return False
+
+    def try_lend_socket(self, session: Session) -> bool:
+        """Let a thread of the core serve the idle connection until :meth:`take_back`. Raises OSError."""
+        transport, tls = self._transport, self._tls
+        if transport is None or self._compression is not None or (tls is not None and tls.native is None):
+            return False
+        if self.is_receiving or self._reading_paused or transport.is_closing() or transport.get_write_buffer_size():
+            return False
+        session.lend_socket(transport.get_extra_info("socket"), None if tls is None else tls.native)
+        transport.pause_reading()
+        return True
+
+    def take_back(self, left: Departure, *, was_lent: bool) -> None:
+        """Continue where the core has stopped. Commands run in a later event loop iteration."""
+        transport, was_waiting = self._transport, self.busy
+        self.busy = left.commit is not None
+        if transport is None or transport.is_closing() or not (was_lent or was_waiting):
+            return
+        if left.is_broken:
+            transport.abort()
+            return
+        self._buffer[:0], self._expected = left.unread, 0
+        if was_lent:
+            transport.resume_reading()
+            transport.write(left.unsent)
+        if self._unread_bytes:
+            self.loop.call_soon(self.process)
 
     # --- errors ---
 

@@ -11,6 +11,7 @@ from typing import Any
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql.change_user import change_user
 from aurora_mysql.session.mysql.channel import Channel
+from aurora_mysql.session.mysql.native_session import NativeSession
 from aurora_mysql.session.mysql.prepared_statements import PreparedStatements
 from aurora_mysql.session.mysql.protocol import server_packets
 from aurora_mysql.session.mysql.protocol.charsets import (
@@ -49,7 +50,8 @@ class CommandHandler(ResponseWriter):
     ) -> None:
         super().__init__(connection, ctx, capabilities, collation_id, password_expired=password_expired)
         self.replies = Replies(self)
-        self.statements = PreparedStatements(self, self.replies)
+        self.native = NativeSession(self, self.replies)
+        self.statements = PreparedStatements(self, self.replies, self.native)
         if self.tracker is not None:
             self.tracker.list_statements = lambda: tuple(self.statements.ids)
         self._status = connection.server.services.status
@@ -108,8 +110,12 @@ class CommandHandler(ResponseWriter):
         Raises:
             MySQLError: the error to send as the response.
         """
+        if self.native.is_in_core and self.native.try_continue(payload):
+            return None
         code = payload[0] if payload else -1
         if code == 0x17:
+            if self.statements.try_execute_natively(payload):
+                return None
             data = self.statements.try_execute_fast(payload)
             if data is not None:
                 self._status["Questions"] += 1
@@ -123,6 +129,8 @@ class CommandHandler(ResponseWriter):
             sql = self.decode(payload[1:].rstrip(b"\0"))
             normalized = cut(sql) if "\\" not in sql or self.ctx.settings.backslash_escapes else None
             if normalized is not None:
+                if self.native.try_query(payload, sql, normalized):
+                    return None
                 data = self.replies.to_text(sql, normalized)
                 if data is not None:
                     self._status["Questions"] += 1

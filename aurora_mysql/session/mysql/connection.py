@@ -116,6 +116,7 @@ class Connection(Channel):
         self.send(server_packets.greeting(MYSQL_VERSION, self.connection_id, self.scramble, capabilities, plugin))
 
     def connection_lost(self, exc: Exception | None) -> None:
+        self.recall()
         aborted = self.phase != Phase.CLOSED
         self.phase = Phase.CLOSED
         self._transport = None
@@ -164,6 +165,15 @@ class Connection(Channel):
             self.run_here(payload)
         else:
             self.forwarder.handle_command(payload)
+
+    @property
+    def may_use_core(self) -> bool:
+        return self.forwarder is None and not self.server.is_draining
+
+    def recall(self) -> None:
+        """Take the session and its socket back from the native core, if it is there."""
+        if self.handler is not None:
+            self.handler.native.recall()
 
     def stop_forwarding(self) -> None:
         forwarder, self.forwarder = self.forwarder, None
@@ -230,6 +240,7 @@ class Connection(Channel):
         return relay.run(listener, self.server.settings.cluster_token, self.server.firewall, session, unread)
 
     def close(self, error: MySQLError | None = None) -> None:
+        self.recall()
         if self.phase == Phase.GREETED:  # the handshake has timed out or failed before the client named a user
             report_failed_login(self, None, error)
         super().close(error)
@@ -238,6 +249,7 @@ class Connection(Channel):
         """Close the socket and interrupt the running command. `error` is sent only to an idle session."""
         if self.phase == Phase.CLOSED:
             return
+        self.recall()
         running = self.busy and self.handler is not None
         if not self.busy:
             self.sequence = 0
@@ -247,6 +259,7 @@ class Connection(Channel):
 
     def handle_kill(self) -> None:
         """Handle KILL. This is the session's on_kill callback."""
+        self.recall()
         handler = self.handler
         if self.forwarder is not None:
             self.forwarder.handle_interrupt()

@@ -39,6 +39,12 @@ def types_of(execution: bytes, count: int, last_types: Sequence[int] | None) -> 
     return _packed(last_types or ())
 
 
+def list_kinds(types: Sequence[int]) -> tuple[str, ...] | None:
+    """Return the literal kind of each parameter type, or None unless all are integers or text."""
+    kinds = tuple(["i" if code & 0xFF in _INTEGERS else "s" if code & 0xFF in TEXT_PARAMS else "" for code in types])
+    return kinds if all(kinds) else None
+
+
 def _packed(types: Sequence[int]) -> bytes:
     return struct.pack(f"<{len(types)}H", *types)
 
@@ -77,10 +83,9 @@ class ShortExecution:
         cls, table: Shortcuts, ctx: SessionContext, prepared: Prepared, types: Sequence[int], params: Sequence[Value]
     ) -> ShortExecution | None:
         """None when the statement has no shortcut, or one of its parameters is neither an integer nor a text."""
-        codes = [code & 0xFF for code in types]
-        if len(types) != len(params) or not all(code in _INTEGERS or code in TEXT_PARAMS for code in codes):
+        kinds = list_kinds(types)
+        if kinds is None or len(types) != len(params):
             return None
-        kinds = tuple("i" if code in _INTEGERS else "s" for code in codes)
         reply = table.of_prepared(ctx, prepared, kinds)
         return None if reply is None else cls(table, reply, types, prepared.values)
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.session.mysql.native_session import NativeSession
 from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
 from aurora_mysql.session.mysql.protocol.charsets import codec_of
@@ -24,8 +25,8 @@ CURSOR_READ_ONLY = 1
 class PreparedStatements:
     """A session's prepared statements by id, and the handlers of the COM_STMT_* commands."""
 
-    def __init__(self, handler: ResponseWriter, replies: Replies) -> None:
-        self._handler, self._replies = handler, replies
+    def __init__(self, handler: ResponseWriter, replies: Replies, native: NativeSession) -> None:
+        self._handler, self._replies, self._native = handler, replies, native
         self._executor = handler.executor
         self._connection = handler.connection
         self._server = handler.server
@@ -39,6 +40,7 @@ class PreparedStatements:
 
     def clear(self) -> None:
         self._server.prepared_count -= len(self._statements)
+        self._native.reset()
         self._statements.clear()
         self._with_long_data.clear()
 
@@ -82,6 +84,7 @@ class PreparedStatements:
         return self._statements.get(statement_id)
 
     def remove(self, statement_id: int) -> None:
+        self._native.unbind(statement_id)
         self._with_long_data.discard(statement_id)
         if self._statements.pop(statement_id, None) is not None:
             self._server.prepared_count -= 1
@@ -144,6 +147,12 @@ class PreparedStatements:
         return text.build_response(self._register(text.prepared, sql), self._executor.status_flags(self._handler.ctx))
 
     # --- COM_STMT_EXECUTE ---
+
+    def try_execute_natively(self, payload: bytes) -> bool:
+        """Start the command in the native core. Return False if Python must run it."""
+        statement = self._statements.get(statement_id := int.from_bytes(payload[1:5], "little"))
+        self._native.unbind(statement_id)
+        return statement is not None and self._native.try_execute(payload, statement_id, statement)
 
     def try_execute_fast(self, payload: bytes) -> bytes | None:
         """Execute on the fast path. Return the response, or None if the general path must run the command."""
@@ -256,6 +265,7 @@ class PreparedStatements:
         statement = self._statements.get(statement_id := reader.uint(4))
         if statement is None:
             return
+        self._native.unbind(statement_id)
         self._with_long_data.add(statement_id)
         index = reader.uint(2)
         data = reader.rest()

@@ -99,18 +99,26 @@ class WireEncoding:
         """The one of its kind."""
         return WireEncoding(collation, deprecate_eof=deprecate_eof, binary=binary)
 
+    @property
+    def charset(self) -> str:
+        return COLLATIONS[self._collation].charset
+
+    def encode_header(self, columns: Sequence[ResultColumn]) -> tuple[bytes, int]:
+        """Return the packets with the column count and definitions, and the next sequence number."""
+        return ResultEncoder(columns, self._collation).encode_header(1)
+
     def _first(self, columns: Sequence[ResultColumn]) -> int:
         """The sequence number of the first row."""
         return len(columns) + 2 + (not self._deprecate_eof) & 0xFF
 
     def encoder_of(self, columns: Sequence[ResultColumn]) -> EncoderFactory:
-        codec = codec_of(COLLATIONS[self._collation].charset)
+        codec = codec_of(self.charset)
         kinds = tuple((x.type_code, x.flags, x.length_bytes, x.decimals) for x in columns)
         first = self._first(columns)
         return lambda positions: _make_encoder(tuple(zip(positions, kinds, strict=True)), codec, first, self._binary)
 
     def finish(self, shortcut: Shortcut) -> Reply:
-        announcement, _ = ResultEncoder(shortcut.columns, self._collation).encode_header(1)
+        announcement, _ = self.encode_header(shortcut.columns)
         return Reply(shortcut, announcement, self._first(shortcut.columns), deprecate_eof=self._deprecate_eof)
 
 
@@ -172,11 +180,9 @@ class Replies:
 
     def to_text(self, sql: str, found: Cut) -> bytes | None:
         """The answer to a text (COM_QUERY), of which `found` was cut."""
-        table = self._text
-        if table is None or not table.hold():
-            table = self._text = self._table(binary=False)
-            if table is None:
-                return None
+        table = self.get_text_table()
+        if table is None:
+            return None
         ctx = self._handler.ctx
         reply = table.of_text(ctx, found[0])
         return None if reply is None else self._answer(table, reply, found[1], sql, None)
@@ -225,6 +231,12 @@ class Replies:
             table = self._binary_table()
             if table is not None:
                 table.keep(table.texts, text.prepared.sql, text, len(text.prepared.sql))
+
+    def get_text_table(self) -> Shortcuts | None:
+        """Return the fast paths for the text protocol, or None if the session's state allows none."""
+        if self._text is None or not self._text.hold():
+            self._text = self._table(binary=False)
+        return self._text
 
     def _binary_table(self) -> Shortcuts | None:
         table = self._binary

@@ -26,6 +26,8 @@ from aurora_mysql.util.unix_sockets import bind_unix_socket
 log = logging.getLogger(__name__)
 
 BACKLOG = 1024
+#: An idle session leaves the native core after this time, which frees its second descriptor for a busy one.
+_NATIVE_IDLE_S = 5.0
 
 
 class SqlServer(ConnectionOwner):
@@ -166,6 +168,10 @@ class SqlServer(ConnectionOwner):
             )
             connection.close()
         for connection in list(self._sessions.values()):
+            if connection.handler is not None and connection.handler.native.is_in_core:
+                connection.handler.native.refresh_activity()
+                if now_s - connection.idle_since_s > _NATIVE_IDLE_S:
+                    connection.recall()
             paused_s = connection.write_paused_since_s
             if paused_s is not None and now_s - paused_s > self._get_write_timeout_s(connection):
                 connection.disconnect()
@@ -201,6 +207,8 @@ class SqlServer(ConnectionOwner):
         """Stop accepting clients and wait for all sessions to end. Idle sessions close immediately, others after their
         transaction or statement, and all after `timeout_s`."""
         self.is_draining, self.is_transferring = True, self.relays is not None
+        for connection in self._sessions.values():
+            connection.recall()
         await self.remove_unix_listener()
         for host, port in list(self._listeners):
             await self.remove_listener(host, port)
@@ -252,6 +260,7 @@ class SqlServer(ConnectionOwner):
     # --- statistics ---
 
     def statistics_text(self) -> str:
+        self.services.statements.flush()
         uptime_s = max(1, int(time.time() - self.services.cluster.started_s))
         status = self.services.status
         questions = status["Questions"]

@@ -66,6 +66,10 @@ class LinkConnection(Connection):
 
     # -- frames from the front ------------------------------------------------------------------------------------
 
+    @property
+    def may_use_core(self) -> bool:
+        return False  # each response carries the changes of the session's state
+
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._attach(cast(asyncio.Transport, transport))
 

@@ -7,6 +7,7 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from aurora_mysql.core.types import NativeTotals
 from aurora_mysql.sql.context.statement_record import DUCKDB, StatementRecord
 from aurora_mysql.sql.context.variable_definitions import VARIABLES
 from aurora_mysql.sql.result import Value
@@ -122,6 +123,27 @@ class DigestSummary:
             row.errors += errno != 0
             row.warnings += warnings
             row.rows_examined += examined
+
+    def add_totals(self, slowest: StatementRecord, totals: NativeTotals, now_s: float) -> None:
+        """Add several successful executions of one statement. `slowest` is one of them."""
+        row: DigestStatistics | None = slowest.shape.summary
+        if row is None or not row.is_current:
+            row = slowest.shape.summary = self._find_row(slowest)
+        for count, total_s in totals.buckets:
+            bucket = bisect_right(_BUCKET_BOUNDS_S, total_s / count)
+            row.buckets[bucket] = row.buckets.get(bucket, 0) + count
+            row.count += count
+            row.total_s += total_s
+            row.row_store_count += count if slowest.engine else 0
+        row.first_seen_s = min(row.first_seen_s, now_s - totals.first_age_s)
+        row.last_seen_s = max(row.last_seen_s, now_s - totals.last_age_s)
+        row.min_s, row.max_s = min(row.min_s, totals.min_s), max(row.max_s, slowest.latency_s)
+        row.lock_wait_s += totals.lock_wait_s
+        row.rows_sent += totals.rows_sent
+        row.rows_affected += totals.rows_affected
+        if slowest.latency_s > row.sample_latency_s or slowest.started_s - row.sample_seen_s > MAX_SAMPLE_AGE_S:
+            row.sample_text = _make_sample(slowest)
+            row.sample_seen_s, row.sample_latency_s = slowest.started_s, slowest.latency_s
 
     def _find_row(self, record: StatementRecord) -> DigestStatistics:
         shape = record.shape

@@ -8,6 +8,7 @@ import resource
 RESERVED_FDS = 2560
 #: The part of the reserve that pending logins cannot use.
 _NON_LOGIN_FDS = 560
+_MAX_LENT_SOCKETS = 1024
 
 
 def get_max_connections() -> int | None:
@@ -21,6 +22,12 @@ def get_max_logins() -> int:
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     spare = _count_reserved(hard)
     return max(1, spare - min(_NON_LOGIN_FDS, spare // 2))
+
+
+def get_max_lent_sockets() -> int:
+    """Return how many sockets the native core may serve. Each takes a second descriptor from the reserve."""
+    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return _MAX_LENT_SOCKETS if soft == resource.RLIM_INFINITY else min(_MAX_LENT_SOCKETS, soft // 16)
 
 
 def _count_reserved(hard: int) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from aurora_mysql.sql.context.session import SessionContext
 
@@ -20,6 +20,8 @@ class ProcessList:
         self._first = 1
         self.total_connections = 0
         self.max_used_connections = 0
+        #: Updates the activity of the sessions that are in the native core.
+        self.refresh: Callable[[], None] = lambda: None
 
     def next_id(self) -> int:
         """Return a connection id that is never reused while this instance runs."""
@@ -45,6 +47,7 @@ class ProcessList:
         return self._sessions.get(connection_id)
 
     def __iter__(self) -> Iterator[SessionContext]:
+        self.refresh()
         return iter(sorted(self._sessions.values(), key=lambda s: s.connection_id))
 
     def __len__(self) -> int:

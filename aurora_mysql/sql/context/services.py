@@ -13,6 +13,7 @@ from aurora_mysql.sql.context.cluster_view import ClusterView
 from aurora_mysql.sql.context.connection_events import ConnectionEvents
 from aurora_mysql.sql.context.digest_summary import DigestSummary
 from aurora_mysql.sql.context.login_controls import LoginControls
+from aurora_mysql.sql.context.native_statistics import NativeStatistics
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.statement_recorder import StatementRecorder
 from aurora_mysql.sql.context.statement_stats import StatementTimes
@@ -179,6 +180,10 @@ class InstanceServices:
 
     def __post_init__(self) -> None:
         self.logins = LoginControls(self.variables.global_value)
+        self.native_statistics = NativeStatistics(self.engine, self.status, self.times, self.statements, self.digests)
+        self.statements.before_flush = self.native_statistics.collect
+        self.engine.native_commits.on_records = self.native_statistics.collect_records
+        self.processes.refresh = self.engine.native.refresh_activity
         self.variables.watch(self._switch_digests)
         self._switch_digests()
 

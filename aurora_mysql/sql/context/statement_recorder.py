@@ -50,8 +50,6 @@ class StatementRecorder:
     path makes one call of :meth:`record_fast`.
     """
 
-    __slots__ = ("_batch", "_batch_consumers", "_consumers", "_query_id", "_slow_consumers", "scan_count", "slow_count")
-
     def __init__(self) -> None:
         self._consumers: tuple[Consumer, ...] = ()
         self._slow_consumers: tuple[Consumer, ...] = ()
@@ -62,6 +60,13 @@ class StatementRecorder:
         self.slow_count = 0
         #: The number of statements that read tables in DuckDB, which scans them.
         self.scan_count = 0
+        #: Collects the statements that the native core has run.
+        self.before_flush: Callable[[], None] = lambda: None
+
+    @property
+    def consumers(self) -> tuple[Consumer, ...]:
+        """The consumers of every record."""
+        return self._consumers + self._batch_consumers
 
     def subscribe(self, consumer: Consumer) -> None:
         """Pass every record to `consumer`. Subscribing twice has no effect."""
@@ -130,11 +135,20 @@ class StatementRecorder:
             self._query_id,
             running.privileges,
         )
+        self._publish(record, consumers)
+
+    def add(self, record: StatementRecord, long_query_time_s: float) -> None:
+        """Number and pass on the record of a native statement."""
+        self._query_id += 1
+        consumers = self._consumers if record.latency_s <= long_query_time_s else self._count_slow()
+        self._publish(record._replace(query_id=self._query_id), consumers)
+
+    def _publish(self, record: StatementRecord, consumers: tuple[Consumer, ...]) -> None:
         _deliver(record, consumers)
         if self._batch_consumers:
             self._batch.append(record)
             if len(self._batch) >= _BATCH_RECORDS or record.size_bytes > _MAX_BATCHED_BYTES:
-                self.flush()
+                self._deliver_batch()
 
     def record_fast(self, ctx: SessionContext, statement: FastStatement) -> None:
         """Produce the record of a fast-path statement, now or as part of a batch."""
@@ -148,10 +162,14 @@ class StatementRecorder:
         elif self._batch_consumers:
             self._batch.append(statement)
         if len(self._batch) >= _BATCH_RECORDS:
-            self.flush()
+            self._deliver_batch()
 
     def flush(self) -> None:
-        """Deliver the records that the batch consumers have not received yet."""
+        """Deliver the records of all statements that have ended, and bring their counters up to date."""
+        self.before_flush()
+        self._deliver_batch()
+
+    def _deliver_batch(self) -> None:
         batch, self._batch = self._batch, []
         offset_s, consumers = time() - perf_counter(), self._batch_consumers
         # The batch has every statement since the last flush, so their ids are consecutive.

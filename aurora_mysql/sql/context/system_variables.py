@@ -121,6 +121,7 @@ class SystemVariables:
         self._handle_global_change()
 
     def _handle_global_change(self) -> None:
+        self._engine.native.recall_all()
         self.version += 1
         self._engine.locks.detects_deadlocks = self._globals["innodb_deadlock_detect"]
         for callback in self._watchers:

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from sqlglot import exp
 
+from aurora_mysql.core import _native
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import check_explain
 from aurora_mysql.sql.admin import signal
@@ -28,6 +29,7 @@ from aurora_mysql.sql.dml.target_check import refuse_read_target
 from aurora_mysql.sql.dml.update import plan_update
 from aurora_mysql.sql.dml.view_writes import rewrite_view_write
 from aurora_mysql.sql.execution.session_rewrites import apply_auto_is_null, apply_select_limit, remove_default_escapes
+from aurora_mysql.sql.native.planner import plan_natively
 from aurora_mysql.sql.query.explain.plan import plan_explain, plan_explain_write
 from aurora_mysql.sql.query.index_hints import unknown_key
 from aurora_mysql.sql.query.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
@@ -78,6 +80,23 @@ def plan_parameterized(shape: Fingerprint, statement: Statement, plan_ctx: PlanC
     if hint_error is not None:
         raise hint_error  # raised last, so that a missing privilege on the table takes precedence
     return MaterializingPlan(tables, plan) if tables else plan
+
+
+def plan_for_core(
+    shape: Fingerprint, plan_ctx: PlanContext, general: Plan, *, is_binary: bool, max_char_bytes: int
+) -> _native.Plan | None:
+    """Return the native plan of a statement whose plan in Python is `general`, or None if the core can't run it."""
+    settings = plan_ctx.settings
+    if plan_ctx.has_non_utf8_literals or settings.sql_auto_is_null or settings.sql_safe_updates:
+        return None
+    tree, pinned = parse_fingerprint(shape, plan_ctx.sql_text)
+    plan_ctx.track_temporary(tree)
+    plan_ctx.pinned_params |= pinned
+    if not settings.backslash_escapes:
+        remove_default_escapes(tree)
+    if isinstance(tree, exp.Query):
+        apply_select_limit(tree, plan_ctx)
+    return plan_natively(tree, plan_ctx, general, is_binary=is_binary, max_char_bytes=max_char_bytes)
 
 
 def _plan_tree(tree: exp.Expression, statement: Statement, plan_ctx: PlanContext) -> Plan:

@@ -17,7 +17,8 @@ from aurora_mysql.engine.fast_reads import PLAIN_LEVELS
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.plan import EncoderFactory, FastRead, FastWrite, Later, ResultCallback
 from aurora_mysql.sql.context.services import InstanceServices
-from aurora_mysql.sql.context.statement_record import ROW_STORE, FastPathFacts, uses_tables
+from aurora_mysql.sql.context.statement_record import FastPathFacts
+from aurora_mysql.sql.execution.native_statements import NativeStatements, ResultFormat
 from aurora_mysql.sql.execution.planning import Planning
 from aurora_mysql.sql.execution.text_cache import KnownStatement, KnownStatements
 from aurora_mysql.sql.result import Ok, ResultColumn, Value
@@ -63,7 +64,7 @@ class Action:
         return self.write(ctx, params, self.isolation, told)
 
 
-class Encoding(Protocol):
+class Encoding(ResultFormat, Protocol):
     """How a kind of session wants rows; equal ones are one (it is part of a key)."""
 
     def __hash__(self) -> int: ...
@@ -89,7 +90,8 @@ class Shortcuts:
         self.environment = environment
         self.status_flags = statements.settings_flags(ctx)
         self.encoding = encoding
-        self._ways = ways
+        self.isolation, self.is_read_only = ways
+        self.native = NativeStatements(owner.planning, owner.text_cache, environment, encoding)
         self._found: dict[Hashable, Any] = {}
         #: What the session layer keeps of statements that such sessions have prepared, by their texts.
         self.texts: dict[str, Any] = {}
@@ -124,13 +126,15 @@ class Shortcuts:
         """Forget all of it: sessions that have this table at hand go on with it."""
         for cache in (self._found, self.texts, self.executions):
             cache.clear()
+        self.native.clear()
+        self._services.statements.flush()  # uncollected totals keep native plans alive
 
     def _make(self, ctx: SessionContext, known: KnownStatement) -> Any:
         """False when there is none."""
         if known.warnings:
             return False
-        isolation, read_only = self._ways
-        facts = _collect_facts(known)
+        isolation, read_only = self.isolation, self.is_read_only
+        facts = known.facts
         if known.found is None:
             assert known.statement is not None
             act = statements.get_fast_path(self._services, known.statement, read_only=read_only)
@@ -155,12 +159,6 @@ class Shortcuts:
         if known.columns is not None:
             return self.encoding.finish(Shortcut(read, known.columns, known.counter, facts))
         return self.encoding.finish(Shortcut(read, plan.columns, known.counter, facts, known.found.headings))
-
-
-def _collect_facts(known: KnownStatement) -> FastPathFacts:
-    needs = () if known.found is None else known.found.needs
-    privileges = frozenset(privilege for required in needs for privilege in required.privileges)
-    return FastPathFacts(known.shape, ROW_STORE if uses_tables(privileges) else "", privileges)
 
 
 def _with_nulls(known: KnownStatement, write: FastWrite) -> FastWrite:

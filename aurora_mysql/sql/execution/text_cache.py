@@ -11,7 +11,7 @@ from collections.abc import Collection, Hashable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from aurora_mysql.sql.context.statement_record import StatementShape
+from aurora_mysql.sql.context.statement_record import ROW_STORE, FastPathFacts, StatementShape, uses_tables
 from aurora_mysql.sql.execution.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.syntax.lexer import unescape
@@ -37,6 +37,13 @@ class KnownStatement:
     columns: list[ResultColumn] | None = None
     warnings: tuple[FormWarning, ...] = field(default=(), kw_only=True)
     shape: StatementShape = field(kw_only=True)
+
+    @property
+    def facts(self) -> FastPathFacts:
+        """The fields that the records of all executions outside the general path have in common."""
+        needs = () if self.found is None else self.found.needs
+        privileges = frozenset(privilege for required in needs for privilege in required.privileges)
+        return FastPathFacts(self.shape, ROW_STORE if uses_tables(privileges) else "", privileges)
 
     def params(self, literals: Sequence[Value]) -> Sequence[Value]:
         """The plan's parameters, given the literals of a text."""

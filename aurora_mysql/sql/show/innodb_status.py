@@ -18,6 +18,8 @@ _LOCK_KINDS = {"m": "metadata lock", "t": "table lock", "r": "record lock", "u":
 def innodb_status(services: InstanceServices) -> str:
     """Return the report, with InnoDB's section layout."""
     engine = services.engine
+    engine.native.recall_all()
+    services.statements.flush()
     lines = ["", _rule("="), _format_timestamp(time.time()) + " INNODB MONITOR OUTPUT", _rule("=")]
     deadlock = engine.locks.latest_deadlock
     if deadlock is not None:

@@ -172,11 +172,18 @@ async def run_transaction_control(services: InstanceServices, ctx: SessionContex
     return Ok()
 
 
+def classify_simple(statement: Statement) -> str | None:
+    """Return "BEGIN", "COMMIT" or "ROLLBACK" for such a statement without options, and None for any other."""
+    words = " ".join(token.upper() for token in statement.tokens)
+    verb = "BEGIN" if words == "START TRANSACTION" else words.removesuffix(" WORK")
+    return verb if verb in ("BEGIN", "COMMIT", "ROLLBACK") else None
+
+
 def get_fast_path(services: InstanceServices, statement: Statement, *, read_only: bool) -> FastWrite | None:
     """Return the fast path for a simple BEGIN, COMMIT or ROLLBACK, or None for any other statement. `read_only` is the
     session's default access mode."""
-    words = " ".join(token.upper() for token in statement.tokens)
-    if words in ("BEGIN", "BEGIN WORK", "START TRANSACTION"):
+    verb = classify_simple(statement)
+    if verb == "BEGIN":
 
         def try_begin(
             ctx: SessionContext, params: Sequence[Value], isolation: str, callback: ResultCallback
@@ -188,7 +195,7 @@ def get_fast_path(services: InstanceServices, statement: Statement, *, read_only
             return _OK
 
         return try_begin
-    if words in ("COMMIT", "COMMIT WORK"):
+    if verb == "COMMIT":
 
         def try_commit(
             ctx: SessionContext, params: Sequence[Value], isolation: str, callback: ResultCallback
@@ -200,7 +207,7 @@ def get_fast_path(services: InstanceServices, statement: Statement, *, read_only
             return _OK if is_done else LATER
 
         return try_commit
-    if words in ("ROLLBACK", "ROLLBACK WORK"):
+    if verb == "ROLLBACK":
 
         def try_rollback(
             ctx: SessionContext, params: Sequence[Value], isolation: str, callback: ResultCallback

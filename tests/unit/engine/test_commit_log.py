@@ -242,7 +242,7 @@ def test_refused_commit_of_a_single_session_is_reported_asynchronously() -> None
     run(work)
 
 
-def test_submitted_commit_notifies_its_client_before_releasing_locks() -> None:
+def test_submitted_commit_releases_its_locks_before_notifying_its_client() -> None:
     async def work(p: Pipeline) -> None:
         p.volume.holding = True
         events: list[Any] = []
@@ -263,7 +263,7 @@ def test_submitted_commit_notifies_its_client_before_releasing_locks() -> None:
         assert events == [] and not settled.done()
         p.volume.make_durable()
         await settled
-        assert events == [("a", None), ("b", None), "free a", "free b"] and p.visible == [1, 2, 3]
+        assert events == ["free a", "free b", ("a", None), ("b", None)] and p.visible == [1, 2, 3]
         events.clear()
         submit("c")
         p.log.fenced()

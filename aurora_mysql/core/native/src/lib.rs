@@ -13,6 +13,8 @@ mod literals;
 mod packet;
 mod python;
 mod rows;
+mod session;
 mod store;
 mod tls;
+mod transaction;
 mod value;

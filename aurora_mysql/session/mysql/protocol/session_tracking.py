@@ -36,13 +36,19 @@ class SessionTracker:
         self._objects = self._copy_objects()
         self._transaction: TransactionTracker | None = None
 
+    @property
+    def has_changes(self) -> bool:
+        """True if the variables or the database may have changed since the last report."""
+        ctx = self._ctx
+        return ctx.variables is not self._variables or (ctx.database, ctx.autocommit) != (
+            self._database,
+            self._autocommit,
+        )
+
     def changes(self, *, has_rows: bool = False) -> bytes:
         """Return the state blocks for the changes since the last call. `has_rows` says that a result set was sent."""
         ctx = self._ctx
-        is_same = (
-            ctx.variables is self._variables and ctx.database == self._database and ctx.autocommit == self._autocommit
-        )
-        if is_same and not tracks_every_statement(ctx):
+        if not self.has_changes and not tracks_every_statement(ctx):
             return b""
         changed = self._find_changed_variables()
         tracked = {name.strip() for name in (self._get("session_track_system_variables") or "").lower().split(",")}

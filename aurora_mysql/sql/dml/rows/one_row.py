@@ -384,7 +384,7 @@ class OneRowInsert(OneRowWrite):
     def _number(self, ctx: SessionContext, params: Sequence[Value], row: list[Any]) -> tuple[int, bool] | None:
         """Put the AUTO_INCREMENT value into `row`; return it and whether it is generated, or None to give up.
 
-        The counter stays where it is until :meth:`_inserted`, which must follow in the same turn of the event loop.
+        Only :meth:`_inserted` moves the counter. If the core generates the same value first, the row lock decides.
         """
         writer = self._writer
         auto = writer.auto_position
@@ -407,7 +407,8 @@ class OneRowInsert(OneRowWrite):
             return None
         row[auto] = number
         if generated:
-            return engine.auto_increment.peek(self._table), True
+            assert isinstance(value, int)
+            return value, True
         # Other values, such as a fraction or a text that converts to 0, are left to the general path.
         return (number, False) if isinstance(number, int) and number else None
 

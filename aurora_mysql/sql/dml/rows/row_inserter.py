@@ -377,10 +377,7 @@ class RowInserter:
             self._forced_count += count
             counters.bump(table, first + span - 1)
             return first
-        counter = counters.peek(table)
-        first = self._align_id(counter)
-        counters.next(table, first - counter + span)
-        return first
+        return counters.next(table, span, step=self._id_step, offset=self.ctx.variables.get("auto_increment_offset", 1))
 
     def _align_id(self, lowest: int) -> int:
         """Return the first value from `lowest` on that auto_increment_increment and auto_increment_offset allow."""

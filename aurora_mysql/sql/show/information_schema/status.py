@@ -15,7 +15,7 @@ from aurora_mysql.sql.context.variable_definitions import VARIABLES
 _INITIAL = dict.fromkeys(
     (*COUNTER_NAMES, "Aborted_clients", "Aborted_connects", "Bytes_received", "Bytes_sent", "Questions",
      "Connection_errors_max_connections", "Prepared_stmt_count", "Max_execution_time_exceeded",
-     "Max_execution_time_set"),
+     "Max_execution_time_set", "Aurora_native_statements"),
     0,
 )  # fmt: skip
 _PAGE_BYTES: int = VARIABLES["innodb_page_size"].default
@@ -66,6 +66,7 @@ def status_rows(scope: str) -> Rows:
     """Return a row source for the (name, value) of the status counters, sorted by name."""
 
     def rows(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
+        services.statements.flush()
         values: dict[str, Any] = {
             **_INITIAL,
             **_engine_status(services.engine),

@@ -208,7 +208,7 @@ def test_damaged_file_is_rebuilt(tmp_path):
     async def work(w):
         await w.put(ITEMS, (1, "a", 0))
         stored = await load(w.engine)
-        damaged_store, stored.readable = w.engine.row_store.file.store, Damaged()
+        damaged_store, stored._readable = w.engine.row_store.file.store, Damaged()
         assert await get(w, 1) == (1, "a", 0)
         stored.policy = load_policy.LoadPolicy()
         assert list((await load(w.engine)).get((1,), NEWEST)) == [(1, "a", 0)]

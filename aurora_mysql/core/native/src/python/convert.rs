@@ -1,6 +1,8 @@
 //! Converts between Python objects and values.
 
-use pyo3::exceptions::PyRuntimeError;
+use std::os::fd::{BorrowedFd, OwnedFd, RawFd};
+
+use pyo3::exceptions::{PyOSError, PyRuntimeError};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyBytes, PyFloat, PyInt, PyString, PyTuple};
@@ -137,4 +139,16 @@ pub fn to_tuple<'py>(py: Python<'py>, row: Values) -> PyResult<Bound<'py, PyTupl
         objects.push(to_object(py, value)?);
     }
     PyTuple::new(py, objects)
+}
+
+/// Returns a new descriptor for a Python file or socket.
+pub fn duplicate_descriptor(file: &Bound<PyAny>) -> PyResult<OwnedFd> {
+    let descriptor: RawFd = file.call_method0("fileno")?.extract()?;
+    if descriptor < 0 {
+        return Err(PyOSError::new_err("the socket is closed"));
+    }
+    // SAFETY: the descriptor is open, and no Python code can close it before it is duplicated, because this thread
+    // holds the GIL.
+    #[allow(unsafe_code)]
+    Ok(unsafe { BorrowedFd::borrow_raw(descriptor) }.try_clone_to_owned()?)
 }

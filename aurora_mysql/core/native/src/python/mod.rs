@@ -1,11 +1,16 @@
 //! The Python interface. `_native.pyi` has its types and documentation.
 
 mod convert;
+mod core;
+mod counters;
 mod encoder;
 mod journal;
 mod literals;
 mod plan;
+mod resources;
 mod rows;
+mod session;
+mod statement;
 mod store;
 mod tls;
 
@@ -33,11 +38,15 @@ mod _native {
     use super::{
         StoreError, UnstorableError,
         convert::register_zero_dates,
+        core::Core,
+        counters::Counters,
         encoder::{RowEncoder, join_packets},
         journal::{CopyFiles, JournalCompletions, JournalThread},
         literals::split_literals,
         plan::{Collation, Plan},
         rows::Rows,
+        session::Session,
+        statement::{Statement, StatementCache},
         store::{Store, Table},
         tls::{TlsConfig, TlsError, TlsSession},
     };

@@ -1,6 +1,5 @@
 //! The row store's Python classes. Calls that write to the file release the GIL.
 
-use std::os::fd::{BorrowedFd, RawFd};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -10,7 +9,7 @@ use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyTuple;
 
 use super::UnstorableError;
-use super::convert::encode_tuple;
+use super::convert::{duplicate_descriptor, encode_tuple};
 use super::rows::Rows;
 use crate::columns::Column;
 use crate::error::Result;
@@ -29,11 +28,7 @@ pub struct Store(Arc<store::Store>);
 impl Store {
     #[new]
     fn new(py: Python, file: &Bound<PyAny>, cache_bytes: usize, limit_bytes: u64) -> PyResult<Self> {
-        let descriptor: RawFd = file.call_method0("fileno")?.extract()?;
-        // SAFETY: `fileno` returns only open descriptors, and no Python code can close this one before it is
-        // duplicated, because this thread holds the GIL.
-        #[allow(unsafe_code)]
-        let file = unsafe { BorrowedFd::borrow_raw(descriptor) }.try_clone_to_owned()?;
+        let file = duplicate_descriptor(file)?;
         Ok(Self(Arc::new(py.detach(|| store::Store::create(file.into(), cache_bytes, limit_bytes))?)))
     }
 
@@ -77,8 +72,8 @@ impl Store {
 
 #[pyclass(frozen)]
 pub struct Table {
-    store: Arc<store::Store>,
-    table: Arc<store::Table>,
+    pub store: Arc<store::Store>,
+    pub table: Arc<store::Table>,
 }
 
 impl Table {

@@ -1,0 +1,136 @@
+//! The threads that serve lent sockets. Each has its own epoll set, and none of them ever takes the GIL.
+
+use std::collections::HashSet;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, Instant};
+
+use rustix::buffer::spare_capacity;
+use rustix::event::{EventfdFlags, Timespec, epoll, eventfd};
+use rustix::io::Errno;
+
+use super::Core;
+use crate::transaction::SessionId;
+
+const EVENT_TOKEN: u64 = u64::MAX;
+const READ_BYTES: usize = 16 << 10;
+const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// An eventfd, which is readable from a signal until the next reset.
+pub struct Event(pub OwnedFd);
+
+impl Event {
+    pub fn new() -> io::Result<Self> {
+        Ok(Self(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?))
+    }
+
+    pub fn signal(&self) {
+        rustix::io::write(&self.0, &1u64.to_ne_bytes()).expect("an eventfd accepts a signal");
+    }
+
+    pub fn reset(&self) {
+        let result = rustix::io::read(&self.0, &mut [0; 8]);
+        assert!(matches!(result, Ok(_) | Err(Errno::AGAIN)), "an eventfd can't be read: {result:?}");
+    }
+}
+
+pub struct Worker {
+    poller: OwnedFd,
+    event: Event,
+    scheduled: Mutex<HashSet<SessionId>>,
+    is_stopped: AtomicBool,
+}
+
+impl Worker {
+    pub fn watch(&self, descriptor: &OwnedFd, token: u64) -> io::Result<()> {
+        Ok(epoll::add(&self.poller, descriptor, epoll::EventData::new_u64(token), epoll::EventFlags::IN)?)
+    }
+
+    pub fn unwatch(&self, descriptor: &OwnedFd) {
+        epoll::delete(&self.poller, descriptor).expect("the socket is in the epoll set");
+    }
+
+    /// Makes the thread advance a session even if its socket has no new data.
+    pub fn schedule(&self, session: SessionId) {
+        let mut scheduled = self.scheduled.lock().unwrap();
+        let is_first = scheduled.insert(session) && scheduled.len() == 1;
+        drop(scheduled);
+        if is_first {
+            self.event.signal();
+        }
+    }
+
+    fn run(&self, core: &Core) {
+        let (mut events, mut buffer, mut response) = (Vec::with_capacity(64), vec![0; READ_BYTES], Vec::new());
+        let (mut ready, mut lock_waiters, mut checked) = (Vec::new(), HashSet::new(), Instant::now());
+        let interval = Timespec::try_from(LOCK_CHECK_INTERVAL).expect("the interval is short");
+        while !self.is_stopped.load(SeqCst) {
+            let timeout = (!lock_waiters.is_empty()).then_some(&interval);
+            let result = epoll::wait(&self.poller, spare_capacity(&mut events), timeout);
+            assert!(matches!(result, Ok(_) | Err(Errno::INTR)), "epoll failed: {result:?}");
+            for token in events.drain(..).map(|event| event.data.u64()) {
+                if token == EVENT_TOKEN {
+                    self.event.reset();
+                    ready.extend(self.scheduled.lock().unwrap().drain().map(|id| (id, false)));
+                } else {
+                    ready.push((token, true));
+                }
+            }
+            if timeout.is_some() && checked.elapsed() >= LOCK_CHECK_INTERVAL {
+                checked = Instant::now();
+                ready.extend(lock_waiters.drain().map(|id| (id, false)));
+            }
+            for (id, is_readable) in ready.drain(..) {
+                core.with_session(id, |connection| {
+                    if is_readable {
+                        connection.receive(core, &mut buffer);
+                    }
+                    if connection.advance(core, &mut response) {
+                        lock_waiters.insert(id);
+                    } else {
+                        lock_waiters.remove(&id);
+                    }
+                });
+            }
+        }
+    }
+}
+
+/// Each session belongs to one worker, whose thread starts when it gets its first socket.
+pub struct Pool(Vec<OnceLock<Arc<Worker>>>);
+
+impl Pool {
+    pub fn new(threads: usize) -> Self {
+        Self(vec![OnceLock::new(); threads.max(1)])
+    }
+
+    pub fn schedule(&self, session: SessionId) {
+        if let Some(worker) = self.0[session as usize % self.0.len()].get() {
+            worker.schedule(session);
+        }
+    }
+
+    /// Returns the session's worker. Only the event loop calls this.
+    pub fn get_or_start(&self, session: SessionId, core: &Arc<Core>) -> io::Result<Arc<Worker>> {
+        let number = session as usize % self.0.len();
+        if let Some(worker) = self.0[number].get() {
+            return Ok(worker.clone());
+        }
+        let poller = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+        let worker =
+            Arc::new(Worker { poller, event: Event::new()?, scheduled: Mutex::default(), is_stopped: false.into() });
+        worker.watch(&worker.event.0, EVENT_TOKEN)?;
+        let (running, core) = (worker.clone(), core.clone());
+        std::thread::Builder::new().name(format!("core-{number}")).spawn(move || running.run(&core))?;
+        Ok(self.0[number].get_or_init(|| worker).clone())
+    }
+
+    pub fn stop(&self) {
+        for worker in self.0.iter().filter_map(OnceLock::get) {
+            worker.is_stopped.store(true, SeqCst);
+            worker.event.signal();
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The AUTO_INCREMENT counters, from which both Python and the core take values.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::{Mutex, MutexGuard};
+
+use crate::context::TableId;
+
+#[derive(Default)]
+pub struct Counter {
+    /// The next value, or 0 while the table's definition decides it.
+    pub next: u64,
+    /// Python has compared the counter with the table's rows. Until then the core may not use it.
+    pub is_checked: bool,
+    highest_explicit: u64,
+}
+
+impl Counter {
+    /// Keeps the counter above a value that a statement has stored. `initial` is the table's first value.
+    pub fn record_explicit(&mut self, value: u64, initial: u64) {
+        self.highest_explicit = self.highest_explicit.max(value);
+        if value >= if self.next == 0 { initial } else { self.next } {
+            self.next = value.saturating_add(1);
+        }
+    }
+
+    /// Takes back unused values, unless the counter has moved or one of them was stored since.
+    pub fn release(&mut self, values: Range<u64>) {
+        if self.next == values.end && values.start > self.highest_explicit {
+            self.next = values.start;
+        }
+    }
+}
+
+#[derive(Default)]
+pub struct Counters(Mutex<HashMap<TableId, Counter>>);
+
+impl Counters {
+    pub fn lock(&self) -> MutexGuard<'_, HashMap<TableId, Counter>> {
+        self.0.lock().unwrap()
+    }
+
+    pub fn update<T>(&self, table: TableId, change: impl FnOnce(&mut Counter) -> T) -> T {
+        change(self.lock().entry(table).or_default())
+    }
+
+    /// Reserves values for the core. Returns `None` if the counter is unchecked or exhausted.
+    pub fn reserve(&self, table: TableId, count: u64) -> Option<Range<u64>> {
+        let mut counters = self.lock();
+        let counter = counters.get_mut(&table).filter(|counter| counter.is_checked && counter.next > 0)?;
+        let values = counter.next..counter.next.checked_add(count)?;
+        counter.next = values.end;
+        Some(values)
+    }
+}

@@ -1,0 +1,72 @@
+"""Tracks the sessions that are in the native core, and recalls them when Python needs their state."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import time
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import Protocol
+
+from aurora_mysql.core._native import Core
+
+#: The applier waits this long for native read views to end, which is much cheaper than keeping them in DuckDB.
+_VIEW_WAIT_S = 0.1
+_VIEW_POLL_S = 0.005
+
+
+class NativeClient(Protocol):
+    """The session layer's side of a native session."""
+
+    def leave_core(self) -> None:
+        """Move the session's state and transaction to Python, without running a command or releasing a lock."""
+
+    def send_commit_response(self, response: bytes) -> None: ...
+
+    def refresh_activity(self) -> None:
+        """Update what the process list shows about the session."""
+
+
+class NativeSessions:
+    """Belongs to the event loop. While a session is in `clients`, its transaction exists only in the core."""
+
+    def __init__(self, core: Core) -> None:
+        self.core = core
+        self.clients: dict[int, NativeClient] = {}
+        self.ids = itertools.count()
+        self.lent_sockets = 0
+        self._to_recall: deque[int] = deque()
+        self._is_recalling = False
+
+    def recall(self, session_ids: Iterable[int]) -> None:
+        """Move sessions to Python. Ids of sessions that are there already are ignored."""
+        self._to_recall.extend(session_ids)
+        # Taking over a shared lock recalls its other holders, which may be too many for recursion.
+        if self._is_recalling:
+            return
+        self._is_recalling = True
+        try:
+            while self._to_recall:
+                if (client := self.clients.pop(self._to_recall.popleft(), None)) is not None:
+                    client.leave_core()
+        finally:
+            self._is_recalling = False
+
+    def recall_all(self) -> None:
+        self.recall(self.clients)
+
+    def recall_writers(self, table_id: int, *, only_inserting: bool = False) -> None:
+        """Make a table's uncommitted rows visible to Python, or only those that add index entries."""
+        if self.clients:
+            self.recall(self.core.find_writers(table_id, only_inserting))
+
+    async def wait_for_views(self, lsn: int, is_urgent: Callable[[], bool]) -> None:
+        """Give the read views before `lsn` a moment to end, unless a statement waits for the applier."""
+        deadline_s = time.monotonic() + _VIEW_WAIT_S
+        while self.core.find_views_before(lsn) and not is_urgent() and time.monotonic() < deadline_s:
+            await asyncio.sleep(_VIEW_POLL_S)
+
+    def refresh_activity(self) -> None:
+        for client in self.clients.values():
+            client.refresh_activity()

@@ -1,0 +1,247 @@
+"""Moves a client session into the native core and back.
+
+A session enters the core with a compiled statement that arrives outside a transaction. The event loop still reads its
+commands at first. After a run of native commands it lends the socket to a worker thread. The session returns, with its
+open transaction, when the core declines a command or Python needs one of its locks.
+"""
+
+from __future__ import annotations
+
+import logging
+import struct
+import time
+from functools import partial
+
+from aurora_mysql.core import _native
+from aurora_mysql.core.types import Departure, NativeRecord, NativeTransaction, SessionOptions
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.session.mysql.prepared_fast_path import list_kinds, types_of
+from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
+from aurora_mysql.session.mysql.protocol.wire import Reader
+from aurora_mysql.session.mysql.replies import Replies
+from aurora_mysql.session.mysql.responses import ResponseWriter
+from aurora_mysql.session.mysql.statement_state import Statement
+from aurora_mysql.sql.context import fd_limit
+from aurora_mysql.sql.context.native_statistics import ClientTag, expand_record
+from aurora_mysql.sql.context.statement_recorder import identify_client
+from aurora_mysql.sql.execution import fast_path
+from aurora_mysql.sql.execution.fast_path import Shortcuts
+from aurora_mysql.sql.result import Ok
+from aurora_mysql.sql.syntax.statement import literal_kinds
+from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut
+
+log = logging.getLogger(__name__)
+
+#: The socket is lent after this many native commands in a row, because moving it costs as much as several commands.
+LEND_AFTER = 8
+#: The number doubles up to this limit whenever the socket comes back too soon.
+_MAX_LEND_AFTER = 256
+#: The position of the parameters in COM_STMT_EXECUTE.
+_PARAMETERS_OFFSET = 10
+
+
+class NativeSession:
+    """Belongs to the event loop. While `is_in_core`, Python must call :meth:`recall` before it uses the session."""
+
+    def __init__(self, handler: ResponseWriter, replies: Replies) -> None:
+        self._handler, self._replies = handler, replies
+        self._channel, self._services = handler.connection, handler.server.services
+        self._session: _native.Session | None = None
+        self._options: SessionOptions | None = None
+        self._isolation = ""
+        self.is_in_core = self._is_lent = False
+        #: The core has declined the next command already.
+        self._skips_next = False
+        self._inline_commands, self._lend_after = 0, LEND_AFTER
+
+    # -- entering the core ------------------------------------------------------------------------------------------
+
+    def try_query(self, payload: bytes, sql: str, normalized: Cut) -> bool:
+        """Start a COM_QUERY in the core. Return False, with nothing done, if Python must run it."""
+        if (table := self._find_table()) is None:
+            return False
+        native, (key, literals) = table.native, normalized
+        compiled = native.compiled.get(key)
+        if compiled is None and (known := native.count_execution(key, len(sql))) is not None:
+            compiled = native.compile(self._handler.ctx, key, known, sql, literals)
+        return self._may_enter() and compiled is not None and self._enter(self._open(table), payload)
+
+    def try_execute(self, payload: bytes, statement_id: int, statement: Statement) -> bool:
+        """Start a COM_STMT_EXECUTE in the core. Return False, with nothing done, if Python must run it."""
+        is_plain = payload[5:6] == b"\0" and not (statement.long_data or statement.error or statement.cursor)
+        if not is_plain or len(payload) > LONGEST_CHARS or (table := self._find_table()) is None:
+            return False
+        packed = types_of(payload, statement.param_count, statement.types)
+        if packed is None or len(packed) != 2 * statement.param_count:
+            return False
+        types = struct.unpack(f"<{statement.param_count}H", packed)
+        compiled, may_enter = self._find_prepared(table, payload, statement, types), self._may_enter()
+        if compiled is None:
+            return False
+        if statement.types is None or tuple(statement.types) != types:
+            statement.types, statement.fast_path = types, None
+        session = self._open(table)
+        session.bind_prepared(statement_id, compiled, packed)
+        return may_enter and self._enter(session, payload)
+
+    def unbind(self, statement_id: int) -> None:
+        """Keep the core from running a prepared statement whose state may change."""
+        if self._session is not None:
+            self._session.unbind_prepared(statement_id)
+
+    def reset(self) -> None:
+        """Forget all prepared statements."""
+        self._session = None
+
+    def _find_table(self) -> Shortcuts | None:
+        table = self._replies.get_text_table() if self._channel.may_use_core else None
+        return None if table is None or table.is_read_only else table
+
+    def _find_prepared(
+        self, table: Shortcuts, payload: bytes, statement: Statement, types: tuple[int, ...]
+    ) -> _native.Statement | None:
+        native, kinds = table.native, list_kinds(types)
+        key = (statement.sql, kinds)
+        if (known := native.count_execution(key, len(statement.sql))) is not None:
+            reader = Reader(payload, _PARAMETERS_OFFSET)
+            values = read_parameters(reader, len(types), types, {}, "utf-8")[0] if types else []
+            if literal_kinds(values) == kinds:
+                native.compile(self._handler.ctx, key, known, statement.prepared, values)
+        return native.compiled.get(key)
+
+    def _may_enter(self) -> bool:
+        skips, self._skips_next = self._skips_next, False
+        ctx, tracker = self._handler.ctx, self._handler.tracker
+        if skips or ctx.transaction is not None or ctx.killed or not ctx.has_plain_ids:
+            return False
+        return tracker is None or not tracker.has_changes
+
+    def _open(self, table: Shortcuts) -> _native.Session:
+        """Return a native session with the current settings."""
+        ctx, sessions = self._handler.ctx, self._services.engine.native
+        options = SessionOptions(
+            table.native.cache,
+            ClientTag(identify_client(ctx), ctx.long_query_time_s),
+            table.status_flags,
+            self._handler.deprecate_eof,
+            max_command_bytes=min(LONGEST_CHARS, self._channel.max_packet_bytes),
+            record_above_s=-1.0 if self._services.native_statistics.wants_every_record else ctx.long_query_time_s,
+            counts_found_rows=ctx.found_rows_flag,
+            checks_foreign_keys=bool(ctx.variables.get("foreign_key_checks", True)),
+            uses_real_time=not ctx.variables.get("timestamp"),
+            is_repeatable_read=table.isolation == "REPEATABLE-READ",
+        )
+        if self._session is None or options != self._options:
+            self._session = _native.Session(sessions.core, next(sessions.ids), options)
+            self._options, self._isolation = options, table.isolation
+        return self._session
+
+    def _enter(self, session: _native.Session, payload: bytes) -> bool:
+        self._services.engine.native.clients[session.id] = self
+        self.is_in_core, self._inline_commands, self._handler.ctx.kill_query = True, 0, False
+        return self._try_run(payload)
+
+    # -- in the core ------------------------------------------------------------------------------------------------
+
+    def try_continue(self, payload: bytes) -> bool:
+        """Start the next command of a session that is in the core, or recall the session and return False."""
+        if self._try_run(payload):
+            return True
+        self._skips_next = True
+        return False
+
+    def _try_run(self, payload: bytes) -> bool:
+        assert self._session is not None
+        response = self._session.execute(payload)
+        if response is None:
+            self.recall()
+            return False
+        self._inline_commands += 1
+        if response:
+            self._channel.write(response)
+            self._lend_if_due()
+        else:
+            self._channel.defer_response()
+            self._services.engine.native_commits.submit()
+        return True
+
+    def send_commit_response(self, response: bytes) -> None:
+        self._channel.send_deferred(response)
+        self._lend_if_due()
+
+    def _lend_if_due(self) -> None:
+        if self._inline_commands < self._lend_after or not self.is_in_core or self._session is None:
+            return
+        sessions = self._services.engine.native
+        try:
+            if sessions.lent_sockets < fd_limit.get_max_lent_sockets():
+                self._is_lent = self._channel.try_lend_socket(self._session)
+        except OSError as error:
+            log.debug("connection %d stays on the event loop: %s", self._channel.connection_id, error)
+        if self._is_lent:
+            sessions.lent_sockets += 1
+        else:
+            self._inline_commands = 0
+
+    def refresh_activity(self) -> None:
+        """Update the session's idle time and its row in the process list."""
+        assert self._session is not None
+        age_s, running = self._session.get_activity()
+        ctx = self._handler.ctx
+        ctx.command_started_s, self._channel.idle_since_s = time.time() - age_s, self._channel.loop.time() - age_s
+        if running is None:
+            ctx.command, ctx.state, ctx.info = "Sleep", "", None
+        else:
+            ctx.command, ctx.state, ctx.info = "Query", "executing", expand_record(NativeRecord(*running)).sql
+
+    # -- leaving the core -------------------------------------------------------------------------------------------
+
+    def recall(self) -> None:
+        if self.is_in_core and self._session is not None:
+            self._services.engine.native.recall((self._session.id,))
+
+    def leave_core(self) -> None:
+        """Continue in Python. Only `NativeSessions.recall` calls this."""
+        assert self._session is not None
+        engine, ctx = self._services.engine, self._handler.ctx
+        left, was_lent = Departure(*self._session.leave()), self._is_lent
+        self.is_in_core = self._is_lent = False
+        self.refresh_activity()
+        self._apply_effects(left)
+        if left.transaction is not None:
+            transaction = engine.begin(ctx, isolation=self._isolation)
+            transaction.take_over(NativeTransaction(*left.transaction))
+            if left.commit is None:
+                ctx.transaction = transaction
+            else:
+                response, record = left.commit[0], NativeRecord(*left.commit[1])
+                ctx.command, ctx.state, ctx.info = "Query", "executing", expand_record(record).sql
+                began_s = time.perf_counter() - record.age_s
+                engine.native_commits.follow(transaction, partial(self._finish_commit, response, record, began_s))
+        if was_lent:
+            engine.native.lent_sockets -= 1
+            is_soon = left.statements - self._inline_commands < LEND_AFTER
+            self._lend_after = min(2 * self._lend_after, _MAX_LEND_AFTER) if is_soon else LEND_AFTER
+        self._skips_next = bool(left.unread)
+        self._channel.take_back(left, was_lent=was_lent)
+
+    def _apply_effects(self, left: Departure) -> None:
+        if not left.statements:
+            return
+        ctx = self._handler.ctx
+        ctx.warnings.clear()
+        ctx.row_count, ctx.seen_lsn = left.row_count, max(ctx.seen_lsn, left.commit_lsn)
+        if left.found_rows is not None:
+            ctx.found_rows = left.found_rows
+        if left.last_insert_id is not None:
+            ctx.last_insert_id = left.last_insert_id
+        self._services.native_statistics.collect_records()  # so that the logs have the session's statements in order
+
+    def _finish_commit(self, response: bytes, record: NativeRecord, began_s: float, error: Exception | None) -> None:
+        """Answer a statement whose commit was in flight when the session was recalled."""
+        ctx, latency_s = self._handler.ctx, time.perf_counter() - began_s
+        ctx.seen_lsn = self._services.engine.visible_lsn
+        error = fast_path.ended(ctx, Ok(record.rows_affected), error)
+        errno = 0 if error is None else error.errno if isinstance(error, MySQLError) else 1815
+        self._services.native_statistics.add_record(record._replace(age_s=latency_s, latency_s=latency_s), errno)
+        self._channel.send_deferred(error or response)
