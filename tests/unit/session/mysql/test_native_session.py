@@ -236,7 +236,7 @@ def test_statements_reach_digests_and_logs(server, connect):
 def test_reads_need_no_event_loop(server, connect):
     session = connect()
     run_natively(server, session, READ)
-    assert server.call(lambda: query(session, READ)) == [(0,)]
+    assert server.call(lambda: session.ping() or query(session, READ)) == [(0,)]
 
 
 def test_pipelined_commands_are_answered_in_order(server, connect):

@@ -10,6 +10,7 @@ use crate::packet::HEADER_BYTES;
 use crate::value::Value;
 
 pub const COM_QUERY: u8 = 0x03;
+pub const COM_PING: u8 = 0x0e;
 pub const COM_STMT_EXECUTE: u8 = 0x17;
 
 pub const STATUS_IN_TRANSACTION: u16 = 1;

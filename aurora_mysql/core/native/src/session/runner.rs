@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use super::Core;
 use super::protocol::{
-    COM_QUERY, COM_STMT_EXECUTE, Query, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION, STATUS_NO_BACKSLASH_ESCAPES,
+    COM_PING, COM_QUERY, COM_STMT_EXECUTE, Query, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION, STATUS_NO_BACKSLASH_ESCAPES,
     append_eof, append_ok, read_parameters,
 };
 use super::statement::{Action, Statement, StatementCache, Tag};
@@ -120,6 +120,10 @@ impl Runner {
         if !core.may_serve() {
             return Err(Declined);
         }
+        if command == [COM_PING] {
+            append_ok(out, self.status(), &Written::default());
+            return Ok(());
+        }
         let query;
         let (statement, given) = if let [COM_QUERY, sql @ ..] = command {
             query = Query::parse(sql, self.settings.cache.short_decimal_digits).ok_or(Declined)?;
@@ -219,6 +223,10 @@ impl Runner {
         result
     }
 
+    fn status(&self) -> u16 {
+        self.settings.status | if self.transaction.is_some() { STATUS_IN_TRANSACTION } else { 0 }
+    }
+
     fn end_transaction(&mut self, core: &Core) {
         if let Some(transaction) = self.transaction.take() {
             transaction.end(&core.shared);
@@ -245,8 +253,7 @@ impl Runner {
 
     /// Appends the OK packet of a statement without rows, and applies the statement's effects on the session.
     pub fn acknowledge(&mut self, written: &Written, out: &mut Vec<u8>) -> Measurement {
-        let open = if self.transaction.is_some() { STATUS_IN_TRANSACTION } else { 0 };
-        append_ok(out, self.settings.status | open, written);
+        append_ok(out, self.status(), written);
         self.effects.row_count = written.affected_rows as i64;
         self.effects.last_insert_id = written.last_insert_id.or(self.effects.last_insert_id);
         self.measure(0, written.affected_rows)
