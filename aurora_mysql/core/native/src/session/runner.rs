@@ -7,8 +7,8 @@ use std::time::Instant;
 
 use super::Core;
 use super::protocol::{
-    COM_PING, COM_QUERY, COM_STMT_EXECUTE, Query, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION, STATUS_NO_BACKSLASH_ESCAPES,
-    append_eof, append_ok, read_parameters,
+    COM_PING, COM_QUERY, COM_STMT_EXECUTE, Query, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
+    STATUS_NO_BACKSLASH_ESCAPES, append_eof, append_ok, read_parameters,
 };
 use super::statement::{Action, Statement, StatementCache, Tag};
 use super::statistics::{Measurement, Record, Source};
