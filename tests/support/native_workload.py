@@ -56,12 +56,32 @@ _INDEXES = ("KEY (i)", "KEY (i, j)", "KEY (s)", "KEY (j, w)", "KEY (d)", "KEY (j
 _PLACEHOLDER = re.compile(r"<(\w+)>")
 _EXPRESSIONS = {
     "int": (
-        "{int} + {int}", "{int} - <int>", "{int} * <int>", "{int} DIV <count>", "{int} % <count>", "-({int})",
-        "ABS({int})", "LENGTH({text})", "CHAR_LENGTH({text})", "CASE {int} WHEN <int> THEN {int} END",
+        "{int} + {int}",
+        "{int} - <int>",
+        "{int} * <int>",
+        "{int} DIV <count>",
+        "{int} % <count>",
+        "-({int})",
+        "ABS({int})",
+        "LENGTH({text})",
+        "CHAR_LENGTH({text})",
+        "CASE {int} WHEN <int> THEN {int} END",
     ),
-    "decimal": ("{decimal} + {int}", "{decimal} * {decimal}", "{decimal} - <decimal>", "ABS({decimal})", "IFNULL({decimal}, {int})"),
-    "text": ("LOWER({text})", "UPPER({text})", "CONCAT({text}, <text>)", "LEFT({text}, {int})", "SUBSTRING({text}, {int})"),
-}  # fmt: skip
+    "decimal": (
+        "{decimal} + {int}",
+        "{decimal} * {decimal}",
+        "{decimal} - <decimal>",
+        "ABS({decimal})",
+        "IFNULL({decimal}, {int})",
+    ),
+    "text": (
+        "LOWER({text})",
+        "UPPER({text})",
+        "CONCAT({text}, <text>)",
+        "LEFT({text}, {int})",
+        "SUBSTRING({text}, {int})",
+    ),
+}
 
 
 class Workload:
@@ -109,7 +129,7 @@ class Workload:
         return self._pick(
             [
                 self.make_insert(table, self._pick([1, 1, 2])),
-                f"{self.make_insert(table)} ON DUPLICATE KEY UPDATE {self._pick([changes, 'i = VALUES(i)'])}",
+                f"{self.make_insert(table)} AS v ON DUPLICATE KEY UPDATE {self._pick([changes, 'i = v.i'])}",
                 f"UPDATE {table} SET {changes} WHERE {where}",
                 f"UPDATE {table} SET {changes} WHERE {by_key}",
                 f"DELETE FROM {table} WHERE {where}",
@@ -141,11 +161,11 @@ class Workload:
                 f"SELECT * FROM {source}",
                 f"SELECT {first}, {self._make_condition(tables, has_subqueries=True)} AS c FROM {source}",
                 f"SELECT {first} AS a, {second} AS b FROM {source} ORDER BY {order}{limit}",
-                f"SELECT {first} AS a, {tables[0]}.* FROM {source} ORDER BY a{self._pick(['', ' DESC'])}, {order}{limit}",
+                f"SELECT {first} AS a, {tables[0]}.* FROM {source} ORDER BY a{direction}, {order}{limit}",
                 f"SELECT DISTINCT {exact} FROM {source} ORDER BY {exact}{direction}{limit}",
                 f"SELECT COUNT(*), COUNT(DISTINCT {first}) AS a, {total} AS b FROM {source}",
                 f"SELECT {self._pick(['MIN', 'MAX'])}({exact}) FROM {source}",
-                f"SELECT COUNT({second}) AS c, {total} AS b, MAX({exact}) FROM {source} GROUP BY {first} HAVING c < <int>",
+                f"SELECT COUNT({second}) c, {total} b, MAX({exact}) FROM {source} GROUP BY {first} HAVING c < <int>",
             ]
         )
 

@@ -41,7 +41,9 @@ class Search:
     is_whole_key: bool = False
     #: The rows stay in the order of the index, instead of that of the primary key.
     keeps_index_order: bool = False
-    #: That order is the one that the query wants.
+    #: The rows are sorted by the given columns first, and then by the primary key.
+    sorts_by_prefix: bool = False
+    #: The order of the rows is the one that the query wants.
     is_ordered: bool = False
     backwards: bool = False
 
@@ -94,30 +96,36 @@ class AccessPlanner:
     ) -> Search:
         """Return a lookup, or a scan along an index that has the wanted order or a range."""
 
-        def rank(scan: Search) -> tuple[bool, bool, bool, bool]:
-            stops_early, is_narrow = scan.is_ordered and ordering.is_limited, bool(scan.bounds or scan.prefix)
-            return not scan.list_remaining(unbounded(scan)), stops_early, is_narrow, scan.index.number == 0
-
-        def unbounded(scan: Search) -> list[Operand]:
-            bounds = {bound for bound in scan.bounds.values() if bound.is_searchable}
-            return [condition for condition in conditions if bounds.isdisjoint(condition.restrictions)]
-
         lookup = self.choose_lookup(restrictions)
-        scan = max(self._list_scans(restrictions, ordering), key=rank, default=None)
-        if (
-            scan is not None
-            and scan.index.number
-            and (all(rank(scan)[:2]) or not (lookup.prefix or len(lookup.bounds) == 2))
-        ):
-            # Python scans strings and decimals by their ordinals, which the core can't compute.
-            assert scan.next_position is not None
-            require(self._source.types[scan.next_position].kind in ORDERED_KINDS)
-            require(all(bound.is_searchable for bound in scan.bounds.values()))
-            return scan
+        is_narrow = bool(lookup.prefix) or len(lookup.bounds) == 2
+        ranked = [(_rank_scan(scan, conditions, ordering), scan) for scan in self._list_scans(restrictions, ordering)]
+        if ranked:
+            (is_unfiltered, stops_early, _, is_primary), scan = max(ranked, key=lambda pair: pair[0])
+            if not is_primary and ((is_unfiltered and stops_early) or not is_narrow):
+                # Python scans strings and decimals by their ordinals, which the core can't compute.
+                require(scan.next_position is not None and self._source.types[scan.next_position].kind in ORDERED_KINDS)
+                require(
+                    all(bound.is_searchable for bound in scan.bounds.values()) and (scan.is_ordered or not stops_early)
+                )
+                return scan
+        if len(conditions) == 1 and any(map(self._lists_indexed_integers, restrictions)):
+            # Python also searches for the values and ranges that OR combines, and keeps the index's order.
+            require(lookup.has_list and (lookup.index.number == 0 or [(*lookup.positions, True)] != ordering.columns))
+            return replace(lookup, keeps_index_order=lookup.index.is_exact, sorts_by_prefix=not lookup.index.is_exact)
+        key = self._table.key_positions
         if self._is_in_key_order(lookup) and not lookup.has_list and not self._needs_sort_keys():
-            return _apply_ordering(lookup, self._table.key_positions, ordering)
+            ordered = _apply_ordering(lookup, key, ordering)
+            # Python sorts a full scan, so its ties stay in ascending order.
+            has_ties = len(ordering.columns or ()) < len(key)
+            return lookup if ordered.backwards and has_ties and not is_narrow else ordered
         stops_early = ordering.is_limited and ordering.columns == [] and not lookup.list_remaining(conditions)
         return replace(lookup, keeps_index_order=stops_early and bool(lookup.prefix) and self._is_in_key_order(lookup))
+
+    def _lists_indexed_integers(self, restriction: Restriction) -> bool:
+        position = restriction.column[1]
+        is_indexed = any(columns[:1] == (position,) for columns in (self._table.key_positions, *self._secondary))
+        is_integer = self._indexes.keys.is_integer and self._source.types[position].kind == "int"
+        return restriction.role == "list" and is_indexed and is_integer
 
     def _list_scans(self, restrictions: Sequence[Restriction], ordering: Ordering) -> Iterator[Search]:
         if not self._indexes.keys.is_integer:
@@ -133,7 +141,7 @@ class AccessPlanner:
             position = columns[len(prefix)]
             scan = Search(index, prefix, position, _match_bounds(position, restrictions), keeps_index_order=True)
             scan = _apply_ordering(scan, (position, *key) if index.is_exact else (position,), ordering)
-            if scan.bounds or (scan.is_ordered and ordering.is_limited):
+            if scan.bounds or _can_stop_early(scan, ordering):
                 yield scan
 
     def choose_for_locking(self, restrictions: Sequence[Restriction]) -> Search:
@@ -159,7 +167,7 @@ class AccessPlanner:
         """Return the plan's `Access`."""
         builder, key = self._builder, self._table.key_positions
         is_one_row = search.is_whole_key and not search.has_list
-        sort_keys = []
+        sort_keys = [read_column(builder, self._source, at).data for at in search.positions if search.sorts_by_prefix]
         if self._needs_sort_keys() and not (is_joined or is_one_row or search.keeps_index_order):
             sort_keys = [make_key(builder, read_column(builder, self._source, at), is_ordered=True).data for at in key]
         positions = search.positions
@@ -168,7 +176,7 @@ class AccessPlanner:
         data = {
             "index": self._indexes.describe(search.index.number, positions),
             "prefix": [one.value.data if one.role == "list" else {"List": [one.value.data]} for one in search.prefix],
-            **{role: bound.value.data for role, bound in search.bounds.items()},
+            **{str(role): bound.value.data for role, bound in search.bounds.items()},
             "backwards": search.backwards,
             "sorts_rows": bool(sort_keys) or not (search.keeps_index_order or self._is_in_key_order(search)),
             "sort_keys": sort_keys,
@@ -182,6 +190,18 @@ class AccessPlanner:
             "may_wait": not (lock.nowait or lock.skip_locked),
         }
         return {"Lock": [data, locking]}
+
+
+def _can_stop_early(scan: Search, ordering: Ordering) -> bool:
+    """Return True if the query has a LIMIT, and the scan has the order of at least the first wanted column."""
+    wanted = [position for position, _ in ordering.columns or () if position not in scan.positions]
+    return ordering.is_limited and (scan.is_ordered or wanted[:1] == [scan.next_position])
+
+
+def _rank_scan(scan: Search, conditions: Sequence[Operand], ordering: Ordering) -> tuple[bool, bool, bool, bool]:
+    used = {*scan.prefix, *scan.bounds.values()}
+    is_unfiltered = not any(used.isdisjoint(condition.restrictions) for condition in conditions)
+    return is_unfiltered, _can_stop_early(scan, ordering), bool(used), scan.index.number == 0
 
 
 def _match_prefix(columns: Positions, restrictions: Sequence[Restriction]) -> list[Restriction]:

@@ -32,7 +32,7 @@ def plan_join(builder: PlanBuilder, sources: Sequence[Source], conditions: Seque
     """Return the loops, outermost first. `conditions` are those of WHERE and of the inner joins."""
     conditions = _simplify_left_joins(sources, conditions)
     planners = {source: AccessPlanner(builder, source) for source in sources if source.table is not None}
-    pending, untested, loops = list(sources), conditions, []
+    pending, untested, loops = list(sources), conditions, list[Data]()
     while pending:
         searches = {}
         for source in pending:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from aurora_mysql.catalog.collations.keys import is_binary_collation
 from aurora_mysql.sql.native.builder import PlanBuilder
 from aurora_mysql.sql.native.coercion import NUMBER_KINDS, make_comparable, merge_collations, unify
-from aurora_mysql.sql.native.operands import INT, Operand, Restriction, Role, require
+from aurora_mysql.sql.native.operands import INT, NULL, ColumnRef, Operand, Restriction, Role, require
 
 #: For each comparison, what the right operand is for the left one, and the left for the right one.
 _ROLES: dict[str, tuple[Role, ...]] = {
@@ -83,8 +83,16 @@ def connect(builder: PlanBuilder, connective: str, conditions: Sequence[Operand]
     """Combine conditions with "And" or "Or"."""
     result = builder.combine({connective: [condition.data for condition in conditions]}, INT, conditions)
     if connective == "Or":
-        return result
+        common = set.intersection(*map(_find_restricted_columns, conditions))
+        unknown = Operand("Null", NULL)
+        return replace(
+            result, restrictions=tuple(Restriction(column, "list", unknown, False, False) for column in common)
+        )
     return replace(result, conjuncts=tuple(part for condition in conditions for part in split_conjuncts(condition)))
+
+
+def _find_restricted_columns(condition: Operand) -> set[ColumnRef]:
+    return {restriction.column for part in split_conjuncts(condition) for restriction in part.restrictions}
 
 
 def calculate(builder: PlanBuilder, opcode: str, left: Operand, right: Operand) -> Operand:

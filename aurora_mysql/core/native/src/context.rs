@@ -76,6 +76,9 @@ pub struct SessionFlags {
 pub trait Context {
     fn flags(&self) -> SessionFlags;
 
+    /// Returns true if the transaction ends with this statement.
+    fn is_autocommit(&self) -> bool;
+
     /// Opens a table for a plain read. All plain reads of a statement see the same LSN.
     fn read(&mut self, table: TableId) -> Attempt<TableSnapshot>;
 

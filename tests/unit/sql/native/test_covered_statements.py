@@ -32,7 +32,6 @@ SELECT SUM(k), SUM(n) FROM p WHERE id BETWEEN 2 AND 12
 SELECT c FROM p WHERE id BETWEEN 2 AND 12 ORDER BY c
 SELECT DISTINCT c FROM p WHERE id BETWEEN 2 AND 12 ORDER BY c
 SELECT id FROM p WHERE id IN (9, 2, 9, 4)
-SELECT id FROM p WHERE k IN (3, 1)
 SELECT id FROM p WHERE u = 'U4'
 SELECT id FROM p WHERE k = 1 ORDER BY id DESC LIMIT 2
 SELECT id FROM p WHERE k BETWEEN 1 AND 2 ORDER BY k, id
@@ -57,6 +56,7 @@ SELECT k FROM p WHERE u = 'u4' LIMIT 21 FOR SHARE
 _INDEX_SCANS = """
 SELECT id FROM p WHERE k BETWEEN 1 AND 2
 SELECT id FROM p WHERE k > 1
+SELECT id FROM p WHERE k IN (3, 1)
 SELECT id FROM p WHERE k > 1 ORDER BY k DESC
 SELECT id FROM p ORDER BY k DESC LIMIT 5, 5
 SELECT id FROM p WHERE c = 'a' ORDER BY k DESC LIMIT 5
@@ -72,7 +72,7 @@ UPDATE c SET p = 9 WHERE a = 1 AND b = 4
 DELETE FROM p WHERE id = 10
 INSERT INTO p (id, k, u) VALUES (10, 1, 'u10')
 INSERT INTO p (id, k) VALUES (0, 1), (NULL, 2)
-INSERT INTO p (u, k) VALUES ('U2', 3) ON DUPLICATE KEY UPDATE k = k + VALUES(k)
+INSERT INTO p (u, k) VALUES ('U2', 3) AS new ON DUPLICATE KEY UPDATE k = p.k + new.k
 INSERT INTO c VALUES (1, 100, 2)
 DELETE FROM s WHERE e = 'z' AND name = 'b'
 INSERT INTO s VALUES ('z', 'É', 1)
@@ -98,15 +98,28 @@ def test_queries_and_writes(twins: Twins, is_binary: bool) -> None:
         twins.compare(f"CHECKSUM TABLE {table}")
 
 
+def test_continued_scan_repeats_no_row_after_own_write(twins: Twins) -> None:
+    rows = ", ".join(f"({number}, 1, {-number})" for number in range(1, 9))
+    twins.set_up("CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, KEY (a, b))", f"INSERT INTO t VALUES {rows}")
+    statements = ("INSERT INTO t VALUES (9, 2, 0)", "SELECT id FROM t WHERE id + 0 IN (1, 8) ORDER BY a LIMIT 2")
+    for sql in ("BEGIN", *statements, "ROLLBACK") * (_WARM_UP_RUNS + 2):
+        twins.compare(sql, is_ordered=False)
+
+
 def test_each_opcode_agrees_with_its_function(twins: Twins) -> None:
     texts, counts = ("", "Ab c", "é😀z", None), (-9, -2, 0, 1, 3, 2**40, None)
     twins.set_up("CREATE TABLE f (id INT PRIMARY KEY, s TEXT, i BIGINT, n DECIMAL(5,2), x DOUBLE)")
     for number, (text, count) in enumerate(product(texts, counts)):
         twins.compare("INSERT INTO f VALUES (?, ?, ?, ?, ?)", [number, text, count, *[Decimal("1.25") - number] * 2])
     arguments = {
-        "abs": ("i", "n", "x"), "coalesce": ("i, n", "i, x"), "concat": ("s, s",), "concat_ws": ("s, s, s", "'-', s, s"),
-        "left": ("s, i",), "right": ("s, i",), "substring": ("s, i", "s, i, id", "s, id % 3, i"),
-    }  # fmt: skip
+        "abs": ("i", "n", "x"),
+        "coalesce": ("i, n", "i, x"),
+        "concat": ("s, s",),
+        "concat_ws": ("s, s, s", "'-', s, s"),
+        "left": ("s, i",),
+        "right": ("s, i",),
+        "substring": ("s, i", "s, i, id", "s, i, i"),
+    }
     for name, function in FUNCTIONS.items():
         if function.opcode is not None and function.opcode != "now":
             for listed in arguments.get(function.opcode, ("s",)):
@@ -171,6 +184,13 @@ def test_unusual_statements_are_left_to_python(twins: Twins) -> None:
         "DELETE FROM p WHERE id = 1",
     ):
         assert not runs_natively(twins, sql), sql
+
+
+def test_absent_key_needs_python_only_in_a_transaction(twins: Twins) -> None:
+    twins.set_up(*_SCHEMA)
+    assert runs_natively(twins, "DELETE FROM p WHERE id = 99")
+    twins.compare("BEGIN")
+    assert not twins.compare("DELETE FROM p WHERE id = 99")
 
 
 def test_writes_lock_their_rows_and_parents(twins: Twins) -> None:

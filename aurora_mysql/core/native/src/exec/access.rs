@@ -71,16 +71,17 @@ impl<'a> Execution<'a> {
                 unsorted.extend_from_slice(self.fetch(snapshot, index, &range, usize::MAX, false)?);
                 continue;
             }
-            let (mut visited, mut limit) = (0, wanted.max(1));
+            let (mut visited, mut limit) = (&[][..], wanted.max(1));
             loop {
                 let rows = self.fetch(snapshot, index, &range, limit, search.backwards)?;
-                if !self.visit_stored(source, rows.get(visited..).ok_or(Declined)?, sink)? {
+                // Own rows can reorder the ties of an index that has further columns.
+                if !self.visit_stored(source, rows.strip_prefix(visited).ok_or(Declined)?, sink)? {
                     return Ok(false);
                 }
                 if rows.len() < limit || matches!(range, KeyRange::Point(_)) {
                     break;
                 }
-                (visited, limit) = (limit, limit * LIMIT_GROWTH);
+                (visited, limit) = (rows, limit * LIMIT_GROWTH);
             }
         }
         self.sort_rows(source, search, &mut unsorted)?;

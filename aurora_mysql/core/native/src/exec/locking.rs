@@ -1,6 +1,7 @@
 //! Locks the rows of writes and locking reads, which are named by whole primary or unique keys.
 //!
-//! For a key without a matching row, Python locks a gap. The core has no gap locks, so it declines.
+//! For a key without a matching row, Python locks a gap. The core has no gap locks, so it declines unless the
+//! lock would end with the statement.
 
 use bumpalo::collections::Vec as ArenaVec;
 
@@ -17,8 +18,9 @@ impl<'a> Execution<'a> {
         let keys = self.list_prefixes(search)?;
         require((1..=max_rows).contains(&keys.len()))?;
         if let ([key], [], 0) = (keys, &source.filters[..], search.index.number) {
-            let row = self.lock_key(&search.index, key, mode, locking.may_wait)?.ok_or(Declined)?;
-            return Ok(self.arena.alloc([row]));
+            let row = self.lock_key(&search.index, key, mode, locking.may_wait)?;
+            require(row.is_some() || self.context.is_autocommit())?;
+            return Ok(self.arena.alloc_slice_fill_iter(row));
         }
         // Python doesn't lock rows that fail the condition, so all rows are tested before any is locked.
         let latest = self.context.read_latest(search.index.table, mode)?;

@@ -168,6 +168,10 @@ impl Context for Execution<'_> {
         self.flags
     }
 
+    fn is_autocommit(&self) -> bool {
+        self.transaction.is_autocommit
+    }
+
     fn read(&mut self, table: TableId) -> Attempt<TableSnapshot> {
         let mut state = self.shared.latch();
         let mut snapshot = state.open(table, OPENS)?;
