@@ -119,6 +119,17 @@ class Workload:
         row = ", ".join(f"<{_KINDS[name]}>" for name in names)
         return f"INSERT INTO {table} ({', '.join(names)}) VALUES {', '.join([f'({row})'] * rows)}"
 
+    def list_simple_writes(self) -> list[str]:
+        """Return writes that mostly succeed, so that their transaction stays in the core."""
+        return [
+            "INSERT INTO t0 (i, j, d) VALUES (<int>, <int>, <date>)",
+            "INSERT INTO t1 (j, s, w) VALUES (<int>, <text>, <datetime>)",
+            "UPDATE t0 SET j = <int>, w = <datetime> WHERE id = <key>",
+            "UPDATE t1 SET i = <int>, d = <date> WHERE id = <key>",
+            "DELETE FROM t1 WHERE id = <key>",
+            self.make_insert("t2"),
+        ]
+
     def make_write(self) -> str:
         table = self._pick(list(self.keys))
         by_key = " AND ".join(f"{name} = <{_KINDS[name]}>" for name in self.keys[table])

@@ -21,7 +21,7 @@ def test_random_statements(twins: Twins, seed: int) -> None:
     for table in workload.keys:
         for template in [workload.make_insert(table) for _ in range(4)] * 6:
             twins.compare(*workload.bind(template))
-    writes = [workload.make_write() for _ in range(12)]
+    writes = workload.list_simple_writes()
     for _ in range(_TEMPLATES):
         is_write, is_binary = random.random() < 0.3, random.random() < 0.4
         template = workload.make_write() if is_write else workload.make_query()
@@ -32,7 +32,7 @@ def test_random_statements(twins: Twins, seed: int) -> None:
             sql, values = workload.bind(template)
             native[in_transaction] += twins.compare(sql, values, is_binary=is_binary, is_ordered="ORDER BY" in sql)
             if in_transaction:
-                twins.compare(random.choice(["COMMIT", "ROLLBACK"]))
+                twins.compare("COMMIT" if is_write and random.random() < 0.5 else "ROLLBACK")
         if is_write:
             twins.compare("SELECT LAST_INSERT_ID()")
             for table in workload.keys:
