@@ -14,6 +14,9 @@ use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value, Values};
 
 /// If the first rows of a range were not enough, the range is read again with a limit that is this much larger.
 const LIMIT_GROWTH: usize = 8;
+const SKIPPED_ENTRY_WORK: usize = 2;
+/// This allows a statement 20 ms of page reads. Python would have to read the same pages.
+const READ_WORK_PER_US: usize = 10;
 
 /// An encoded primary key and row.
 #[derive(Clone, Copy, PartialEq)]
@@ -180,7 +183,7 @@ impl<'a> Execution<'a> {
         let mut rows = ArenaVec::new_in(self.arena);
         let ranges = std::slice::from_ref(range);
         let scan = Scan { index: index.number, ranges, lsn: snapshot.lsn, limit, backwards, ..Scan::default() };
-        let completed = snapshot.store.visit(&snapshot.table, &scan, |key, data| {
+        let cost = snapshot.store.visit(&snapshot.table, &scan, |key, data| {
             work += row_work + data.len() / BYTES_PER_WORK;
             if !writes.is_some_and(|writes| writes.contains_key(key)) {
                 rows.push(self.copy_row(key, data));
@@ -188,7 +191,9 @@ impl<'a> Execution<'a> {
             rows.len() < limit && work <= MAX_WORK
         });
         // After a storage error, Python repeats the read and replaces the store.
-        require(matches!(completed, Ok(true)))?;
+        let Ok(Some(cost)) = cost else { return Err(Declined) };
+        work +=
+            (cost.entries - rows.len()) * SKIPPED_ENTRY_WORK + cost.read_time.as_micros() as usize * READ_WORK_PER_US;
         if let Some(writes) = writes {
             let committed = rows.len();
             work += self.add_own_rows(writes, index, range, &mut rows)?;

@@ -40,6 +40,12 @@ pub struct Scan<'a> {
     pub sort_by_key: bool,
 }
 
+/// What a scan needed, including for the deleted and outdated entries that it skipped.
+pub struct ScanCost {
+    pub entries: usize,
+    pub read_time: Duration,
+}
+
 /// Why a scan ends before the end of its ranges.
 enum Stop {
     LimitReached,
@@ -60,7 +66,7 @@ impl Store {
     pub fn scan(&self, table: &Table, scan: &Scan) -> Result<Option<RowSet>> {
         // For each row, `found` has where its primary key starts in `data`, and the row that follows the key.
         let (mut data, mut found) = (Vec::new(), Vec::new());
-        let completed = self.visit(table, scan, |key, row| {
+        let cost = self.visit(table, scan, |key, row| {
             let start = data.len();
             if scan.sort_by_key {
                 data.extend_from_slice(key);
@@ -69,7 +75,7 @@ impl Store {
             data.extend_from_slice(row);
             found.len() < scan.limit && data.len() <= MAX_RESULT_BYTES
         })?;
-        if !completed || data.len() > MAX_RESULT_BYTES {
+        if cost.is_none() || data.len() > MAX_RESULT_BYTES {
             return Ok(None);
         }
         if scan.sort_by_key {
@@ -78,17 +84,23 @@ impl Store {
         Ok(Some(RowSet::new(data, found.into_iter().map(|(_, row)| row).collect())))
     }
 
-    /// Passes primary keys and rows to `accept` until it returns false. Returns false if the scan declines.
+    /// Passes primary keys and rows to `accept` until it returns false. Returns `None` if the scan declines.
     ///
     /// `accept` applies the limit. It runs under the memtable's lock, so it must not use the store.
-    pub fn visit(&self, table: &Table, scan: &Scan, accept: impl FnMut(&[u8], &[u8]) -> bool) -> Result<bool> {
+    pub fn visit(
+        &self,
+        table: &Table,
+        scan: &Scan,
+        accept: impl FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<Option<ScanCost>> {
         let memtable = table.memtable.read().unwrap();
         if scan.lsn < memtable.min_lsn || table.is_loading.load(SeqCst) || table.is_dropped.load(SeqCst) {
-            return Ok(false);
+            return Ok(None);
         }
         let snapshot = self.snapshot.read().unwrap().clone();
         let rows = snapshot.tree(TreeId(table.id, 0))?;
         let index = if scan.index == 0 { None } else { snapshot.tree(TreeId(table.id, scan.index))? };
+        let earlier_read_time = READ_TIME.get();
         let mut reader = Reader {
             scan,
             memtable: &memtable,
@@ -97,12 +109,14 @@ impl Store {
             accept,
             examined: 0,
             skipped: 0,
-            max_read_time: READ_TIME.get() + MAX_READ_TIME,
+            max_read_time: earlier_read_time + MAX_READ_TIME,
         };
         let ranges = if scan.limit == 0 { &[] } else { scan.ranges };
         match ranges.iter().try_for_each(|range| reader.read(range)) {
-            Ok(()) | Err(Stop::LimitReached) => Ok(true),
-            Err(Stop::Declined) => Ok(false),
+            Ok(()) | Err(Stop::LimitReached) => {
+                Ok(Some(ScanCost { entries: reader.examined, read_time: READ_TIME.get() - earlier_read_time }))
+            }
+            Err(Stop::Declined) => Ok(None),
             Err(Stop::Failed(error)) => Err(error),
         }
     }
