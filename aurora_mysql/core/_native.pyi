@@ -92,7 +92,7 @@ class Core:
     def unclaim(self, resources: Sequence[object]) -> None: ...
     def is_key_locked(self, resource: object) -> bool: ...
     def take_commits(self) -> tuple[list[int], float, list[_Row]]:
-        """Return the next group's sessions, total queue time and changes. Unless it is empty, call this again later."""
+        """Return the next group's sessions, total queue time and changes. Later, finish it or take another one."""
     def clear_commits(self) -> list[int]:
         """Empty the commit queue, and return its sessions, which Python must recall."""
     def finish_commits(self, sessions: Sequence[int], lsn: int) -> list[tuple[int, bytes]]:
@@ -138,12 +138,15 @@ class Session:
     def bind_prepared(self, id: int, statement: Statement, types: bytes) -> None: ...
     def unbind_prepared(self, id: int) -> None: ...
     def execute(self, command: bytes) -> bytes | None:
-        """Return the response, which is empty if a commit was queued. Return None if Python must run the command."""
+        """Return the response, which is empty if the command waits. Return None if Python must run the command."""
+    def is_waiting_for_lock(self) -> bool:
+        """Return whether the command waits for a lock, not a commit. It continues only with a lent socket."""
     def lend_socket(self, socket: Any, tls: TlsSession | None) -> None:
         """Serve the socket on a worker thread until :meth:`leave`. Raises OSError without a thread or descriptor."""
     def get_activity(self) -> tuple[float, _Row | None]:
-        """Return the age of the last command, and its record if it waits for its commit."""
-    def leave(self) -> _Row: ...
+        """Return the age of the last command, and its record if it is waiting."""
+    def leave(self, is_killed: bool) -> _Row:
+        """Return the session's state. A waiting command is undone, and returned as unread unless `is_killed`."""
 
 @final
 class Store:

@@ -85,6 +85,8 @@ class Departure(NamedTuple):
     transaction: _Row | None
     #: The response and the record of a statement whose commit is in flight.
     commit: tuple[bytes, _Row] | None
+    #: The record of a statement that KILL has ended. It has no response yet.
+    killed: _Row | None
     #: Decrypted packets whose commands have had no effect.
     unread: bytes
     #: Bytes that the socket has not taken.

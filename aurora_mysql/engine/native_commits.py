@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
-from aurora_mysql.engine.commit_log import Done, InFlight
+from aurora_mysql.engine.commit_log import CommitLog, Done, InFlight
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
@@ -55,6 +55,14 @@ class NativeCommits:
         if log is None or not engine.can_commit_now:
             self._sessions.recall(self._core.clear_commits())  # Python repeats their commands, and waits or fails
             return
+        try:
+            self._log_group(log)
+        except Exception as error:
+            self._sessions.on_failure(error)
+            raise
+
+    def _log_group(self, log: CommitLog) -> None:
+        engine = self._engine
         sessions, queued_s, tables = self._core.take_commits()
         if not sessions:
             return
@@ -86,7 +94,6 @@ class NativeCommits:
             self._recall_group(group)
         elif group is self._group:
             self._group = None
-            self._loop.call_soon(self.submit)
             for session_id, response in self._core.finish_commits(group.sessions, group.commit.lsn):
                 self._sessions.clients[session_id].send_commit_response(response)
         if group.is_decided:

@@ -31,8 +31,10 @@ class NativeClient(Protocol):
 class NativeSessions:
     """Belongs to the event loop. While a session is in `clients`, its transaction exists only in the core."""
 
-    def __init__(self, core: Core) -> None:
+    def __init__(self, core: Core, on_failure: Callable[[Exception], None]) -> None:
         self.core = core
+        #: Ends the instance, because a transaction that is neither in the core nor in Python can't be recovered.
+        self.on_failure = on_failure
         self.clients: dict[int, NativeClient] = {}
         self.ids = itertools.count()
         self.lent_sockets = 0
@@ -50,6 +52,9 @@ class NativeSessions:
             while self._to_recall:
                 if (client := self.clients.pop(self._to_recall.popleft(), None)) is not None:
                     client.leave_core()
+        except Exception as error:
+            self.on_failure(error)
+            raise
         finally:
             self._is_recalling = False
 

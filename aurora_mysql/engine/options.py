@@ -14,6 +14,7 @@ class EngineOptions:
     Attributes:
         duckdb_threads: number of DuckDB's own worker threads.
         memory_limit_bytes: DuckDB's memory limit. Beyond it queries spill, then fail with 1041.
+        core_threads: number of threads for native statements; 0 derives it from the number of CPUs.
         query_threads: maximum number of concurrent short DuckDB calls.
         long_queries: a statement known to be slow waits while this many long calls run.
         row_store_bytes: memory for the row store's page cache and memtables (`innodb_buffer_pool_size`).
@@ -36,6 +37,7 @@ class EngineOptions:
 
     duckdb_threads: int = 2
     memory_limit_bytes: int = 1 << 30
+    core_threads: int = 0
     query_threads: int = 4
     long_queries: int = 2
     row_store_bytes: int = 128 << 20

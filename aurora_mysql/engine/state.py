@@ -116,8 +116,9 @@ class EngineState:
         self.visible_lsn = self._applier.applied_lsn
         self.last_commit_time_us = self._applier.applied_time_us
         self.auto_increment = AutoIncrement(self.column_store.meta("counters"))
-        threads = min(len(os.sched_getaffinity(0)), _MAX_CORE_THREADS)
-        self.native = NativeSessions(Core(self.auto_increment.counters, threads))
+        # One CPU is left for the event loop, which every commit needs.
+        threads = options.core_threads or min(max(len(os.sched_getaffinity(0)) - 1, 1), _MAX_CORE_THREADS)
+        self.native = NativeSessions(Core(self.auto_increment.counters, threads), self._handle_failure)
         self.locks = LockManager(self.native)
         self.global_read_lock = GlobalReadLock(self.locks)
         #: The open transactions, without those in the native core.
@@ -266,4 +267,4 @@ class EngineState:
         if self.on_failure is not None:
             self.on_failure(error)
         else:
-            log.error("the applier has stopped: %s", error)
+            log.error("the engine has stopped: %s", error)

@@ -262,7 +262,7 @@ class _OpenSslSession:
 class TlsChannel:
     """Holds the TLS state of one connection, without socket I/O. The client's first record selects the library."""
 
-    __slots__ = ("_context", "_hello", "_session", "established", "native", "waiting")
+    __slots__ = ("__weakref__", "_context", "_hello", "_session", "established", "native", "waiting")
 
     def __init__(self, context: TlsContext) -> None:
         self._context = context

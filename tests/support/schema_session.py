@@ -123,7 +123,7 @@ def with_session(path: Path, work: Any) -> Any:
     """Run ``await work(session)`` on a fresh engine that has the database ``d``."""
 
     async def main() -> Any:
-        options = EngineOptions(memory_limit_bytes=256 << 20)
+        options = EngineOptions(memory_limit_bytes=256 << 20, core_threads=2)
         engine = await Engine.open(path, instance_id="instance-1", options=options, bootstrap=bootstrap)
         volume = MemoryVolume()
         volume.log = engine.become_writer(volume)

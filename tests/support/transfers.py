@@ -15,7 +15,7 @@ _ACCOUNTS = 12
 _DEADLOCK = 1213
 _UPDATES = (
     *["UPDATE accounts SET balance = balance {sign} {amount} WHERE id = {id}"] * 30,
-    "UPDATE accounts SET balance = balance {sign} {amount} + 0 * CRC32(id) WHERE id = {id}",
+    "UPDATE accounts SET balance = balance {sign} {amount} + 0 * LENGTH(MD5(id)) WHERE id = {id}",
     "UPDATE accounts SET balance = balance {sign} {amount} WHERE id BETWEEN {id} AND {id}",
 )
 _INTERRUPTIONS = (

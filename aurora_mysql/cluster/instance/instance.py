@@ -207,6 +207,7 @@ class Instance(InstanceContext):
             row_store_bytes=config.row_store_bytes,
             cache_file_bytes=config.cache_file_bytes,
             plan_cache_bytes=config.plan_cache_bytes,
+            core_threads=config.core_threads,
             query_threads=config.query_threads,
             long_queries=config.long_queries,
             commit_timeout_s=config.commit_timeout_s,

@@ -112,6 +112,7 @@ class ClusterConfig:
     row_store_bytes: int = 128 << 20
     cache_file_bytes: int = 1 << 40
     plan_cache_bytes: int = 64 << 20
+    core_threads: int = 0
     query_threads: int = 4
     long_queries: int = 2
     hydrate_above_bytes: int = 64 << 20
@@ -317,6 +318,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "row_store_bytes": "row_store_bytes",
         "cache_file_bytes": "cache_file_bytes",
         "plan_cache_bytes": "plan_cache_bytes",
+        "core_threads": "core_threads",
         "query_threads": "query_threads",
         "long_queries": "long_queries",
         "hydrate_above_bytes": "hydrate_above_bytes",

@@ -61,6 +61,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "row_store_bytes": (1 << 20, 1 << 46),
     "cache_file_bytes": (0, 1 << 46),
     "plan_cache_bytes": (1 << 20, 1 << 40),
+    "core_threads": (0, 256),
     "query_threads": (1, 64),
     "long_queries": (1, 64),
     "hydrate_above_bytes": (0, 1 << 46),

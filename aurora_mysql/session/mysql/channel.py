@@ -119,7 +119,8 @@ class Channel(PacketChannel):
     def try_lend_socket(self, session: Session) -> bool:
         """Let a thread of the core serve the idle connection until :meth:`take_back`. Raises OSError."""
         transport, tls = self._transport, self._tls
-        if transport is None or self._compression is not None or (tls is not None and tls.native is None):
+        needs_python = self._compression is not None or (tls is not None and tls.native is None)
+        if transport is None or self._descriptor < 0 or needs_python:
             return False
         if self.is_receiving or self._reading_paused or transport.is_closing() or transport.get_write_buffer_size():
             return False
@@ -130,7 +131,7 @@ class Channel(PacketChannel):
     def take_back(self, left: Departure, *, was_lent: bool) -> None:
         """Continue where the core has stopped. Commands run in a later event loop iteration."""
         transport, was_waiting = self._transport, self.busy
-        self.busy = left.commit is not None
+        self.busy = left.commit is not None or left.killed is not None
         if transport is None or transport.is_closing() or not (was_lent or was_waiting):
             return
         if left.is_broken:

@@ -11,10 +11,12 @@ import logging
 import struct
 import time
 from functools import partial
+from typing import Any
 
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import Departure, NativeRecord, NativeTransaction, SessionOptions
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.engine.commit_log import Done
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.mysql.prepared_fast_path import list_kinds, types_of
 from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
 from aurora_mysql.session.mysql.protocol.wire import Reader
@@ -160,9 +162,12 @@ class NativeSession:
         if response:
             self._channel.write(response)
             self._lend_if_due()
-        else:
+        elif not self._session.is_waiting_for_lock():
             self._channel.defer_response()
             self._services.engine.native_commits.submit()
+        elif not self._try_lend():
+            self._channel.defer_response()
+            self.recall()  # Python repeats the command, and waits
         return True
 
     def send_commit_response(self, response: bytes) -> None:
@@ -170,18 +175,19 @@ class NativeSession:
         self._lend_if_due()
 
     def _lend_if_due(self) -> None:
-        if self._inline_commands < self._lend_after or not self.is_in_core or self._session is None:
-            return
+        if self._inline_commands >= self._lend_after and self.is_in_core and not self._try_lend():
+            self._inline_commands = 0
+
+    def _try_lend(self) -> bool:
+        assert self._session is not None
         sessions = self._services.engine.native
         try:
             if sessions.lent_sockets < fd_limit.get_max_lent_sockets():
                 self._is_lent = self._channel.try_lend_socket(self._session)
         except OSError as error:
             log.debug("connection %d stays on the event loop: %s", self._channel.connection_id, error)
-        if self._is_lent:
-            sessions.lent_sockets += 1
-        else:
-            self._inline_commands = 0
+        sessions.lent_sockets += self._is_lent
+        return self._is_lent
 
     def refresh_activity(self) -> None:
         """Update the session's idle time and its row in the process list."""
@@ -204,7 +210,7 @@ class NativeSession:
         """Continue in Python. Only `NativeSessions.recall` calls this."""
         assert self._session is not None
         engine, ctx = self._services.engine, self._handler.ctx
-        left, was_lent = Departure(*self._session.leave()), self._is_lent
+        left, was_lent = Departure(*self._session.leave(ctx.kill_query)), self._is_lent
         self.is_in_core = self._is_lent = False
         self.refresh_activity()
         self._apply_effects(left)
@@ -214,10 +220,9 @@ class NativeSession:
             if left.commit is None:
                 ctx.transaction = transaction
             else:
-                response, record = left.commit[0], NativeRecord(*left.commit[1])
-                ctx.command, ctx.state, ctx.info = "Query", "executing", expand_record(record).sql
-                began_s = time.perf_counter() - record.age_s
-                engine.native_commits.follow(transaction, partial(self._finish_commit, response, record, began_s))
+                engine.native_commits.follow(transaction, self._defer(*left.commit))
+        if left.killed is not None:
+            self._channel.loop.call_soon(self._defer(b"", left.killed), mysql_error(1317))
         if was_lent:
             engine.native.lent_sockets -= 1
             is_soon = left.statements - self._inline_commands < LEND_AFTER
@@ -237,8 +242,13 @@ class NativeSession:
             ctx.last_insert_id = left.last_insert_id
         self._services.native_statistics.collect_records()  # so that the logs have the session's statements in order
 
-    def _finish_commit(self, response: bytes, record: NativeRecord, began_s: float, error: Exception | None) -> None:
-        """Answer a statement whose commit was in flight when the session was recalled."""
+    def _defer(self, response: bytes, fields: tuple[Any, ...]) -> Done:
+        """Show the statement that the core has started as running, and return the callback that answers it."""
+        ctx, record = self._handler.ctx, NativeRecord(*fields)
+        ctx.command, ctx.state, ctx.info = "Query", "executing", expand_record(record).sql
+        return partial(self._answer, response, record, time.perf_counter() - record.age_s)
+
+    def _answer(self, response: bytes, record: NativeRecord, began_s: float, error: Exception | None) -> None:
         ctx, latency_s = self._handler.ctx, time.perf_counter() - began_s
         ctx.seen_lsn = self._services.engine.visible_lsn
         error = fast_path.ended(ctx, Ok(record.rows_affected), error)

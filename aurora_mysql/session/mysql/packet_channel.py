@@ -143,6 +143,7 @@ class PacketChannel(asyncio.Protocol, ABC):
         if (
             size > 4
             and not self.busy
+            and self.write_paused_since_s is None
             and not self._buffer
             and not self._parts
             and self.phase == Phase.COMMAND
@@ -167,6 +168,8 @@ class PacketChannel(asyncio.Protocol, ABC):
     def resume_writing(self) -> None:
         self.write_paused_since_s = None
         self._wake_if_drained()
+        if self._unread_bytes or self._reading_paused:
+            self.loop.call_soon(self.process)
 
     def _wake_if_drained(self) -> None:
         waiter = self._drain_waiter
@@ -178,7 +181,8 @@ class PacketChannel(asyncio.Protocol, ABC):
     def process(self) -> None:
         """Process buffered packets until the buffer is empty or a command is running."""
         while self.phase != Phase.CLOSED:
-            if self.busy and self._waiter is None:
+            # A client that doesn't read its responses gets no further ones.
+            if (self.busy or self.write_paused_since_s is not None) and self._waiter is None:
                 if self._unread_bytes > self._read_ahead_bytes():
                     self._pause_reading()
                 return

@@ -17,9 +17,12 @@ from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.session.mysql.session_setup import apply_charset
 from aurora_mysql.session.settings import ServerOptions
+from aurora_mysql.sql.context.process_list import ProcessList
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.show.information_schema.relations import SYSTEM_TABLES
 from tests.support.engine_world import until
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -110,7 +113,9 @@ async def run_ready_callbacks() -> None:
 
 def serve(path: Path, work: Callable[[SqlServer, SchemaSession, Client], Awaitable[None]]) -> None:
     async def main(session: SchemaSession) -> None:
-        session.services.variables = SystemVariables(session.services.cluster, session.engine, {})
+        engine, cluster = session.engine, session.services.cluster
+        variables = SystemVariables(cluster, engine, {})
+        session.services = InstanceServices(engine, cluster, ProcessList(), variables, SYSTEM_TABLES)
         settings = ServerOptions(path, tls=False)
         server = SqlServer(Executor(session.services), session.services, settings)
         client = Client(server)
@@ -244,6 +249,20 @@ def test_a_pipeline_of_writes_is_bounded(tmp_path: Path) -> None:
         await until(lambda: client.is_idle)
         assert [packet[:3] for packet in client.answers()] == [b"\1\0\1"] * 100
         await until(lambda: not client.connection._reading_paused)
+
+    serve(tmp_path, work)
+
+
+def test_commands_wait_while_the_client_does_not_read(tmp_path: Path) -> None:
+    async def work(server: SqlServer, session: SchemaSession, client: Client) -> None:
+        await client.ask("ROLLBACK")
+        client.connection.pause_writing()
+        client.send("ROLLBACK")
+        client.send("ROLLBACK", "ROLLBACK")
+        assert not client.answers()
+        client.connection.resume_writing()
+        await until(lambda: client.is_idle)
+        assert len(client.answers()) == 3
 
     serve(tmp_path, work)
 

@@ -31,7 +31,7 @@ def session_refs(server: FakeServer) -> list[weakref.ref[Any]]:
         assert connection.handler is not None
         found += [weakref.ref(part) for part in (connection, connection.handler, connection.handler.ctx)]
         if connection.tls is not None:
-            found.append(weakref.ref(connection.tls._object))
+            found.append(weakref.ref(connection.tls))
     return found
 
 

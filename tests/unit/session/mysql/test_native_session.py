@@ -145,6 +145,26 @@ def test_python_locks_block_the_core_until_released(server, connect, background,
     wait_for(lambda: query(session, blocked) is not None and count_native(server) > before, 10, "native execution")
 
 
+def test_waiting_statement_is_listed_and_can_be_killed(server, connect, background):
+    holder, waiter, admin = connect(), connect(), connect()
+    run_natively(server, holder, "BEGIN", UPDATE)
+    pending = background(waiter, UPDATE)
+    wait_for(lambda: UPDATE in [row[7] for row in query(admin, "SHOW PROCESSLIST")], 10, "the wait", every_s=0.001)
+    query(admin, f"KILL QUERY {waiter.thread_id()}")
+    assert pending.exception().args[0] == 1317
+    query(holder, "ROLLBACK")
+    assert query(waiter, READ + " FOR UPDATE") == [(0,)]
+
+
+def test_unique_prefix_of_the_primary_key_locks_the_row(server, connect):
+    session, update = connect(), "UPDATE p SET n = n + 1 WHERE a = 1"
+    query(session, "CREATE TABLE p (a INT, b INT, n INT, PRIMARY KEY (a, b), UNIQUE (a))")
+    for sql in ("INSERT INTO p VALUES (1, 1, 0)", *("BEGIN", update, "ROLLBACK") * 3, "BEGIN", update):
+        query(session, sql)
+    with pytest.raises(pymysql.OperationalError, match="3572"):
+        query(connect(), "SELECT n FROM p WHERE a = 1 AND b = 1 FOR UPDATE NOWAIT")
+
+
 def test_deadlock_has_one_victim(server, connect, background):
     first, second, other_row = connect(), connect(), UPDATE.replace("id = 1", "id = 2")
     run_natively(server, first, "BEGIN", UPDATE)

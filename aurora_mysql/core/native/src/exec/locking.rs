@@ -17,7 +17,7 @@ impl<'a> Execution<'a> {
         let mode = if locking.is_exclusive { LockMode::Exclusive } else { LockMode::Shared };
         let keys = self.list_prefixes(search)?;
         require((1..=max_rows).contains(&keys.len()))?;
-        if let ([key], [], 0) = (keys, &source.filters[..], search.index.number) {
+        if let ([key], [], true) = (keys, &source.filters[..], search.index.is_whole_key) {
             let row = self.lock_key(&search.index, key, mode, locking.may_wait)?;
             require(row.is_some() || self.context.is_autocommit())?;
             return Ok(self.arena.alloc_slice_fill_iter(row));
@@ -58,6 +58,7 @@ impl<'a> Execution<'a> {
         mode: LockMode,
         may_wait: bool,
     ) -> Attempt<Option<StoredRow<'a>>> {
+        require(primary.is_whole_key)?;
         let latest = self.context.lock(LockRequest { table: primary.table, index: None, key, mode, may_wait })?;
         self.find(&latest, primary, key)
     }

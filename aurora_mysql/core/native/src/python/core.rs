@@ -117,8 +117,7 @@ impl Core {
     }
 
     fn finish_commits(&self, sessions: Vec<SessionId>, lsn: u64) -> Vec<(SessionId, Vec<u8>)> {
-        let finish = |id| Some((id, self.0.with_session(id, |connection| connection.finish_commit(&self.0, lsn))??));
-        sessions.into_iter().filter_map(finish).collect()
+        self.0.commits.finish_group(&self.0, &sessions, lsn)
     }
 
     fn take_records<'py>(&self, py: Python<'py>) -> PyResult<Tuples<'py>> {

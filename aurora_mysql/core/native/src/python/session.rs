@@ -12,7 +12,7 @@ use super::statement::{Statement, StatementCache, convert_record};
 use super::tls::TlsSession;
 use crate::context::SessionFlags;
 use crate::session::connection::{Connection, Departure, Socket};
-use crate::session::runner::{Effects, Settings};
+use crate::session::runner::{Effects, Settings, Wait};
 use crate::store::record::Bytes;
 use crate::transaction::{HandedOver, SessionId};
 use crate::value::Values;
@@ -89,6 +89,10 @@ impl Session {
         Some(PyBytes::new(py, &response))
     }
 
+    fn is_waiting_for_lock(&self) -> bool {
+        matches!(self.lock().runner.wait, Some(Wait::Lock { .. }))
+    }
+
     fn lend_socket(&self, socket: &Bound<PyAny>, tls: Option<&TlsSession>) -> PyResult<()> {
         let (descriptor, worker) =
             (duplicate_descriptor(socket)?, self.core.workers.get_or_start(self.id, &self.core)?);
@@ -97,18 +101,32 @@ impl Session {
 
     fn get_activity<'py>(&self, py: Python<'py>) -> PyResult<(f64, Option<Bound<'py, PyTuple>>)> {
         let connection = self.lock();
-        let (started, record) = (connection.runner.started, connection.describe_commit());
+        let (started, record) = (connection.runner.started, connection.describe_waiting());
         drop(connection);
         Ok((started.elapsed().as_secs_f64(), record.map(|record| convert_record(py, record)).transpose()?))
     }
 
-    fn leave<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyTuple>> {
-        let Departure { effects, transaction, commit, unread, unsent, is_broken } = self.lock().leave(&self.core);
+    fn leave<'py>(&self, py: Python<'py>, is_killed: bool) -> PyResult<Bound<'py, PyTuple>> {
+        let Departure { effects, transaction, commit, killed, unread, unsent, is_broken } =
+            self.lock().leave(&self.core, is_killed);
         let Effects { statements, row_count, found_rows, last_insert_id, commit_lsn } = effects;
         let transaction = transaction.map(|transaction| convert_transaction(py, &transaction)).transpose()?;
         let commit = commit.map(|(response, record)| convert_record(py, record).map(|record| (response, record)));
         let commit = commit.transpose()?;
-        (statements, row_count, found_rows, last_insert_id, commit_lsn, transaction, commit, unread, unsent, is_broken)
+        let killed = killed.map(|record| convert_record(py, record)).transpose()?;
+        (
+            statements,
+            row_count,
+            found_rows,
+            last_insert_id,
+            commit_lsn,
+            transaction,
+            commit,
+            killed,
+            unread,
+            unsent,
+            is_broken,
+        )
             .into_pyobject(py)
     }
 }

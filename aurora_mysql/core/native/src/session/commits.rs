@@ -17,8 +17,8 @@ const MAX_GROUP_BYTES: usize = 1 << 20;
 #[derive(Default)]
 struct State {
     queued: VecDeque<SessionId>,
-    /// The event loop will look at the queue again without a signal.
-    is_polled: bool,
+    /// The event loop has a signal or a group in flight, so it needs no further signal.
+    is_busy: bool,
 }
 
 #[derive(Default)]
@@ -52,20 +52,53 @@ impl Group {
 }
 
 impl CommitQueue {
-    /// Queues a session's commit, and returns whether the event loop must be told.
-    pub fn push(&self, session: SessionId) -> bool {
-        let mut state = self.0.lock().unwrap();
-        state.queued.push_back(session);
-        !std::mem::replace(&mut state.is_polled, true)
+    pub fn push(&self, session: SessionId) {
+        self.0.lock().unwrap().queued.push_back(session);
     }
 
-    /// Takes the next group. Unless it is empty, the caller must call this again after the group has ended.
+    /// Returns whether commits are queued of which the event loop doesn't know.
+    pub fn needs_signal(&self) -> bool {
+        let state = self.0.lock().unwrap();
+        !state.is_busy && !state.queued.is_empty()
+    }
+
+    /// Tells the event loop about the queued commits, if that is necessary.
+    pub fn signal(&self, core: &Core) {
+        let mut state = self.0.lock().unwrap();
+        if !state.queued.is_empty() && !std::mem::replace(&mut state.is_busy, true) {
+            drop(state);
+            core.event.signal();
+        }
+    }
+
+    /// Ends the transactions of a visible group. Returns the responses for the sockets that the event loop has.
+    pub fn finish_group(&self, core: &Core, sessions: &[SessionId], lsn: u64) -> Vec<(SessionId, Vec<u8>)> {
+        let (mut responses, mut lent) = (Vec::new(), Vec::new());
+        for &id in sessions {
+            core.with_session(id, |connection| {
+                responses.extend(connection.finish_commit(core, lsn).map(|response| (id, response)));
+                lent.extend(connection.has_acknowledgement().then_some(id));
+            });
+        }
+        self.0.lock().unwrap().is_busy = false;
+        if lent.len() > 1 {
+            // The workers signal the next group after they have sent these responses.
+            core.workers.schedule(&lent);
+        } else {
+            // Sending one response costs no more than waking its worker.
+            lent.iter().for_each(|&id| _ = core.with_session(id, |connection| connection.send_acknowledgement(core)));
+            self.signal(core);
+        }
+        responses
+    }
+
+    /// Takes the next group. Unless it is empty, the caller must later finish it or take another one.
     pub fn take_group(&self, core: &Core) -> Group {
         let mut group = Group::default();
         while group.rows < MAX_GROUP_ROWS && group.size_bytes < MAX_GROUP_BYTES {
             let mut state = self.0.lock().unwrap();
             let Some(id) = state.queued.pop_front() else {
-                state.is_polled = !group.sessions.is_empty();
+                state.is_busy = !group.sessions.is_empty();
                 break;
             };
             drop(state);

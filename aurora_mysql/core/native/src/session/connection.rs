@@ -19,7 +19,7 @@ use crate::tls::TlsSession;
 use crate::transaction::{HandedOver, SessionId};
 
 /// A longer wait continues in Python, which has the timeouts, KILL and the lock tables of performance_schema.
-const MAX_LOCK_WAIT: Duration = Duration::from_millis(50);
+const MAX_LOCK_WAIT: Duration = Duration::from_millis(100);
 /// Python applies back-pressure to a client that sends more ahead of its responses.
 const MAX_INPUT_BYTES: usize = 64 << 10;
 
@@ -35,6 +35,8 @@ pub struct Departure {
     pub transaction: Option<HandedOver>,
     /// The response and the record of a statement whose commit is in flight.
     pub commit: Option<(Vec<u8>, Record)>,
+    /// The record of a statement that KILL has ended.
+    pub killed: Option<Record>,
     /// Decrypted packets whose commands have had no effect.
     pub unread: Vec<u8>,
     /// Bytes that the socket has not taken.
@@ -51,25 +53,38 @@ pub struct Connection {
     is_broken: bool,
     /// A command stays here until it has its response.
     input: Vec<u8>,
+    /// The response of a finished commit, until it is sent.
+    acknowledgement: Vec<u8>,
     unsent: Vec<u8>,
 }
 
 impl Connection {
     pub fn new(id: SessionId, settings: Settings) -> Self {
         let runner = Runner::new(id, settings);
-        Self { id, runner, socket: None, is_watched: false, is_broken: false, input: Vec::new(), unsent: Vec::new() }
+        Self {
+            id,
+            runner,
+            socket: None,
+            is_watched: false,
+            is_broken: false,
+            input: Vec::new(),
+            acknowledgement: Vec::new(),
+            unsent: Vec::new(),
+        }
     }
 
-    /// Runs a command that the event loop has read. The response is empty if a commit was queued.
+    /// Runs a command that the event loop has read. The response is empty if the command waits.
     pub fn run_inline(&mut self, core: &Core, command: &[u8]) -> Attempt<Vec<u8>> {
         let is_busy = self.socket.is_some() || self.runner.wait.is_some();
         if is_busy || command.len() > self.runner.settings.max_command_bytes {
             return Err(Declined);
         }
         let mut response = Vec::with_capacity(512);
-        self.runner.run(core, command, &mut response, false)?;
+        self.runner.run(core, command, &mut response)?;
         if self.runner.wait.is_some() {
             append_packet(&mut self.input, 0, |out| out.extend(command));
+        }
+        if let Some(Wait::Commit { .. }) = self.runner.wait {
             core.commits.push(self.id);
         }
         Ok(response)
@@ -77,6 +92,9 @@ impl Connection {
 
     pub fn attach(&mut self, socket: Socket) -> std::io::Result<()> {
         socket.worker.watch(&socket.descriptor, self.id)?;
+        if self.runner.wait.is_some() {
+            socket.worker.schedule([self.id]);
+        }
         (self.socket, self.is_watched) = (Some(socket), true);
         Ok(())
     }
@@ -102,10 +120,11 @@ impl Connection {
 
     /// Runs the next command if it can run, and returns whether it waits for a lock. `response` is scratch space.
     pub fn advance(&mut self, core: &Core, response: &mut Vec<u8>) -> bool {
+        self.send_acknowledgement(core);
         match self.runner.wait {
             _ if !self.is_watched => return false,
             Some(Wait::Commit { .. }) => return false,
-            Some(Wait::Lock { since }) if core.shared.latch().locks.is_waiting(self.id) => {
+            Some(Wait::Lock { since, .. }) if core.shared.latch().locks.is_waiting(self.id) => {
                 if since.elapsed() > MAX_LOCK_WAIT {
                     self.give_back(core);
                 }
@@ -116,45 +135,52 @@ impl Connection {
         let result = match read_frame(&self.input, self.runner.settings.max_command_bytes) {
             Frame::Incomplete => return false,
             Frame::Unusual => Err(Declined),
-            Frame::Command(command) => self.runner.run(core, command, response, true),
+            Frame::Command(command) => self.runner.run(core, command, response),
         };
         match (result, &self.runner.wait) {
             (Err(Declined), _) => self.give_back(core),
             (_, Some(Wait::Lock { .. })) => return true,
-            (_, Some(Wait::Commit { .. })) => {
-                if core.commits.push(self.id) {
-                    core.event.signal();
-                }
+            (_, Some(Wait::Commit { .. })) => core.commits.push(self.id),
+            (_, None) => {
+                self.remove_command();
+                self.respond(core, response);
             }
-            (_, None) => self.respond(core, response),
         }
         false
     }
 
-    /// Completes a submitted commit. Returns its response if the event loop must send it.
+    /// Completes a submitted commit, and returns its response if the event loop has the socket.
     pub fn finish_commit(&mut self, core: &Core, lsn: u64) -> Option<Vec<u8>> {
         let Some(Wait::Commit { is_submitted: true, .. }) = self.runner.wait else { return None };
-        let mut response = Vec::with_capacity(64);
-        self.runner.finish_commit(core, first_command(&self.input), &mut response, lsn);
-        if self.socket.is_none() {
-            self.remove_command();
-            return Some(response);
-        }
-        self.respond(core, &response);
-        None
+        self.runner.finish_commit(core, first_command(&self.input), &mut self.acknowledgement, lsn);
+        self.remove_command();
+        self.socket.is_none().then(|| std::mem::take(&mut self.acknowledgement))
     }
 
-    /// Returns the record of the statement that waits for its commit, if there is one.
-    pub fn describe_commit(&self) -> Option<Record> {
-        let Some(Wait::Commit { statement, .. }) = &self.runner.wait else { return None };
+    pub fn has_acknowledgement(&self) -> bool {
+        !self.acknowledgement.is_empty()
+    }
+
+    pub fn send_acknowledgement(&mut self, core: &Core) {
+        if self.has_acknowledgement() {
+            let response = std::mem::take(&mut self.acknowledgement);
+            self.respond(core, &response);
+        }
+    }
+
+    /// Returns the record of the statement that waits for a lock or its commit, if there is one.
+    pub fn describe_waiting(&self) -> Option<Record> {
+        let (Wait::Commit { statement, .. } | Wait::Lock { statement, .. }) = self.runner.wait.as_ref()?;
         Some(self.runner.describe(statement, first_command(&self.input), self.runner.measure(0, 0)))
     }
 
     /// Gives up the socket and the transaction. A command is undone unless its commit is in flight.
-    pub fn leave(&mut self, core: &Core) -> Departure {
+    pub fn leave(&mut self, core: &Core, is_killed: bool) -> Departure {
+        self.send_acknowledgement(core);
         self.stop_watching();
         self.socket = None;
         let submitted = self.runner.wait.take_if(|wait| matches!(wait, Wait::Commit { is_submitted: true, .. }));
+        let killed = self.describe_waiting().filter(|_| is_killed).inspect(|_| self.remove_command());
         self.runner.cancel(core);
         let transaction = self.runner.transaction.take().map(|transaction| transaction.hand_over(&core.shared));
         let mut commit = None;
@@ -169,6 +195,7 @@ impl Connection {
             effects: std::mem::take(&mut self.runner.effects),
             transaction,
             commit,
+            killed,
             unread: std::mem::take(&mut self.input),
             unsent: std::mem::take(&mut self.unsent),
             is_broken: self.is_broken,
@@ -176,7 +203,6 @@ impl Connection {
     }
 
     fn respond(&mut self, core: &Core, response: &[u8]) {
-        self.remove_command();
         let socket = self.socket.as_ref().expect("only a session with a socket responds");
         core.statistics.sent_bytes.fetch_add(response.len() as u64, Relaxed);
         let mut ciphertext = Vec::new();
@@ -190,7 +216,7 @@ impl Connection {
             self.unsent = data[sent..].to_vec();
             self.give_back(core);
         } else if !self.input.is_empty() {
-            socket.worker.schedule(self.id); // Other sessions get a turn between pipelined commands.
+            socket.worker.schedule([self.id]); // Other sessions get a turn between pipelined commands.
         }
     }
 

@@ -44,7 +44,7 @@ impl Core {
         let workers = Arc::new(Pool::new(threads));
         let pool = workers.clone();
         Ok(Self {
-            shared: Shared::new(counters, Box::new(move |session| pool.schedule(session))),
+            shared: Shared::new(counters, Box::new(move |sessions| pool.schedule(sessions))),
             sessions: RwLock::default(),
             workers,
             commits: CommitQueue::default(),

@@ -40,7 +40,7 @@ pub struct Effects {
 
 /// Why a command has no response yet.
 pub enum Wait {
-    Lock { since: Instant },
+    Lock { statement: Arc<Statement>, since: Instant },
     Commit { statement: Arc<Statement>, written: Written, is_submitted: bool },
 }
 
@@ -73,16 +73,16 @@ impl Runner {
     }
 
     /// Runs a command, or repeats it after a lock wait. This either appends the response to `out` or sets `wait`.
-    pub fn run(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>, may_wait: bool) -> Attempt<()> {
+    pub fn run(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>) -> Attempt<()> {
         match self.wait.take() {
-            Some(Wait::Lock { since }) => self.lock_wait_s += core.statistics.record_lock_wait(since),
+            Some(Wait::Lock { since, .. }) => self.lock_wait_s += core.statistics.record_lock_wait(since),
             _ => (self.started, self.lock_wait_s) = (Instant::now(), 0.0),
         }
         if core.statistics.executing.fetch_add(1, Relaxed) > 0 {
             core.statistics.parallel_statements.fetch_add(1, Relaxed);
         }
         let start = out.len();
-        let result = self.attempt(core, command, out, may_wait);
+        let result = self.attempt(core, command, out);
         core.statistics.executing.fetch_sub(1, Relaxed);
         if result.is_ok() {
             return result;
@@ -116,7 +116,7 @@ impl Runner {
         }
     }
 
-    fn attempt(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>, may_wait: bool) -> Attempt<()> {
+    fn attempt(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>) -> Attempt<()> {
         if !core.may_serve() {
             return Err(Declined);
         }
@@ -133,7 +133,7 @@ impl Runner {
         };
         let has_writes = self.transaction.as_ref().is_some_and(|transaction| !transaction.writes.is_empty());
         let outcome = match &statement.action {
-            Action::Run(plan) => self.execute(core, &statement, &**plan, given, out, may_wait)?,
+            Action::Run(plan) => self.execute(core, &statement, &**plan, given, out)?,
             Action::Begin if has_writes => return Err(Declined),
             // Python logs the counters, so that the next writer doesn't generate the same ids.
             Action::Rollback if self.transaction.as_ref().is_some_and(|open| open.uses_counters) => {
@@ -181,11 +181,10 @@ impl Runner {
     fn execute(
         &mut self,
         core: &Core,
-        statement: &Statement,
+        statement: &Arc<Statement>,
         plan: &dyn Executable,
         given: Vec<Value>,
         out: &mut Vec<u8>,
-        may_wait: bool,
     ) -> Attempt<Outcome> {
         if statement.take_skip() {
             return Err(Declined);
@@ -205,10 +204,10 @@ impl Runner {
                 sequence = sequence.wrapping_add(1);
             }
         }
-        let mut execution = Execution::new(&core.shared, transaction, flags, may_wait);
+        let mut execution = Execution::new(&core.shared, transaction, flags);
         let result = plan.execute(&mut execution, &values, out, sequence);
         if execution.is_queued {
-            self.wait = Some(Wait::Lock { since: Instant::now() });
+            self.wait = Some(Wait::Lock { statement: statement.clone(), since: Instant::now() });
             return Err(Declined);
         }
         // Python decides whether a statement without tables starts a transaction.

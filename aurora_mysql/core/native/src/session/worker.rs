@@ -16,6 +16,8 @@ use crate::transaction::SessionId;
 
 const EVENT_TOKEN: u64 = u64::MAX;
 const READ_BYTES: usize = 16 << 10;
+/// A worker signals queued commits when it runs out of commands, or after this time. Larger groups cost less.
+const MAX_GATHER_TIME: Duration = Duration::from_micros(500);
 const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// An eventfd, which is readable from a signal until the next reset.
@@ -52,10 +54,12 @@ impl Worker {
         epoll::delete(&self.poller, descriptor).expect("the socket is in the epoll set");
     }
 
-    /// Makes the thread advance a session even if its socket has no new data.
-    pub fn schedule(&self, session: SessionId) {
+    /// Makes the thread advance sessions even if their sockets have no new data.
+    pub fn schedule(&self, sessions: impl IntoIterator<Item = SessionId>) {
         let mut scheduled = self.scheduled.lock().unwrap();
-        let is_first = scheduled.insert(session) && scheduled.len() == 1;
+        let was_empty = scheduled.is_empty();
+        scheduled.extend(sessions);
+        let is_first = was_empty && !scheduled.is_empty();
         drop(scheduled);
         if is_first {
             self.event.signal();
@@ -66,10 +70,16 @@ impl Worker {
         let (mut events, mut buffer, mut response) = (Vec::with_capacity(64), vec![0; READ_BYTES], Vec::new());
         let (mut ready, mut lock_waiters, mut checked) = (Vec::new(), HashSet::new(), Instant::now());
         let interval = Timespec::try_from(LOCK_CHECK_INTERVAL).expect("the interval is short");
+        let mut gathering_since = None;
         while !self.is_stopped.load(SeqCst) {
-            let timeout = (!lock_waiters.is_empty()).then_some(&interval);
-            let result = epoll::wait(&self.poller, spare_capacity(&mut events), timeout);
+            gathering_since = core.commits.needs_signal().then(|| gathering_since.unwrap_or_else(Instant::now));
+            let timeout =
+                gathering_since.map(|_| Timespec::default()).or((!lock_waiters.is_empty()).then_some(interval));
+            let result = epoll::wait(&self.poller, spare_capacity(&mut events), timeout.as_ref());
             assert!(matches!(result, Ok(_) | Err(Errno::INTR)), "epoll failed: {result:?}");
+            if gathering_since.take_if(|since| events.is_empty() || since.elapsed() > MAX_GATHER_TIME).is_some() {
+                core.commits.signal(core);
+            }
             for token in events.drain(..).map(|event| event.data.u64()) {
                 if token == EVENT_TOKEN {
                     self.event.reset();
@@ -78,7 +88,7 @@ impl Worker {
                     ready.push((token, true));
                 }
             }
-            if timeout.is_some() && checked.elapsed() >= LOCK_CHECK_INTERVAL {
+            if !lock_waiters.is_empty() && checked.elapsed() >= LOCK_CHECK_INTERVAL {
                 checked = Instant::now();
                 ready.extend(lock_waiters.drain().map(|id| (id, false)));
             }
@@ -106,9 +116,11 @@ impl Pool {
         Self(vec![OnceLock::new(); threads.max(1)])
     }
 
-    pub fn schedule(&self, session: SessionId) {
-        if let Some(worker) = self.0[session as usize % self.0.len()].get() {
-            worker.schedule(session);
+    pub fn schedule(&self, sessions: &[SessionId]) {
+        for (number, worker) in self.0.iter().enumerate() {
+            if let Some(worker) = worker.get() {
+                worker.schedule(sessions.iter().copied().filter(|&id| id as usize % self.0.len() == number));
+            }
         }
     }
 

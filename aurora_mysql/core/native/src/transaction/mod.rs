@@ -143,15 +143,14 @@ pub struct Execution<'a> {
     shared: &'a Shared,
     transaction: &'a mut Transaction,
     flags: SessionFlags,
-    may_wait: bool,
     read_lsn: Option<u64>,
     /// The statement has declined because it is queued for a lock.
     pub is_queued: bool,
 }
 
 impl<'a> Execution<'a> {
-    pub fn new(shared: &'a Shared, transaction: &'a mut Transaction, flags: SessionFlags, may_wait: bool) -> Self {
-        Self { shared, transaction, flags, may_wait, read_lsn: None, is_queued: false }
+    pub fn new(shared: &'a Shared, transaction: &'a mut Transaction, flags: SessionFlags) -> Self {
+        Self { shared, transaction, flags, read_lsn: None, is_queued: false }
     }
 
     fn open_for_locking(&mut self, state: &mut State, table: TableId, mode: LockMode) -> Attempt<TableSnapshot> {
@@ -199,7 +198,7 @@ impl Context for Execution<'_> {
         }
         self.transaction.statement.earlier_locks.get_or_insert(held);
         // Another attempt would generate other ids, while it kept the locks on the first ones.
-        let may_wait = self.may_wait && request.may_wait && self.transaction.statement.generated_ids.is_empty();
+        let may_wait = request.may_wait && self.transaction.statement.generated_ids.is_empty();
         let grant = state.locks.acquire(session, name, request.mode, may_wait);
         self.is_queued = grant == Grant::Queued;
         if grant == Grant::Granted { Ok(snapshot) } else { Err(Declined) }

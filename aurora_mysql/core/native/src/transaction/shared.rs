@@ -86,8 +86,8 @@ impl State {
     }
 }
 
-/// Schedules a session that has got the lock for which it waited.
-pub type Wake = Box<dyn Fn(SessionId) + Send + Sync>;
+/// Schedules sessions that have got the locks for which they waited.
+pub type Wake = Box<dyn Fn(&[SessionId]) + Send + Sync>;
 
 pub struct Shared {
     state: Mutex<State>,
@@ -116,6 +116,8 @@ impl Shared {
         change(&mut state);
         let granted = std::mem::take(&mut state.locks.granted);
         drop(state);
-        granted.into_iter().for_each(&self.wake);
+        if !granted.is_empty() {
+            (self.wake)(&granted);
+        }
     }
 }
