@@ -2,6 +2,8 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import IO, Any, TypeAlias, final, overload
 
 _Row: TypeAlias = tuple[Any, ...]
+#: The positions and values of an index's leading integer columns. An empty bound is no bound.
+_Bound: TypeAlias = Sequence[tuple[int, int]]
 #: A row count, and each column's Arrow buffers: validity, fixed-width values or offsets, and string data.
 _Batch: TypeAlias = tuple[int, list[tuple[bytes, bytes, bytes]]]
 
@@ -86,7 +88,12 @@ class Core:
         """Decline all statements after this time."""
     def get_horizon_lsn(self) -> int: ...
     def find_views_before(self, lsn: int) -> list[int]: ...
-    def find_writers(self, table: int, only_inserting: bool) -> list[int]: ...
+    def find_writers(self, table: int) -> list[int]: ...
+    def find_inserters(self, table: int, low: _Bound, high: _Bound) -> list[int]:
+        """Return the sessions whose uncommitted rows may have entered an inclusive range of an index."""
+    def add_gap(self, table: int, owner: int, low: _Bound, high: _Bound) -> list[int]:
+        """Decline writes into a range until :meth:`remove_gaps`, and return the sessions that have made one."""
+    def remove_gaps(self, owner: int) -> None: ...
     def claim(self, resources: Iterable[object]) -> list[int]:
         """Stop granting the lock manager's `resources`, and return the sessions that hold them."""
     def unclaim(self, resources: Sequence[object]) -> None: ...

@@ -6,7 +6,7 @@ import asyncio
 import itertools
 import time
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
 from aurora_mysql.core._native import Core
@@ -14,6 +14,16 @@ from aurora_mysql.core._native import Core
 #: The applier waits this long for native read views to end, which is much cheaper than keeping them in DuckDB.
 _VIEW_WAIT_S = 0.1
 _VIEW_POLL_S = 0.005
+#: The core takes more ranges than this as the whole table, because it compares rows with each one under its latch.
+_MAX_RANGES = 32
+
+#: The positions and values of an index's leading integer columns. An empty bound is no bound.
+IntegerBound = Sequence[tuple[int, int]]
+
+
+class IndexRange(Protocol):
+    def get_integer_bounds(self) -> tuple[IntegerBound, IntegerBound]:
+        """Return inclusive bounds that contain the range."""
 
 
 class NativeClient(Protocol):
@@ -61,10 +71,23 @@ class NativeSessions:
     def recall_all(self) -> None:
         self.recall(self.clients)
 
-    def recall_writers(self, table_id: int, *, only_inserting: bool = False) -> None:
-        """Make a table's uncommitted rows visible to Python, or only those that add index entries."""
-        if self.clients:
-            self.recall(self.core.find_writers(table_id, only_inserting))
+    def recall_writers(self, table_id: int) -> None:
+        """Make a table's uncommitted rows visible to Python."""
+        self.recall(self.core.find_writers(table_id))
+
+    def recall_inserters(self, table_id: int, ranges: Sequence[IndexRange]) -> None:
+        """Make the uncommitted rows that have entered `ranges` visible to Python."""
+        if len(ranges) > _MAX_RANGES:
+            self.recall(self.core.find_inserters(table_id, (), ()))
+        elif self.clients:
+            for searched in ranges:
+                self.recall(self.core.find_inserters(table_id, *searched.get_integer_bounds()))
+
+    def add_gap(self, table_id: int, owner_id: int, gap: IndexRange, earlier_gaps: int) -> None:
+        """Keep native writes out of a gap, and recall those in it. The owner has `earlier_gaps` in the table."""
+        if earlier_gaps <= _MAX_RANGES:
+            low, high = gap.get_integer_bounds() if earlier_gaps < _MAX_RANGES else ((), ())
+            self.recall(self.core.add_gap(table_id, owner_id, low, high))
 
     async def wait_for_views(self, lsn: int, is_urgent: Callable[[], bool]) -> None:
         """Give the read views before `lsn` a moment to end, unless a statement waits for the applier."""

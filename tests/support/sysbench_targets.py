@@ -34,6 +34,7 @@ class Setup:
     table_size: int = 10_000
     cache_bytes: int = 0
     certificate: Path | None = None
+    core_threads: int = 0
 
 
 @dataclass(frozen=True)
@@ -116,9 +117,9 @@ def start_cluster(setup: Setup, name: str, *, readers: int, encrypted: bool = Fa
 
 
 def _configure_cluster(setup: Setup, encrypted: bool) -> str:
-    config = ""
+    config = f"[engine]\ncore_threads = {setup.core_threads}\n"
     if setup.cache_bytes:
-        config += f"[engine]\nrow_store_bytes = {setup.cache_bytes}\n"
+        config += f"row_store_bytes = {setup.cache_bytes}\n"
     if setup.certificate is not None:
         config += f'[tls]\ncert = "{setup.certificate}"\nkey = "{setup.certificate}"\n'
     if encrypted:

@@ -10,10 +10,12 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import takewhile
 from typing import Any, NamedTuple
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Table
 from aurora_mysql.engine.keys import Key, make_normalizer, make_picker
+from aurora_mysql.engine.native_sessions import IntegerBound
 from aurora_mysql.redo.record import KeyValues, Row
 
 
@@ -40,6 +42,13 @@ class KeyRange:
     low_open: bool
     high_open: bool
     key_of: Callable[[Row], Key] = field(compare=False, repr=False)
+    #: The positions of `columns` in a row.
+    positions: tuple[int, ...] = field(compare=False, repr=False)
+
+    def get_integer_bounds(self) -> tuple[IntegerBound, IntegerBound]:
+        """Return inclusive bounds that contain the range, in the form that the native core can compare."""
+        low, high = (takewhile(_is_small_integer, bound or ()) for bound in (self.low, self.high))
+        return list(zip(self.positions, low, strict=False)), list(zip(self.positions, high, strict=False))
 
     @property
     def is_point(self) -> bool:
@@ -103,7 +112,8 @@ class Leading:
     def __init__(self, table: Table, columns: Sequence[str]) -> None:
         self._columns = tuple(columns)
         self._normalise = [make_normalizer(table, columns[:count]) for count in range(len(columns) + 1)]
-        values_of, normalise = make_picker([table.position[c.lower()] for c in columns]), self._normalise[-1]
+        self._positions = tuple([table.position[c.lower()] for c in columns])
+        values_of, normalise = make_picker(self._positions), self._normalise[-1]
         if HIDDEN_KEY in columns:
             stored_values_of = values_of
 
@@ -126,7 +136,7 @@ class Leading:
         """Bounds are storage values and may be shorter than the columns."""
         least = None if low is None else self._normalise[len(low)](low)
         most = least if high is low else None if high is None else self._normalise[len(high)](high)
-        return KeyRange(self._columns, least, most, low_open, high_open, self._key_of)
+        return KeyRange(self._columns, least, most, low_open, high_open, self._key_of, self._positions)
 
     def sorted(self, rows: Sequence[Row], *, descending: bool) -> list[Row]:
         """Return `rows` in the order of the index."""
@@ -141,7 +151,7 @@ class Leading:
         end = self._normalise[-1](last)
         parts = []
         for one in ranges:
-            part = replace(one, columns=self._columns, key_of=self._key_of)
+            part = replace(one, columns=self._columns, key_of=self._key_of, positions=self._positions)
             starts_behind = one.low is not None and _above(one.low, end)
             ends_before = one.high is not None and _above(end, one.high)
             if not starts_behind and not ends_before:
@@ -164,6 +174,10 @@ def key_range(
 ) -> KeyRange:
     """A range over the leading `columns` of an index; bounds are storage values and may be shorter than `columns`."""
     return Leading(table, columns).between(low, high, low_open=low_open, high_open=high_open)
+
+
+def _is_small_integer(value: object) -> bool:
+    return isinstance(value, int) and value.bit_length() <= 64
 
 
 def _null_first(key: Key) -> tuple[Any, ...]:

@@ -213,9 +213,9 @@ class LockManager:
         gaps = owner.gaps.setdefault(resource, {})
         if gap in gaps:
             return
+        if self._native is not None and isinstance(resource, tuple):
+            self._native.add_gap(resource[1], owner.id, gap, len(gaps))
         gaps[gap] = None
-        if resource not in self._locks:
-            self._claim((resource,))
         lock = self._locks.setdefault(resource, owner)
         owner.held[resource] = "G"
         if lock is not owner:
@@ -311,6 +311,8 @@ class LockManager:
         if resource in owner.held:
             self._release(owner, (resource,))
             del owner.held[resource]
+            if owner.gaps.keys() == {resource}:
+                self._remove_gaps(owner)
             owner.gaps.pop(resource, None)
 
     def downgrade(self, owner: LockOwner, resource: Resource, mode: str) -> None:
@@ -324,8 +326,13 @@ class LockManager:
 
     def release_all(self, owner: LockOwner) -> None:
         held, owner.held = owner.held, {}
-        owner.gaps.clear()
+        self._remove_gaps(owner)
         self._release(owner, held)
+
+    def _remove_gaps(self, owner: LockOwner) -> None:
+        if owner.gaps and self._native is not None:
+            self._native.core.remove_gaps(owner.id)
+        owner.gaps.clear()
 
     def _release(self, owner: LockOwner, held: Collection[Resource]) -> None:
         """Others may have `held`, which `owner` had."""
@@ -347,7 +354,7 @@ class LockManager:
         if len(owner.held) <= _RELEASED_AT_ONCE:
             self.release_all(owner)
             return
-        owner.gaps.clear()
+        self._remove_gaps(owner)
         self._release_some(owner)
 
     def _release_some(self, owner: LockOwner) -> None:

@@ -8,6 +8,8 @@ from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
+from aurora_mysql.engine.native_sessions import IndexRange
+
 Resource = Hashable
 
 #: What others may hold or want beside each mode.
@@ -30,7 +32,7 @@ class Interruptible(Protocol):
     lock_wait_s: float
 
 
-class Gap(Protocol):
+class Gap(IndexRange, Protocol):
     """A range of one table's rows that don't exist; equal ones are kept once."""
 
     def covers(self, row: Any) -> bool:

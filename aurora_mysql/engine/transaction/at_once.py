@@ -70,7 +70,7 @@ class TransactionAtOnce(TransactionUnique):
                 engine.locks.add_gap(self.owner, gap_resource(table), wanted)
         else:
             ranges = [r for r in ranges if r.is_point]
-        engine.native.recall_writers(table.id, only_inserting=True)
+        engine.native.recall_inserters(table.id, ranges)
         for other in engine.transactions.values():
             if other is not self and other.writes_to(table) and other.coming_into(table, ranges):
                 return False

@@ -149,8 +149,7 @@ class TransactionLocks(TransactionRows):
     async def _lock_incoming(self, table: Table, ranges: Sequence[KeyRange], mode: str, *, nowait: bool) -> None:
         """Lock the uncommitted rows that other transactions have put into `ranges`."""
         engine = self._engine
-        if ranges:
-            engine.native.recall_writers(table.id, only_inserting=True)
+        engine.native.recall_inserters(table.id, ranges)
         incoming = [
             (other, ("r", table.id, key))
             for other in engine.transactions.values()

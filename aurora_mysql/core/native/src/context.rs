@@ -88,9 +88,9 @@ pub trait Context {
     /// Takes the table's intention lock, and returns its newest committed rows. Unlocked rows may change afterwards.
     fn read_latest(&mut self, table: TableId, mode: LockMode) -> Attempt<TableSnapshot>;
 
-    /// Declines if any transaction has a gap lock on the table. Call this after `lock`, before a row is inserted or an
+    /// Declines if a gap lock may cover the new encoded `row`. Call this after `lock`, before a row is inserted or an
     /// indexed value changes.
-    fn check_no_gap_locks(&mut self, table: TableId) -> Attempt<()>;
+    fn check_no_gap_locks(&mut self, table: TableId, row: &Bytes) -> Attempt<()>;
 
     /// Returns the transaction's own changes, which every read must overlay on its snapshot.
     fn writes(&self, table: TableId) -> Option<&TableWrites>;

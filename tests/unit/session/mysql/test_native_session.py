@@ -165,6 +165,22 @@ def test_unique_prefix_of_the_primary_key_locks_the_row(server, connect):
         query(connect(), "SELECT n FROM p WHERE a = 1 AND b = 1 FOR UPDATE NOWAIT")
 
 
+@pytest.mark.parametrize("gaps", [1, 32, 40])
+def test_gap_locks_block_only_inserts_into_them(server, connect, background, gaps):
+    holder, session = connect(), connect()
+    run_natively(server, session, "BEGIN", INSERT)
+    query(holder, "BEGIN")
+    query(holder, "SELECT n FROM t WHERE id BETWEEN 100 AND 200 FOR UPDATE")
+    run_natively(server, session, INSERT, "COMMIT")
+    for id_ in range(300, 300 + gaps - 1):
+        query(holder, f"DELETE FROM t WHERE id = {id_}")
+    query(holder, "SELECT n FROM t WHERE id BETWEEN 3 AND 50 FOR UPDATE")
+    pending = background(session, INSERT)
+    wait_until_blocked(server)
+    query(holder, "COMMIT")
+    pending.result()
+
+
 def test_deadlock_has_one_victim(server, connect, background):
     first, second, other_row = connect(), connect(), UPDATE.replace("id = 1", "id = 2")
     run_natively(server, first, "BEGIN", UPDATE)

@@ -38,14 +38,15 @@ impl<'a> Execution<'a> {
             written.insert_id = self.number_rows(target, position, rows)?;
             written.last_insert_id = Some(written.insert_id);
         }
-        self.context.check_no_gap_locks(table)?;
         for row in rows.iter() {
             if let (Some(position), None) = (insert.auto_position, generated) {
                 written.insert_id = read_id(row[position])?;
                 self.context.record_id(table, written.insert_id)?;
             }
             let key = encode_key(&target.primary_key, self.extract_key(&target.primary_key, row)?)?;
-            let change = RowChange { before: None, after: Some(self.encode_row(row)?) };
+            let after = self.encode_row(row)?;
+            self.context.check_no_gap_locks(table, &after)?;
+            let change = RowChange { before: None, after: Some(after) };
             self.context.write(table, key.into(), change)?;
         }
         if count > 1 {

@@ -66,10 +66,11 @@ impl<'a> Execution<'a> {
         for parent in target.parents.iter().filter(|parent| parent.positions.iter().copied().any(has_changed)) {
             self.lock_parent(parent, new)?;
         }
+        let after = self.encode_row(new)?;
         if changes_any(|column| column.is_indexed) {
-            self.context.check_no_gap_locks(table)?;
+            self.context.check_no_gap_locks(table, &after)?;
         }
-        let change = RowChange { before: Some(row.data.into()), after: Some(self.encode_row(new)?) };
+        let change = RowChange { before: Some(row.data.into()), after: Some(after) };
         self.context.write(table, row.key.into(), change)?;
         Ok(true)
     }

@@ -16,7 +16,8 @@ use super::store::Table;
 use crate::context::{RowChange, TableId};
 use crate::session;
 use crate::transaction::SessionId;
-use crate::transaction::shared::{INSERTS, WRITES};
+use crate::transaction::gaps::{Gap, GapBound};
+use crate::transaction::shared::WRITES;
 use crate::value::{Value, Values};
 
 type Tuples<'py> = Vec<Bound<'py, PyTuple>>;
@@ -70,8 +71,26 @@ impl Core {
         self.0.shared.latch().find_sessions(|open| open.view_lsn.is_some_and(|view_lsn| view_lsn < lsn))
     }
 
-    fn find_writers(&self, table: TableId, only_inserting: bool) -> Vec<SessionId> {
-        self.0.shared.latch().find_users(table, if only_inserting { INSERTS } else { WRITES })
+    fn find_writers(&self, table: TableId) -> Vec<SessionId> {
+        self.0.shared.latch().find_users(table, WRITES)
+    }
+
+    fn find_inserters(&self, table: TableId, low: GapBound, high: GapBound) -> Vec<SessionId> {
+        self.0.shared.latch().find_inserters(table, &Gap { low, high })
+    }
+
+    fn add_gap(&self, table: TableId, owner: u64, low: GapBound, high: GapBound) -> Vec<SessionId> {
+        let (mut state, gap) = (self.0.shared.latch(), Gap { low, high });
+        let inserters = state.find_inserters(table, &gap);
+        state.gaps.entry(table).or_default().push((owner, gap));
+        inserters
+    }
+
+    fn remove_gaps(&self, owner: u64) {
+        self.0.shared.latch().gaps.retain(|_, gaps| {
+            gaps.retain(|&(other, _)| other != owner);
+            !gaps.is_empty()
+        });
     }
 
     fn claim(&self, resources: &Bound<PyAny>) -> PyResult<Vec<SessionId>> {

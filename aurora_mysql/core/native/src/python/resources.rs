@@ -7,7 +7,7 @@ use super::convert::{borrow_simple, to_object, to_tuple};
 use crate::context::{LockMode, TableId};
 use crate::transaction::HandedOver;
 use crate::transaction::locks::{LockName, name_lock};
-use crate::transaction::shared::{INSERTS, LOCKS_ROWS, OPENS, Uses, WRITES};
+use crate::transaction::shared::{LOCKS_ROWS, OPENS, Uses, WRITES};
 use crate::value::{Value, Values};
 
 pub enum Resource {
@@ -27,7 +27,6 @@ pub fn parse_resource(resource: &Bound<PyAny>) -> Option<Resource> {
         ("u", 4) => Resource::Key(parse_key(table()?, Some(part(2)?.extract().ok()?), &part(3)?)?),
         ("m", 2) => Resource::Table(table()?, OPENS),
         ("t", 2) => Resource::Table(table()?, LOCKS_ROWS),
-        ("g", 2) => Resource::Table(table()?, INSERTS),
         ("global", 1) => Resource::Global,
         _ => return None,
     })

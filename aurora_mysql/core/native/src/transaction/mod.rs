@@ -3,6 +3,7 @@
 //! Committed rows change only on Python's event loop, which makes a commit visible before its locks are released.
 
 pub mod counters;
+pub mod gaps;
 pub mod locks;
 pub mod shared;
 
@@ -15,7 +16,7 @@ use crate::context::{
 };
 use crate::store::record::Bytes;
 use locks::{Grant, LockName, name_lock};
-use shared::{INSERTS, LOCKS_ROWS, OPENS, Registration, Shared, State, WRITES};
+use shared::{LOCKS_ROWS, OPENS, Registration, Shared, State, WRITES};
 
 pub type SessionId = u64;
 pub type WriteSet = BTreeMap<TableId, TableWrites>;
@@ -208,10 +209,12 @@ impl Context for Execution<'_> {
         self.open_for_locking(&mut self.shared.latch(), table, mode)
     }
 
-    fn check_no_gap_locks(&mut self, table: TableId) -> Attempt<()> {
+    fn check_no_gap_locks(&mut self, table: TableId, row: &Bytes) -> Attempt<()> {
         let mut state = self.shared.latch();
-        state.check_use(table, OPENS | INSERTS)?;
-        state.register(self.transaction.session, table, OPENS | INSERTS);
+        if state.gaps.get(&table).is_some_and(|gaps| gaps.iter().any(|(_, gap)| gap.may_cover(row))) {
+            return Err(Declined);
+        }
+        state.register(self.transaction.session, table, OPENS).inserted.push((table, row.clone()));
         self.transaction.is_registered = true;
         Ok(())
     }

@@ -7,8 +7,10 @@ use std::time::Instant;
 
 use super::SessionId;
 use super::counters::Counters;
+use super::gaps::Gap;
 use super::locks::LockTable;
 use crate::context::{Attempt, Declined, TableId, TableSnapshot};
+use crate::store::record::Bytes;
 use crate::store::{Store, Table};
 
 /// A set of ways to use a table. They stand for its table-level locks, which never conflict within the core.
@@ -19,14 +21,14 @@ pub const OPENS: Uses = 1;
 pub const LOCKS_ROWS: Uses = 2;
 /// The exclusive intention lock.
 pub const WRITES: Uses = 4;
-/// Adding index entries, which gap locks prevent.
-pub const INSERTS: Uses = 8;
 
 /// What Python must be able to find out about an open transaction.
 #[derive(Default)]
 pub struct Registration {
     pub view_lsn: Option<u64>,
     pub tables: Vec<(TableId, Uses)>,
+    /// The uncommitted rows that add index entries, for which a new gap lock may have to wait.
+    pub inserted: Vec<(TableId, Bytes)>,
 }
 
 #[derive(Default)]
@@ -41,13 +43,15 @@ pub struct State {
     /// The number of reads of each table that Python has not collected.
     pub hits: HashMap<TableId, u64>,
     pub locks: LockTable,
+    /// Each table's gap locks, with the ids of their owners in Python.
+    pub gaps: HashMap<TableId, Vec<(u64, Gap)>>,
     pub transactions: HashMap<SessionId, Registration>,
     /// The uses that conflict with a lock that is held or awaited in Python.
     blocked: HashMap<TableId, Uses>,
 }
 
 impl State {
-    pub fn check_use(&self, table: TableId, uses: Uses) -> Attempt<()> {
+    fn check_use(&self, table: TableId, uses: Uses) -> Attempt<()> {
         let is_blocked = self.blocked.get(&table).is_some_and(|blocked| blocked & uses != 0);
         let is_read_only = !self.is_writer || self.has_global_read_lock;
         if is_blocked || (is_read_only && uses != OPENS) { Err(Declined) } else { Ok(()) }
@@ -79,6 +83,12 @@ impl State {
 
     pub fn find_sessions(&self, matches: impl Fn(&Registration) -> bool) -> Vec<SessionId> {
         self.transactions.iter().filter(|(_, registration)| matches(registration)).map(|(&id, _)| id).collect()
+    }
+
+    pub fn find_inserters(&self, table: TableId, gap: &Gap) -> Vec<SessionId> {
+        self.find_sessions(|registration| {
+            registration.inserted.iter().any(|(id, row)| *id == table && gap.may_cover(row))
+        })
     }
 
     pub fn find_users(&self, table: TableId, uses: Uses) -> Vec<SessionId> {
