@@ -38,8 +38,8 @@ impl Statement {
         }
         let mut template = Template { sample: Vec::new(), count: params.len(), given, pinned };
         encode_tuple(params, &mut template.sample)?;
-        let (totals, skips) = Default::default();
-        Ok(Self(Arc::new(statement::Statement { action, template, header, tag: Arc::new(tag), totals, skips })))
+        let totals = Default::default();
+        Ok(Self(Arc::new(statement::Statement { action, template, header, tag: Arc::new(tag), totals })))
     }
 }
 

@@ -186,9 +186,6 @@ impl Runner {
         given: Vec<Value>,
         out: &mut Vec<u8>,
     ) -> Attempt<Outcome> {
-        if statement.take_skip() {
-            return Err(Declined);
-        }
         let values = statement.template.bind(given)?;
         let Settings { status, flags, deprecates_eof, .. } = self.settings;
         let is_autocommit = status & STATUS_AUTOCOMMIT != 0;
@@ -214,10 +211,8 @@ impl Runner {
         if transaction.is_new && !transaction.is_autocommit && !transaction.uses_tables() {
             return Err(Declined);
         }
-        match result {
-            Ok(Outcome::Rows(count)) => append_eof(out, sequence.wrapping_add(count as u8), status, deprecates_eof),
-            Err(Declined) if self.lock_wait_s == 0.0 => statement.record_decline(self.started.elapsed()),
-            _ => {}
+        if let Ok(Outcome::Rows(count)) = result {
+            append_eof(out, sequence.wrapping_add(count as u8), status, deprecates_eof);
         }
         result
     }

@@ -2,9 +2,7 @@
 
 use std::any::Any;
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, RwLock};
-use std::time::Duration;
 
 use super::statistics::Totals;
 use crate::context::{Attempt, Declined, Executable};
@@ -12,10 +10,6 @@ use crate::value::{Value, Values};
 
 /// An object of Python's that the core only passes back to it.
 pub type Tag = Arc<dyn Any + Send + Sync>;
-
-/// After an attempt that took this long and then declined, some executions go straight to Python.
-const EXPENSIVE_ATTEMPT: Duration = Duration::from_millis(1);
-const SKIPPED_EXECUTIONS: u32 = 16;
 
 pub enum Action {
     Begin,
@@ -60,19 +54,6 @@ pub struct Statement {
     pub header: Option<(Vec<u8>, u8)>,
     pub tag: Tag,
     pub totals: Mutex<Option<Totals>>,
-    pub skips: AtomicU32,
-}
-
-impl Statement {
-    pub fn record_decline(&self, took: Duration) {
-        if took >= EXPENSIVE_ATTEMPT {
-            self.skips.store(SKIPPED_EXECUTIONS, Relaxed);
-        }
-    }
-
-    pub fn take_skip(&self) -> bool {
-        self.skips.fetch_update(Relaxed, Relaxed, |skips| skips.checked_sub(1)).is_ok()
-    }
 }
 
 /// Python bounds the size of the cache, and recalls its sessions when its statements become invalid.
