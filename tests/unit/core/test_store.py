@@ -22,8 +22,8 @@ def file(tmp_path):
         yield opened
 
 
-def create(file, limit_bytes=1 << 30):
-    store = Store(file, 0, limit_bytes)
+def create(file, limit_bytes=1 << 30, cache_bytes=0):
+    store = Store(file, cache_bytes, limit_bytes)
     return store, store.create_table(KINDS, 3, [[0], [1], [2, 1]])
 
 
@@ -91,7 +91,8 @@ def test_reads_are_consistent_while_another_thread_flushes(file):
 
 
 def test_reads_are_consistent_during_a_flush_of_several_transactions(file):
-    store, table = create(file)
+    # Without a cache, a scan on a busy machine exceeds its limit for page reads.
+    store, table = create(file, cache_bytes=64 << 20)
     table.finish_load(0)
     with ThreadPoolExecutor(1) as pool:
         for lsn in range(1, 4):

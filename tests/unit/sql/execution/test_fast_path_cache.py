@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from aurora_mysql.sql.context.statement_recorder import StatementRecorder
 from aurora_mysql.sql.execution import fast_path
 from aurora_mysql.sql.execution.cache_budget import CacheBudget
 from aurora_mysql.sql.execution.text_cache import KnownStatements
@@ -17,7 +18,7 @@ def test_tables_of_older_catalog_version_are_dropped(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(fast_path.statements, "read_only_of", lambda services, ctx: False)
     monkeypatch.setattr(fast_path.statements, "settings_flags", lambda ctx: 0)
     engine = SimpleNamespace(catalog=SimpleNamespace(version=1))
-    services: Any = SimpleNamespace(engine=engine, variables=SimpleNamespace(version=1))
+    services: Any = SimpleNamespace(engine=engine, variables=SimpleNamespace(version=1), statements=StatementRecorder())
     planning: Any = SimpleNamespace(
         environment=lambda ctx: (ctx.database, engine.catalog.version), memory=CacheBudget(1 << 20)
     )
