@@ -117,7 +117,7 @@ def merge_head(queue: deque[Batch], max_bytes: int, below_lsn: int) -> None:
 class RecentBatches:
     """A bounded cache of the latest durable batches.
 
-    A remote copy can be refilled more slowly than commits arrive, and would never catch up without it.
+    If commits arrive during every refill of a copy, the copy would never catch up without this cache.
     """
 
     #: The memory that a batch uses in addition to its body.

@@ -92,6 +92,7 @@ class CopyWriter(ABC, Generic[C]):
         self.queue: deque[Batch] = deque()
         self._thread_writes = False
         self.queued_bytes = 0
+        self.batches_missed = 0  # the backlog with which the copy last joined
         self.writing_since_s: float | None = None  # for the batch at the head of the queue
         self._damaged = False
         self._cluster_id, self._fence = cluster_id, fence

@@ -99,7 +99,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
 
     def _is_full(self, batch: Batch) -> bool:
         options = self._options
-        too_many = len(self.queue) >= options.copy_queue_batches
+        too_many = len(self.queue) >= options.copy_queue_batches + self.batches_missed
         return too_many or self.queued_bytes + batch.body_bytes > options.copy_queue_bytes
 
     def _try_reset(self) -> bool:

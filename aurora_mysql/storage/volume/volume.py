@@ -85,8 +85,11 @@ class Volume(GroupCommit):
             return LocalCopyWriter(
                 copy, self._cluster_id, self.fence, self._options, self, self._runtime, self._disk_groups, read_scl
             )
-        self._recent = self._recent or RecentBatches(self._options.copy_queue_bytes // 4)
+        self._keep_recent_batches()
         return RemoteCopyWriter(copy, self._cluster_id, self.fence, self._options, self, self._runtime, read_scl)
+
+    def _keep_recent_batches(self) -> None:
+        self._recent = self._recent or RecentBatches(self._options.copy_queue_bytes // 4)
 
     @classmethod
     def open_for_writing(
@@ -419,7 +422,9 @@ class Volume(GroupCommit):
         with self._lock:
             missed = [] if self._recent is None else self._recent.after(scl)
             if (scl < self.target_lsn and not missed) or writer.history is not self.history:
+                self._keep_recent_batches()  # for the commits that arrive during the next refill
                 return False
+            writer.batches_missed = len(missed)
             writer.queue.clear()
             writer.queued_bytes = 0
             for batch in (*missed, *self._retained):

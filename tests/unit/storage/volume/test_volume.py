@@ -261,6 +261,30 @@ def test_lost_copies_are_refilled_while_commits_go_on(rig: VolumeHarness) -> Non
     assert rig.open().vdl == last
 
 
+@pytest.mark.parametrize("commits", [1, 3 * OPTIONS.copy_queue_batches])
+def test_copy_rejoins_although_commits_arrive_during_every_refill(
+    rig: VolumeHarness, monkeypatch: pytest.MonkeyPatch, commits: int
+) -> None:
+    volume = rig.open()
+    until(lambda: is_healthy(volume))
+    join, rejoined = volume.join, threading.Event()
+
+    def join_after_commits(writer: copy_writer.CopyWriter, scl: int) -> bool:
+        for _ in range(commits):
+            write(volume, 1)
+        if not join(writer, scl):
+            return False
+        write(volume, 1)  # the backlog must not count as a full queue
+        if writer.live:
+            rejoined.set()
+        return True
+
+    monkeypatch.setattr(volume, "join", join_after_commits)
+    rig.lose(1)
+    assert rejoined.wait(20)
+    until(lambda: volume.status().copies[0].scl == volume.vdl)
+
+
 def test_full_copy_is_excluded_and_rejoins(rig: VolumeHarness) -> None:
     volume = rig.open()
     until(lambda: is_healthy(volume))
