@@ -2,7 +2,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import IO, Any, TypeAlias, final, overload
 
 _Row: TypeAlias = tuple[Any, ...]
-#: The positions and values of an index's leading integer columns. An empty bound is no bound.
+#: The positions and values of an index's leading integer columns. Empty means unbounded.
 _Bound: TypeAlias = Sequence[tuple[int, int]]
 #: A row count, and each column's Arrow buffers: validity, fixed-width values or offsets, and string data.
 _Batch: TypeAlias = tuple[int, list[tuple[bytes, bytes, bytes]]]

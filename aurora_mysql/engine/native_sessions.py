@@ -17,7 +17,7 @@ _VIEW_POLL_S = 0.005
 #: The core takes more ranges than this as the whole table, because it compares rows with each one under its latch.
 _MAX_RANGES = 32
 
-#: The positions and values of an index's leading integer columns. An empty bound is no bound.
+#: The positions and values of an index's leading integer columns. Empty means unbounded.
 IntegerBound = Sequence[tuple[int, int]]
 
 

@@ -156,7 +156,7 @@ class InstanceContext:
         return floor_lsn
 
     def _on_engine_failure(self, error: Exception) -> None:
-        """Exit because the applier has failed. The next start rebuilds from a checkpoint and the log."""
+        """Exit because the engine has failed. The next start rebuilds from a checkpoint and the log."""
         log.error("the engine failed: %s", error)
         reason = str(error) if self.root is None else str(redact(error))
         failed = error.lsns if isinstance(error, UnappliableError) else range(0)

@@ -86,16 +86,11 @@ def plan_for_core(
     shape: Fingerprint, plan_ctx: PlanContext, general: Plan, *, is_binary: bool, max_char_bytes: int
 ) -> _native.Plan | None:
     """Return the native plan of a statement whose plan in Python is `general`, or None if the core can't run it."""
-    settings = plan_ctx.settings
-    if plan_ctx.has_non_utf8_literals or settings.sql_auto_is_null or settings.sql_safe_updates:
+    if plan_ctx.has_non_utf8_literals or plan_ctx.settings.sql_safe_updates:
         return None
     tree, pinned = parse_fingerprint(shape, plan_ctx.sql_text)
     plan_ctx.track_temporary(tree)
     plan_ctx.pinned_params |= pinned
-    if not settings.backslash_escapes:
-        remove_default_escapes(tree)
-    if isinstance(tree, exp.Query):
-        apply_select_limit(tree, plan_ctx)
     return plan_natively(tree, plan_ctx, general, is_binary=is_binary, max_char_bytes=max_char_bytes)
 
 

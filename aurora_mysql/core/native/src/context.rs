@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::rows::RowSet;
 use crate::store::record::Bytes;
-use crate::store::scan::Scan;
 use crate::store::{Store, Table};
 use crate::value::Value;
 
@@ -27,14 +25,7 @@ pub struct TableSnapshot {
     pub lsn: u64,
 }
 
-impl TableSnapshot {
-    /// Runs `scan` at this snapshot's LSN. After a storage error, Python repeats the read and replaces the store.
-    pub fn scan(&self, scan: Scan) -> Attempt<RowSet> {
-        self.store.scan(&self.table, &Scan { lsn: self.lsn, ..scan }).ok().flatten().ok_or(Declined)
-    }
-}
-
-/// The committed and the new encoded row of one key, without derived values. `None` means that there is no row.
+/// Holds a row's encoded before-image and after-image. An insert has no `before`, and a delete no `after`.
 #[derive(Clone)]
 pub struct RowChange {
     pub before: Option<Bytes>,

@@ -1,10 +1,10 @@
-//! The gap locks that Python has granted, so that native writes outside them can go on.
+//! Tests whether a native write may conflict with a gap lock that Python has granted.
 
 use std::cmp::Ordering;
 
 use crate::value::{Value, Values};
 
-/// A column's position and a value, for the leading integer columns of an index. An empty bound is no bound.
+/// A column's position and a value, for the leading integer columns of an index. Empty means unbounded.
 pub type GapBound = Vec<(usize, i128)>;
 
 /// An inclusive range of an index that contains a locked gap. Python decides about the rows inside it.
