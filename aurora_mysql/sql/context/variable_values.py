@@ -29,6 +29,8 @@ def validate_value(name: str, variable: Variable, value: Value, warn: Warn) -> V
     default = variable.default
     if isinstance(value, str | bytes) and len(value) > _MAX_VALUE_LENGTH:
         raise mysql_error(1231, name, value[:200])
+    if name.startswith(("character_set_", "collation_")) and str(value).upper() == "NULL":
+        value = "NULL"  # SET passes a bare word on as it was written.
     if value == "NULL" and not isinstance(default, int | float):
         if name == "character_set_results":
             # NULL disables the conversion of results.

@@ -25,3 +25,7 @@ SELECT @@default_week_format, @@autocommit;
 SELECT @@last_insert_id;
 SELECT LAST_INSERT_ID(7);
 SELECT @@last_insert_id;
+SET character_set_results=null;
+SELECT @@character_set_results IS NULL;
+SET character_set_results = utf8mb4;
+SET collation_connection = Null;
