@@ -22,6 +22,15 @@ def mount(*arguments: str) -> bool:
     return subprocess.run(["mount", *arguments], capture_output=True).returncode == 0
 
 
+def try_write(cluster: Cluster, sql: str) -> bool:
+    try:
+        cluster.query(sql)
+    except pymysql.err.MySQLError as error:
+        assert error.args[0] in (1114, 1180), error
+        return False
+    return True
+
+
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Cluster]:
     """Yield a cluster with four of its copies on two small disks."""
@@ -67,22 +76,67 @@ def test_four_copies_on_full_disks(cluster: Cluster) -> None:
         assert cluster.query("SELECT COUNT(*) FROM d.t WHERE id <= 10", endpoint) == [(10,)]
     for zone in ZONES:
         assert mount("-o", "remount,size=200m", str(cluster.data_dir / "volume" / zone))
-
-    def writes() -> bool:
-        try:
-            cluster.query("INSERT INTO d.t (v) VALUES ('after')")
-        except pymysql.err.MySQLError as error:
-            assert error.args[0] in (1114, 1180), error
-            return False
-        return True
-
-    wait_for(writes, 30, "writes to be accepted again")
+    wait_for(lambda: try_write(cluster, "INSERT INTO d.t (v) VALUES ('after')"), 30, "writes to be accepted again")
     copies = [str(copy["state"]) for copy in cluster.status()["volume"]["copies"]]
     wait_for(lambda: all(c["state"] == "ok" for c in cluster.status()["volume"]["copies"]), 30, f"copies: {copies}")
     (kept,) = cluster.query("SELECT COUNT(*) FROM d.t WHERE v <> 'after'")
     assert kept[0] >= written
     cluster.wait_caught_up()
     assert cluster.query("SELECT COUNT(*) FROM d.t", "reader") == cluster.query("SELECT COUNT(*) FROM d.t")
+    check_native_commit_on_full_disks(cluster)
+
+
+def check_native_commit_on_full_disks(cluster: Cluster) -> None:
+    """Fill the disks under native transactions. Every acknowledged one must survive, and none in part."""
+    cluster.query("CREATE TABLE d.pairs (id INT PRIMARY KEY, v TEXT)")
+    disks = [cluster.data_dir / "volume" / zone for zone in ZONES]
+    acknowledged: list[tuple[int, str]] = []
+    with cluster.connect(database="d", autocommit=True) as connection, cluster.connect() as observer:
+        cursor, status = connection.cursor(), observer.cursor()
+
+        def count_native() -> int:
+            status.execute("SHOW STATUS LIKE 'Aurora_native_statements'")
+            return int(status.fetchall()[0][1])
+
+        def insert_pair() -> list[tuple[int, str]]:
+            rows = [(len(acknowledged) + offset, os.urandom(1800).hex()) for offset in range(2)]
+            cursor.execute("BEGIN")
+            for row in rows:
+                cursor.execute("INSERT INTO pairs VALUES (%s, %s)", row)
+            return rows
+
+        def commits_natively() -> bool:
+            before, rows = count_native(), insert_pair()
+            cursor.execute("COMMIT")
+            acknowledged.extend(rows)
+            return count_native() - before >= 4
+
+        wait_for(commits_natively, 30, "a native transaction")
+        for disk in disks:
+            assert mount("-o", f"remount,size={shutil.disk_usage(disk).used}", str(disk))
+        with pytest.raises(pymysql.err.MySQLError) as failure:
+            for _ in range(2000):  # The current segments may still have room.
+                before, pending = count_native(), insert_pair()
+                is_native = count_native() - before >= 3
+                cursor.execute("COMMIT")
+                acknowledged.extend(pending)
+    assert failure.value.args[0] in (1114, 1180) and is_native
+    # The commit stays pending (1180), unless a background write found the disks full first.
+    expected = acknowledged + pending if failure.value.args[0] == 1180 else acknowledged
+
+    select = "SELECT * FROM d.pairs ORDER BY id"
+    assert cluster.query(select) == acknowledged
+    for disk in disks:
+        assert mount("-o", "remount,size=200m", str(disk))
+    wait_for(lambda: cluster.query(select) == expected, 30, "the pending commit")
+    # This needs the locks of the pending commit.
+    wait_for(lambda: try_write(cluster, f"DELETE FROM d.pairs WHERE id = {expected[-1][0]}"), 30, "a write")
+    writer = cluster.writer()
+    cluster.kill(writer)
+    wait_for(lambda: cluster.writer() != writer, 60, "the failover")
+    cluster.wait_all_available()
+    for endpoint in ("cluster", "reader"):
+        assert cluster.query(select, endpoint) == expected[:-1]
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small disk needs root")
