@@ -135,8 +135,8 @@ def make_column_converter(
     tz = parse_time_zone(zone)
     # Existing zero dates are kept regardless of sql_mode.
     allowed = ANY_DATE if old.name in _DATE_TYPES else dates
-    # Logged schema changes were applied without converting offsets for DATE and TIME, and must replay the same.
-    convert = converter(new, strict=strict, zone=tz, dates=allowed, drop_offset=True)
+    # Logged schema changes neither converted offsets for DATE and TIME nor rounded a DATE, and must replay the same.
+    convert = converter(new, strict=strict, zone=tz, dates=allowed, drop_offset=True, round_date=False)
     midnight = dt.datetime.combine(today, dt.time()) if today is not None and new.type.name in _DATE_TYPES else None
     numeric = new.type.name in _NUMERIC
     textual = new.type.name in (*_TEXTS, "enum", "set")

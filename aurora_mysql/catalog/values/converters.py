@@ -73,12 +73,14 @@ def converter(
     table: str = "",
     dates: DateRules = REAL_DATE,
     drop_offset: bool = False,
+    round_date: bool = True,
 ) -> Converter:
     """Return the converter for `column`. None stays None, so the caller must check NOT NULL.
 
     `zone` is the session time zone (None for UTC), in which naive TIMESTAMP values are interpreted. `table` appears in
     error 3140. `dates` says which zero dates sql_mode allows. With `drop_offset`, a DATE or TIME column ignores a
-    string's UTC offset instead of converting to `zone`.
+    string's UTC offset instead of converting to `zone`. With `round_date`, a DATE column rounds to whole seconds
+    before it drops the time.
 
     The converter raises MySQLError 1264, 1265, 1292, 1366, 1406 or 3140. Without `strict` it returns the nearest value
     and warns instead.
@@ -89,11 +91,11 @@ def converter(
     if dates.truncates_fractions and name in ("date", "datetime", "timestamp", "time"):
         exact = replace(column, type=replace(column.type, scale=6))
         rounding = replace(dates, truncates_fractions=False)
-        convert = converter(exact, strict=strict, zone=zone, dates=rounding, drop_offset=drop_offset)
+        convert = converter(exact, strict=strict, zone=zone, dates=rounding, drop_offset=drop_offset, round_date=False)
         return truncating_converter(convert, column.type.scale or 0)
     offset_zone = None if drop_offset else zone or dt.UTC
     if name == "date":
-        return date_converter(column, strict, zone, dates, offset_zone)
+        return date_converter(column, strict, zone, dates, offset_zone, rounds=round_date)
     if name == "time":
         return time_converter(column, strict, offset_zone)
     if name in _DATETIME_FACTORIES:
@@ -148,6 +150,10 @@ def _integer_converter(column: Column, strict: bool) -> Converter:
     reporter = ConversionReporter(column, strict)
 
     def slow(value: Any, row: int, warn: Warn) -> int:
+        if low == 0 and isinstance(value, Decimal) and value < 0:
+            # MySQL checks the sign of a decimal before rounding, but that of a double or a string afterwards.
+            reporter.out_of_range(row, warn)
+            return 0
         number = clamp_number(_to_number(value, "integer", reporter, row, warn))
         if isinstance(number, float):
             number = round(number)
@@ -176,7 +182,8 @@ def _decimal_converter(column: Column, strict: bool) -> Converter:
     quantum = Decimal(1).scaleb(-scale)
     # Built from digits, since arithmetic would round to the default context's 28 digits.
     limit = Decimal((0, (9,) * precision, -scale))
-    lowest = Decimal(0).quantize(quantum) if column.type.unsigned else limit.copy_negate()
+    unsigned = column.type.unsigned
+    lowest = Decimal(0).quantize(quantum) if unsigned else limit.copy_negate()
     reporter = ConversionReporter(column, strict)
 
     def convert(value: Any, row: int, warn: Warn) -> Any:
@@ -188,7 +195,7 @@ def _decimal_converter(column: Column, strict: bool) -> Converter:
             if isinstance(value, float):
                 value = Decimal(repr(value))
         number = value if type(value) is Decimal else Decimal(value)
-        if not number.is_finite() or number.adjusted() > 100:
+        if not number.is_finite() or number.adjusted() > 100 or (unsigned and number < 0):
             reporter.out_of_range(row, warn)
             return lowest if number < 0 else limit
         try:
@@ -227,15 +234,15 @@ def _float_converter(column: Column, strict: bool) -> Converter:
                 value = math.inf if value > 0 else -math.inf
         if math.isnan(value):
             value = 0.0
+        if unsigned and value < 0:
+            reporter.out_of_range(row, warn)
+            value = 0.0
         if scale is not None and not math.isinf(value):
             value = float(Decimal(repr(value)).quantize(Decimal(1).scaleb(-scale), context=Context(400, ROUND_HALF_UP)))
         if math.isinf(value) or not -limit <= value <= limit:
             reporter.out_of_range(row, warn)
             bound = limit if not math.isinf(limit) else 1.7976931348623157e308
             value = bound if value > 0 else -bound
-        if unsigned and value < 0:
-            reporter.out_of_range(row, warn)
-            value = 0.0
         return ctypes.c_float(value).value if single else value
 
     return convert

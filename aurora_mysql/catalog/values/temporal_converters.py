@@ -67,7 +67,13 @@ def _handle_invalid_date(
 
 
 def date_converter(
-    column: Column, strict: bool, zone: dt.tzinfo | None, dates: DateRules, offset_zone: dt.tzinfo | None
+    column: Column,
+    strict: bool,
+    zone: dt.tzinfo | None,
+    dates: DateRules,
+    offset_zone: dt.tzinfo | None,
+    *,
+    rounds: bool,
 ) -> Converter:
     """Return the converter for DATE. A string with an offset is converted to `offset_zone`; None drops it."""
     reporter = ConversionReporter(column, strict)
@@ -84,6 +90,9 @@ def date_converter(
             if strict:
                 raise reporter.incorrect_temporal("date", value, row)
             reporter.truncated(row, warn)
+        # MySQL refuses to round beyond the last day, but programs may rely on storing the largest datetime.
+        if rounds and isinstance(parsed, dt.datetime) and parsed.microsecond and parsed.date() != dt.date.max:
+            parsed = round_datetime(parsed, 0)
         if complete and time_of_day(parsed):
             reporter.note(row, warn)
         return parsed.date()

@@ -13,7 +13,7 @@ from aurora_mysql.util.recursion_limit import stack_overrun_error
 #: Matches error('AURORA:<number>:<argument>'), which translated SQL raises on purpose.
 _EXPLICIT_ERROR = re.compile(r"AURORA:(\d+):([^\n]*)")
 _OVERFLOW = re.compile(
-    r"(?:Overflow|out of range|Could not cast value|Could not convert string '-?\d+' to U?INT)[^\n]*"
+    r"""Overflow|out of range|Could not cast value|Could not convert string ['"]-?[\d.]+['"] to (?:U?INT|DECIMAL)"""
 )
 _ARGUMENT = re.compile(r"Argument for (\w+) must be")
 #: A MySQLError that a Python function raised inside DuckDB prints as "(number, 'state', ...)" or with its text.

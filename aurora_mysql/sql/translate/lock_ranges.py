@@ -350,7 +350,7 @@ def _exact_converter(column: Column) -> Callable[[Value, SessionContext], Any]:
         tz = ctx.settings.zone_name
         convert = converters.get(tz)
         if convert is None:
-            convert = converters[tz] = converter(column, strict=True, zone=zone(tz), dates=ANY_DATE)
+            convert = converters[tz] = converter(column, strict=True, zone=zone(tz), dates=ANY_DATE, round_date=False)
         stored = convert(raw, 1, _reject_warning)
         if isinstance(stored, int) and not isinstance(raw, str) and stored != raw:
             raise ValueError("rounded")

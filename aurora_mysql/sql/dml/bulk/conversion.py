@@ -105,6 +105,8 @@ def try_cast_array(column: Column, values: Any, kind: Any, *, utc: bool) -> Any:
     """Cast numbers, dates or datetimes to the storage type. Return None unless all are exact or round silently."""
     name, source_type = column.type.name, values.type
     if pa.types.is_float64(source_type) and (name in _INTEGER_NAMES or name == "decimal"):
+        if name == "decimal" and column.type.unsigned and pc.any(pc.less(values, 0.0)).as_py():
+            return None  # Rounding to zero would hide the sign.
         values = _round_doubles(values, kind)
         if values is None:
             return None

@@ -149,7 +149,15 @@ def abs_(_: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
 @abs_.row
 def _compile_abs(_: Compiler, args: list[CompiledExpr]) -> CompiledExpr:
     n = to_number(args[0])
+    if n.t.kind == "int":
+        return map_value(n, n.t.without_declaration(), _abs_bigint)
     return map_value(n, n.t.without_declaration(), EXACT.abs if n.t.kind == "decimal" else abs)
+
+
+def _abs_bigint(value: int) -> int:
+    if value == -(2**63):
+        raise mysql_error(1690, "BIGINT", f"abs({value})")
+    return abs(value)
 
 
 def _to_integer_sql(name: str, _: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
