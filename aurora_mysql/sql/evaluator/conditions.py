@@ -7,6 +7,7 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.evaluator.comparisons import (
@@ -109,7 +110,8 @@ def _compile_like(compiler: Compiler, part: CompiledExpr, pattern: CompiledExpr)
 
 def _compile_binary_like(compiler: Compiler, part: CompiledExpr, pattern: CompiledExpr) -> CompiledExpr:
     """Compile LIKE BINARY for ASCII strings, whose characters are their bytes."""
-    if part.t.kind != "string" or part.t.conflict or compiler.plan_ctx.has_non_utf8_literals:
+    is_wide = part.t.charset in WIDE_CHARSETS
+    if part.t.kind != "string" or part.t.conflict or is_wide or compiler.plan_ctx.has_non_utf8_literals:
         raise UnsupportedExpression
     compiler.require_fallback()
 

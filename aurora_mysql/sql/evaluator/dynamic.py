@@ -36,11 +36,11 @@ from aurora_mysql.sql.expressions.literals import value_type
 from aurora_mysql.sql.expressions.types import SqlType
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.functions.compiled import CompiledExpr, FallbackToDuckDB, RowFunction, UnsupportedExpression
-from aurora_mysql.sql.functions.registry import Function
+from aurora_mysql.sql.functions.registry import FIRST, Function
 from aurora_mysql.sql.functions.scalar.regexps import has_match
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.dialect import ASSIGNS_DOCUMENT
-from aurora_mysql.sql.udf.like import like
+from aurora_mysql.sql.udf.like import like, like_bytes
 from aurora_mysql.sql.udf.numeric import double_text, leading_number
 from aurora_mysql.sql.udf.size_guard import is_too_long
 from aurora_mysql.sql.udf.temporal import date_add_text
@@ -180,6 +180,16 @@ class _Call:
         values, name = [step(row, ctx) for step in self._steps], self._function.names[0]
         if None in values and not (self._function.handles_null or self._function.passes_argument or name == "replace"):
             return None
+        function = self._function
+        edits_first = function.keeps_characters or (function.bytewise == FIRST and callable(function.returns))
+        if edits_first and isinstance(values[0], bytes):
+            # Latin-1 has one character for each byte.
+            texts = [_to_bytes(v).decode("latin-1") if isinstance(v, str | bytes) else v for v in values]
+            result = self._evaluate(name, texts, ctx)
+            return result.encode("latin-1") if isinstance(result, str) else result
+        return self._evaluate(name, values, ctx)
+
+    def _evaluate(self, name: str, values: list[Value], ctx: SessionContext) -> Value:
         for arguments in self._conversions(values):
             arg_types = tuple(map(value_type, arguments))
             if arg_types not in self._forms:
@@ -273,6 +283,10 @@ def _to_number(value: Value) -> int | float | Decimal:
     return leading_number(_to_string(value))[0]
 
 
+def _to_bytes(value: Value) -> bytes:
+    return value if isinstance(value, bytes) else _to_string(value).encode()
+
+
 def _to_string(value: Value) -> str:
     if isinstance(value, bytes):
         return value.decode("utf-8", "replace")
@@ -320,7 +334,7 @@ def converter_to(t: SqlType, *, rounds: bool) -> Callable[[Value], Value]:
 #: For each kind of type, the classes of its values and the conversion of other values.
 _RESULT_CONVERTERS: dict[str, tuple[type | tuple[type, ...], Callable[[Value], Value]]] = {
     "string": (str, _to_string),
-    "binary": (bytes, lambda value: _to_string(value).encode()),
+    "binary": (bytes, _to_bytes),
     "int": (int, _to_integer),
     "uint": (int, _to_integer),
     "double": (float, _CONVERTERS["DOUBLE"]),
@@ -352,6 +366,12 @@ def _is_between(value: Value, low: Value, high: Value) -> Value:
 
 def _match(matches: Callable[[str, str], bool], value: Value, pattern: Value) -> Value:
     return None if value is None or pattern is None else int(matches(_to_string(value), _to_string(pattern)))
+
+
+def _like(value: Value, pattern: Value) -> Value:
+    if isinstance(value, bytes) and pattern is not None:
+        return int(like_bytes(value, _to_bytes(pattern), "\\"))
+    return _match(partial(like, escape="\\", sensitive=False), value, pattern)
 
 
 def _arithmetic(symbol: str, left: Value, right: Value, increment: int = 0) -> Value:
@@ -395,6 +415,6 @@ _OPERATORS: dict[type, Callable[..., Value]] = {
     exp.Is: lambda value: int(value is None),
     exp.In: _is_in,
     exp.Between: _is_between,
-    exp.Like: partial(_match, lambda value, pattern: like(value, pattern, "\\", False)),
+    exp.Like: _like,
     exp.RegexpLike: partial(_match, lambda value, pattern: has_match(value, pattern, "i", _REGEXP_TIME_LIMIT)),
 }

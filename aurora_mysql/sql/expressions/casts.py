@@ -49,7 +49,7 @@ def convert_charset(e: TypedSql, name: str) -> TypedSql:
     """Translate ``CONVERT(e USING name)``. Raises 1115 for an unknown character set."""
     charset = get_charset(name)
     if charset.name == "binary":
-        return TypedSql(as_blob(e), types.BINARY)
+        return TypedSql(as_blob(e), types.BINARY, is_implicit=True)
     if charset.name == "utf8mb4":
         if e.type.kind == "binary":
             return TypedSql(as_string(e), types.STRING)
@@ -119,7 +119,7 @@ def cast(translator: ExpressionTranslator, e: TypedSql, target: exp.DataType) ->
             sql = as_blob(e)
             if arguments:
                 sql = f"my_binary_cast({sql}, {arguments[0]}, {WARN})"
-            return TypedSql(sql, types.BINARY)
+            return TypedSql(sql, types.BINARY, is_implicit=True)
         case "DECIMAL":
             precision = arguments[0] if arguments else 10
             scale = arguments[1] if len(arguments) > 1 else 0

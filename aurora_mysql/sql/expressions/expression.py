@@ -51,6 +51,8 @@ class TypedSql:
     collated: bool = False
     #: The collation comes from a COLLATE clause.
     explicit: bool = False
+    #: The value is a computed binary string with the coercibility of a column, such as the result of a CAST.
+    is_implicit: bool = False
     #: For a bare column, its hidden collation key column, if any.
     key_sql: str = ""
     #: For a bare column, its display name.

@@ -19,7 +19,7 @@ import enum
 import inspect
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import chain, cycle
 from typing import Any, TypeVar
 
@@ -27,20 +27,26 @@ from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.expressions import types
+from aurora_mysql.sql.expressions.binary_strings import (
+    from_byte_text,
+    is_binary_operation,
+    is_implicit_binary,
+    to_byte_text,
+)
 from aurora_mysql.sql.expressions.coercibility import check_mix, derive_call_collation, search_operand
 from aurora_mysql.sql.expressions.expression import TypedSql, blob_literal, text_literal
 from aurora_mysql.sql.expressions.scope import UNBOUNDED_CHARS, Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.expressions.types import SqlType
 from aurora_mysql.sql.functions.compiled import CompiledExpr, Compiler
-from aurora_mysql.sql.functions.parameters import Implicit, Parameter
+from aurora_mysql.sql.functions.parameters import STRING, Implicit, Parameter
 from aurora_mysql.sql.syntax.keywords import word_set
 from aurora_mysql.sql.udf.registry import udf
 
 #: The `max_args` of a variadic function.
 UNLIMITED = sys.maxsize
-#: All arguments, for `compares` and `joins`.
-ALL = slice(None)
+#: Selections of arguments, for `compares`, `joins` and `bytewise`.
+ALL, FIRST = slice(None), slice(1)
 #: MySQL's grammar knows the arguments of these functions, so a wrong number of them is a syntax error.
 _KEYWORD_FUNCTIONS = word_set("""
     ADDDATE ASCII CHARSET COALESCE COLLATION CURDATE CURRENT_DATE CURRENT_TIME CURRENT_TIMESTAMP CURRENT_USER CURTIME
@@ -89,7 +95,7 @@ def string_like(sources: slice) -> ReturnRule:
     return rule
 
 
-SAME_STRING = string_like(slice(1))
+SAME_STRING = string_like(FIRST)
 
 
 def first_length(lengths: Sequence[int], _: Sequence[int]) -> int:
@@ -126,6 +132,8 @@ class Function:
     #: The arguments whose collations must be compatible, and those that determine the result's collation together.
     compares: slice | None = None
     joins: slice | None = None
+    #: If these arguments combine as a binary string, the function works on the bytes of all its `STRING` arguments.
+    bytewise: slice | None = None
     #: The result has only characters of the first argument, so that column's letter case statistics apply to it.
     keeps_characters: bool = False
     #: A callable derives the volatility from the number of arguments.
@@ -231,6 +239,10 @@ class Function:
         """
         name = name.lower() or self.names[0]
         self._check_arity(len(args), name)
+        if self.bytewise is not None and is_binary_operation(args[self.bytewise]):
+            pairs = zip(self.parameters(len(args)), args, strict=True)
+            texts = [to_byte_text(arg) if parameter is STRING else arg for parameter, arg in pairs]
+            return from_byte_text(self.call(translator, texts, name), args[self.bytewise])
         if self.compares is not None:
             args = [search_operand(arg) for arg in args]
             check_mix(translator.builder, args[self.compares], name)
@@ -240,6 +252,8 @@ class Function:
         if isinstance(result, str):
             one_case = args[0].one_case if self.keeps_characters else None
             result = TypedSql(result, self.result_type([arg.type for arg in args]), one_case=one_case)
+        if result.type.kind == "binary" and (callable(self.returns) or self.passes_argument):
+            result = replace(result, is_implicit=any(map(is_implicit_binary, args)))
         return derive_call_collation(translator.builder, args, result, self.joins)
 
 

@@ -7,6 +7,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.keys import is_language_collation
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.expressions import operators, types
+from aurora_mysql.sql.expressions.binary_strings import is_binary_operation
 from aurora_mysql.sql.expressions.coercibility import (
     adopt_left_collation,
     apply_collation,
@@ -18,6 +19,7 @@ from aurora_mysql.sql.expressions.coercibility import (
 from aurora_mysql.sql.expressions.comparison_keys import is_ci, is_implicit_collation, is_irregular
 from aurora_mysql.sql.expressions.expression import (
     TypedSql,
+    as_blob,
     as_boolean,
     as_number,
     as_string,
@@ -190,6 +192,8 @@ def like(translator: ScalarTranslator, node: exp.Expression, scope: Scope) -> Ty
         collation = "binary"
     sensitive = not is_ci(collation)
     sql = f"my_like_in({as_string(e)}, {as_string(pattern)}, {text_literal(escape)}, '{collation}')"
+    if is_binary_operation([e, pattern]):
+        sql = f"my_like_bytes({as_blob(e)}, {as_blob(pattern)}, {text_literal(escape)})"
     is_native = (sensitive or is_implicit_collation(collation)) and not is_language_collation(collation)
     if is_native and pattern.type.kind == "string" and pattern.is_literal and escape == "\\":
         fast = try_native_pattern(pattern.value)

@@ -11,6 +11,8 @@ from aurora_mysql.util.memoize import bounded_cache
 _DEFAULT_COLLATION = "utf8mb4_0900_ai_ci"
 #: A search through more characters releases the GIL.
 _MAX_CHARS_WITH_GIL = 50_000
+#: This stands for an escape character of several bytes. No byte decodes to it.
+_WIDE_ESCAPE = "\u0100"
 
 
 class _Segment:
@@ -97,6 +99,16 @@ def like_in(text: str, pattern: str, escape: str, collation: str) -> bool:
     """Evaluate LIKE, which compares character by character, in `collation`. `escape` is '' for none."""
     is_plain = collation == _DEFAULT_COLLATION and text.isascii()
     return _pattern(pattern, escape, collation).matches(text.lower() if is_plain else fold_characters(text, collation))
+
+
+@udf("my_like_bytes", ["BLOB", "BLOB", "VARCHAR"], "BOOLEAN")
+def like_bytes(data: bytes, pattern: bytes, escape: str) -> bool:
+    """Evaluate LIKE byte by byte."""
+    text = pattern.decode("latin-1")
+    if not escape.isascii():
+        text = text.replace(escape.encode().decode("latin-1"), _WIDE_ESCAPE)
+        escape = _WIDE_ESCAPE
+    return _pattern(text, escape, "binary").matches(data.decode("latin-1"))
 
 
 @udf("my_like", ["VARCHAR", "VARCHAR", "VARCHAR", "BOOLEAN"], "BOOLEAN")

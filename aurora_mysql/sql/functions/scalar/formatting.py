@@ -123,6 +123,7 @@ def _check_format(_: Compiler, args: list[CompiledExpr]) -> None:
     min_args=2,
     returns=string_like(slice(1, None)),
     joins=slice(1, None),
+    bytewise=slice(1, None),
     handles_null=True,
 )
 def make_set(bits: int | None, *members: str | None) -> str | None:
@@ -136,6 +137,7 @@ def make_set(bits: int | None, *members: str | None) -> str | None:
     args=(INT, STRING, STRING, STRING, INT, WARNINGS),
     returns=string_like(slice(1, 2)),
     joins=slice(1, 4),
+    bytewise=slice(1, 4),
     max_length=unbounded_length,
 )
 def export_set(bits: int, on: str, off: str, separator: str = ",", count: int = 64, warn: int = 0) -> str | None:

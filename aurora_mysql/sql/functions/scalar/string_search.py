@@ -13,6 +13,7 @@ from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.collations.keys import collation_key, fold_characters, has_plain_ascii
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
 from aurora_mysql.sql.expressions import duckdb_forms, operators, types
+from aurora_mysql.sql.expressions.binary_strings import is_binary_operation, to_byte_text
 from aurora_mysql.sql.expressions.casts import cast
 from aurora_mysql.sql.expressions.coercibility import (
     IMPLICIT,
@@ -25,6 +26,7 @@ from aurora_mysql.sql.expressions.comparison_keys import is_ci
 from aurora_mysql.sql.expressions.expression import (
     CONNECTION_COLLATION,
     TypedSql,
+    as_blob,
     as_double,
     as_string,
     evaluate_once,
@@ -43,6 +45,7 @@ from aurora_mysql.sql.functions.compiled import (
 from aurora_mysql.sql.functions.parameters import CASE_SENSITIVE, INT, STRING
 from aurora_mysql.sql.functions.registry import (
     ALL,
+    FIRST,
     SAME_STRING,
     UNLIMITED,
     builtin,
@@ -68,6 +71,7 @@ def fold_case(value: str, case_sensitive: bool) -> str:
     args=(STRING, STRING, _START, CASE_SENSITIVE),
     returns=types.INT,
     compares=slice(2),
+    bytewise=slice(1, 2),
     syntax={exp.StrPosition: ("substr", "this")},
 )
 def locate(needle: str, haystack: str, start: int = 0, case_sensitive: bool = True) -> int:
@@ -131,7 +135,7 @@ def _compile_locate(compiler: Compiler, args: list[CompiledExpr]) -> CompiledExp
     return map_values([limit_length(arg) for arg in args], types.INT, search)
 
 
-@native("instr", arity=2, returns=types.INT, compares=ALL)
+@native("instr", arity=2, returns=types.INT, compares=ALL, rest=(STRING,), bytewise=FIRST)
 def instr(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     return _locate_sql(translator, args[::-1])
 
@@ -141,7 +145,7 @@ def _compile_instr(compiler: Compiler, args: list[CompiledExpr]) -> CompiledExpr
     return _compile_locate(compiler, args[::-1])
 
 
-@builtin("find_in_set", args=(STRING, STRING, CASE_SENSITIVE), returns=types.INT, compares=ALL)
+@builtin("find_in_set", args=(STRING, STRING, CASE_SENSITIVE), returns=types.INT, compares=ALL, bytewise=ALL)
 def find_in_set(needle: str, members: str, case_sensitive: bool) -> int:
     return _find_in_set_in(needle, members, "binary" if case_sensitive else CONNECTION_COLLATION)
 
@@ -193,6 +197,8 @@ def field(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
         return f"CAST(CASE {values[0]} {branches} ELSE 0 END AS BIGINT)"
     if any(arg.type.numeric for arg in args):
         return f"my_field({', '.join(values)})"
+    if is_binary_operation(args):
+        values = [to_byte_text(arg).sql for arg in args]
     is_binary = any(arg.type.kind == "binary" for arg in args)
     strings = [arg for arg in args if arg.type.kind == "string"]
     collation = connection_collation(translator.builder)
@@ -220,6 +226,7 @@ def _field(*values: str | float | None) -> int:
     min_args=2,
     returns=string_like(slice(1, None)),
     joins=slice(1, None),
+    bytewise=slice(1, None),
     handles_null=True,
     max_length=lambda lengths, counts: max(lengths[1:]),
 )
@@ -244,6 +251,9 @@ def strcmp(left: str, right: str, case_sensitive: bool) -> int:
 
 @strcmp.duckdb
 def _strcmp_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str | None:
+    if is_binary_operation(args):
+        # Hexadecimal digits sort as their bytes do.
+        return f"my_strcmp(hex({as_blob(args[0])}), hex({as_blob(args[1])}), TRUE)"
     if any(arg.type.kind == "binary" for arg in args):
         return None
     first, second = (arg if arg.type.kind == "string" else TypedSql(as_string(arg), types.STRING) for arg in args)

@@ -39,6 +39,7 @@ from aurora_mysql.sql.functions.compiled import (
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS
 from aurora_mysql.sql.functions.registry import (
     ALL,
+    FIRST,
     SAME_STRING,
     builtin,
     first_length,
@@ -143,6 +144,7 @@ def _chain(operator: str, operands: list[str]) -> str:
     min_args=2,
     returns=string_like(ALL),
     joins=ALL,
+    bytewise=ALL,
     handles_null=True,
     infallible=True,
     has_udf=False,
@@ -229,6 +231,7 @@ for _name in ("lpad", "rpad"):
         args=(STRING, INT, STRING, WARNINGS),
         returns=SAME_STRING,
         joins=slice(0, None, 2),
+        bytewise=FIRST,
         max_length=lambda lengths, counts: counts[1],
         duckdb_hook=partial(_pad_sql, _name),
     )(partial(_pad, _name))
@@ -239,6 +242,7 @@ for _name in ("lpad", "rpad"):
     args=(STRING, INT, INT, STRING),
     returns=SAME_STRING,
     joins=slice(0, None, 3),
+    bytewise=FIRST,
     max_length=lambda lengths, counts: sum(lengths),
 )
 def insert(value: str, start: int, length: int, replacement: str) -> str:
@@ -251,6 +255,8 @@ def insert(value: str, start: int, length: int, replacement: str) -> str:
 @native(
     "replace",
     arity=3,
+    rest=(STRING,),
+    bytewise=FIRST,
     returns=SAME_STRING,
     compares=ALL,
     joins=ALL,

@@ -8,6 +8,7 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.sql.expressions import duckdb_forms, operators, types
+from aurora_mysql.sql.expressions.binary_strings import from_byte_text, is_binary_operation, to_byte_text
 from aurora_mysql.sql.expressions.coercibility import check_mix
 from aurora_mysql.sql.expressions.expression import (
     WARN,
@@ -29,7 +30,7 @@ from aurora_mysql.sql.functions.compiled import (
     map_values,
 )
 from aurora_mysql.sql.functions.parameters import INT, STRING
-from aurora_mysql.sql.functions.registry import SAME_STRING, builtin, first_length, special
+from aurora_mysql.sql.functions.registry import FIRST, SAME_STRING, builtin, first_length, special
 from aurora_mysql.sql.functions.scalar.numeric import constant_integer
 from aurora_mysql.sql.udf.registry import udf
 
@@ -118,7 +119,7 @@ def _left_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql:
     return f"left({as_string(value)}, {_count_sql(args[1])})"
 
 
-@_string_end("right", opcode="right")
+@_string_end("right", opcode="right", bytewise=FIRST)
 def right(value: str, count: int) -> str:
     return value[-count:] if count > 0 else ""
 
@@ -128,7 +129,7 @@ def _right_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     return f"right({as_string(args[0])}, {_count_sql(args[1])})"
 
 
-_part_of_string = partial(builtin, returns=SAME_STRING, keeps_characters=True, max_length=first_length)
+_part_of_string = partial(builtin, returns=SAME_STRING, keeps_characters=True, max_length=first_length, bytewise=FIRST)
 
 
 @_part_of_string("substring_index", args=(STRING, STRING, INT), compares=slice(2))
@@ -200,7 +201,14 @@ def _trimmed_side(node: exp.Trim) -> str:
 @special("trim", syntax={exp.Trim: ("this", "expression")}, max_length=first_length)
 def trim(translator: ExpressionTranslator, node: exp.Trim, scope: Scope) -> TypedSql:
     value, *removed = (translator.expr(arg, scope) for arg in trim.argument_nodes(node))
-    side, result_type = _trimmed_side(node), SAME_STRING([value.type])
+    side = _trimmed_side(node)
+    if is_binary_operation([value]):
+        return from_byte_text(_trim_sql(translator, side, *map(to_byte_text, [value, *removed])), [value])
+    return _trim_sql(translator, side, value, *removed)
+
+
+def _trim_sql(translator: ExpressionTranslator, side: str, value: TypedSql, *removed: TypedSql) -> TypedSql:
+    result_type = SAME_STRING([value.type])
     if not removed and side == "BOTH":
         return TypedSql(f"trim({as_string(value)}, ' ')", result_type, one_case=value.one_case)
     check_mix(translator.builder, [*removed, value], "trim")
