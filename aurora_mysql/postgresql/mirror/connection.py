@@ -1,0 +1,293 @@
+"""A connection to the mirror, which both the event loop and worker threads can use."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import select
+import socket
+import struct
+import threading
+from collections.abc import Generator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from aurora_mysql.postgresql import messages
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.messages import HEADER, Field, Reader
+
+log = logging.getLogger(__name__)
+
+MAX_RESPONSE_BYTES = 256 << 20
+_READ_BYTES = 64 << 10
+_LOCK_RETRY_S = 0.001
+_MAX_UNANSWERED = 32
+_BEGIN = messages.encode_query("BEGIN")
+_SAVEPOINT = messages.encode_query("SAVEPOINT request")
+_RELEASE = messages.encode_query("RELEASE request")
+_UNDO = messages.encode_query("ROLLBACK TO request; RELEASE request")
+_PRINT_TREES = messages.encode_query(
+    "SAVEPOINT request; SET LOCAL debug_pretty_print = off; SET LOCAL debug_print_parse = on;"
+    "SET LOCAL client_min_messages = log"
+)
+
+Parameters = Sequence[str | bytes | None]
+
+
+@dataclass(slots=True)
+class Response:
+    """The mirror's answer to one request. `tag` is empty while a portal has more rows."""
+
+    data_rows: list[bytes] = field(default_factory=list)
+    notices: list[dict[str, str]] = field(default_factory=list)
+    param_types: tuple[int, ...] = ()
+    fields: tuple[Field, ...] | None = None
+    tag: str = ""
+    error: PgError | None = None
+
+    def decode_values(self) -> list[list[bytes | None]]:
+        return [Reader(row[HEADER.size :]).read_values() for row in self.data_rows]
+
+    def decode_rows(self) -> list[list[str | None]]:
+        return [[None if value is None else value.decode() for value in row] for row in self.decode_values()]
+
+
+#: An exchange yields whenever it has to wait for the socket.
+_Exchange = Generator[None, None, Response]
+
+
+class MirrorConnection:
+    """Runs one request at a time. Every method raises the mirror's error as PgError, which is fatal if the mirror died.
+
+    A client's connection `is_guarded`: a query begins a transaction if there is none, and runs in a savepoint. So
+    now() is the same until the session ends that transaction, and a failed query leaves the transaction usable.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._socket = socket.socket(socket.AF_UNIX)
+        self._socket.setblocking(False)
+        self._lock = threading.Lock()
+        self._input, self._output = bytearray(), bytearray()
+        #: The number of requests, sent or queued, whose responses nobody waits for.
+        self._unanswered = 0
+        self._cancel_key = b""
+        self.is_guarded = self.in_transaction = False
+        #: The settings that PostgreSQL reports by itself, such as TimeZone and server_version.
+        self.parameters: dict[str, str] = {}
+
+    @classmethod
+    async def open(cls, path: Path, startup: Mapping[str, str]) -> MirrorConnection:
+        connection = cls(path)
+        try:
+            connection._socket.connect(str(path))
+            await connection._run(connection._exchange(messages.encode_startup(startup)))
+        except BaseException as error:
+            connection.close()
+            if isinstance(error, OSError):
+                raise _describe_loss(error) from error
+            raise
+        return connection
+
+    def close(self) -> None:
+        self._socket.close()
+
+    def cancel(self) -> None:
+        """Interrupt the running request, if there is one."""
+        if not self._lock.locked():
+            return
+        try:
+            with socket.socket(socket.AF_UNIX) as canceller:
+                canceller.setblocking(False)
+                canceller.connect(str(self._path))
+                canceller.send(struct.pack("!II", 16, messages.CANCEL_REQUEST) + self._cancel_key)
+        except OSError as error:
+            log.info("cannot cancel a request to the mirror: %s", error)
+
+    async def query(
+        self, sql: str, params: Parameters = (), types: Sequence[int] = (), result_formats: Sequence[int] = ()
+    ) -> Response:
+        """Run one statement. A parameter of type `bytes` is in binary format."""
+        return await self.request(encode_portal(sql, params, types, result_formats) + messages.encode_execute())
+
+    def query_blocking(
+        self, sql: str, params: Parameters = (), types: Sequence[int] = (), result_formats: Sequence[int] = ()
+    ) -> Response:
+        """Do the same as :meth:`query` on a worker thread."""
+        exchange = self._guard(encode_portal(sql, params, types, result_formats) + messages.encode_execute())
+        with self._lock:
+            while True:
+                try:
+                    next(exchange)
+                except StopIteration as done:
+                    return _check(done.value)
+                poller = select.poll()
+                poller.register(self._socket, select.POLLIN | (select.POLLOUT if self._output else 0))
+                poller.poll(1000)
+
+    async def request(self, request: bytes) -> Response:
+        """Send messages of the extended protocol, followed by Sync."""
+        return await self._run(self._guard(request))
+
+    async def run_script(self, sql: str) -> Response:
+        """Run any number of our own statements, without a savepoint."""
+        return await self._run(self._exchange(messages.encode_query(sql)))
+
+    async def post(self, sql: str) -> None:
+        """Send a statement that cannot fail, usually without waiting for its response."""
+        await self._run(self._post(sql))
+
+    async def analyse(self, sql: str, types: Sequence[int]) -> Response:
+        """Describe a statement without running it or keeping its locks. The query tree is among the notices."""
+        request = messages.encode_parse(sql, types) + messages.DESCRIBE_STATEMENT
+        return await self._run(self._guard(request, is_analysis=True))
+
+    async def _run(self, exchange: _Exchange) -> Response:
+        while not self._lock.acquire(blocking=False):  # DuckDB may be computing the next rows of an open portal
+            await asyncio.sleep(_LOCK_RETRY_S)
+        try:
+            while True:
+                try:
+                    next(exchange)
+                except StopIteration as done:
+                    return _check(done.value)
+                await self._wait_for_socket()
+        except asyncio.CancelledError:
+            self.close()  # the rest of the response would be taken for the next one
+            raise
+        finally:
+            self._lock.release()
+
+    async def _wait_for_socket(self) -> None:
+        loop, ready, descriptor = asyncio.get_running_loop(), asyncio.Event(), self._socket.fileno()
+        loop.add_reader(descriptor, ready.set)
+        if self._output:
+            loop.add_writer(descriptor, ready.set)
+        try:
+            await ready.wait()
+        finally:
+            loop.remove_reader(descriptor)
+            loop.remove_writer(descriptor)
+
+    def _queue(self, request: bytes) -> None:
+        self._output += request
+        self._unanswered += 1
+
+    def _post(self, sql: str) -> _Exchange:
+        if self._unanswered >= _MAX_UNANSWERED:
+            return (yield from self._exchange(messages.encode_query(sql)))
+        self._queue(messages.encode_query(sql))
+        self._send()
+        return Response()
+
+    def _guard(self, request: bytes, *, is_analysis: bool = False) -> _Exchange:
+        if not self.is_guarded:
+            return (yield from self._exchange(request + messages.SYNC))
+        if not self.in_transaction:
+            self.in_transaction = True
+            self._queue(_BEGIN)
+        self._queue(_PRINT_TREES if is_analysis else _SAVEPOINT)
+        response = yield from self._exchange(request + messages.SYNC)
+        if is_analysis or response.error is not None:
+            self._queue(_UNDO)
+            self._send()
+        else:
+            self._queue(_RELEASE)
+        return response
+
+    def _exchange(self, request: bytes) -> _Exchange:
+        self._output += request
+        self._send()
+        earlier_error = None
+        while self._unanswered:
+            skipped = yield from self._read_response()
+            earlier_error = earlier_error or skipped.error
+            self._unanswered -= 1
+        response = yield from self._read_response()
+        if response.error is not None and earlier_error is not None:
+            response.error = earlier_error  # a cancel request has hit one of the queued statements
+        return response
+
+    def _read_response(self) -> _Exchange:
+        response, total_bytes, buffer = Response(), 0, self._input
+        while True:
+            while len(buffer) < HEADER.size:
+                yield from self._receive()
+            kind, size = HEADER.unpack_from(buffer)
+            size += 1
+            total_bytes += size
+            if total_bytes > MAX_RESPONSE_BYTES:
+                self.close()
+                raise PgError("54000", f"an intermediate result exceeds {MAX_RESPONSE_BYTES >> 20} MiB").as_fatal()
+            while len(buffer) < size:
+                yield from self._receive()
+            message = bytes(buffer[:size])
+            del buffer[:size]
+            if kind == b"D":
+                response.data_rows.append(message)
+            elif kind == b"Z":
+                return response
+            else:
+                self._handle_message(response, kind, message[HEADER.size :])
+
+    def _handle_message(self, response: Response, kind: bytes, body: bytes) -> None:
+        if kind == b"C":
+            response.tag = body[:-1].decode()
+        elif kind == b"T":
+            response.fields = Reader(body).read_fields()
+        elif kind == b"t":
+            response.param_types = Reader(body).read_ints(4)
+        elif kind == b"N":
+            response.notices.append(messages.decode_notice(body))
+        elif kind == b"S":
+            name, value, _ = body.decode(errors="replace").split("\0")
+            self.parameters[name] = value
+        elif kind == b"K":
+            self._cancel_key = body
+        elif kind == b"E":
+            fields = messages.decode_notice(body)
+            response.error = PgError(fields["C"], fields["M"], fields=fields)
+            if response.error.is_fatal:
+                raise response.error
+
+    def _send(self) -> None:
+        try:
+            del self._output[: self._socket.send(self._output)]
+        except BlockingIOError:
+            return  # the next wait also watches for space in the socket
+        except OSError as error:
+            raise _describe_loss(error) from error
+
+    def _receive(self) -> Generator[None, None, None]:
+        yield
+        if self._output:
+            self._send()
+        try:
+            data = self._socket.recv(_READ_BYTES)
+        except BlockingIOError:
+            return
+        except OSError as error:
+            raise _describe_loss(error) from error
+        if not data:
+            raise _describe_loss("connection closed")
+        self._input += data
+
+
+def encode_portal(
+    sql: str, params: Parameters, types: Sequence[int], result_formats: Sequence[int], name: str = ""
+) -> bytes:
+    """Return the Parse and Bind messages that create a portal."""
+    values = [value.encode() if isinstance(value, str) else value for value in params]
+    formats = [int(isinstance(value, bytes)) for value in params]
+    return messages.encode_parse(sql, types) + messages.encode_bind(values, formats, result_formats, name)
+
+
+def _check(response: Response) -> Response:
+    if response.error is not None:
+        raise response.error
+    return response
+
+
+def _describe_loss(cause: object) -> PgError:
+    message = f"the PostgreSQL process that analyses statements is not available: {cause}"
+    return PgError("57P02", message, hint="Connect again.").as_fatal()

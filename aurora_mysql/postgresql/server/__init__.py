@@ -1,0 +1,1 @@
+"""The listeners of the PostgreSQL endpoint, and the login of its clients."""

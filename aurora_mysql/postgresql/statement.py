@@ -1,0 +1,95 @@
+"""The interface between a session and the planners: an analysed statement, its plan, and the plan's result."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple, Protocol
+
+from aurora_mysql.postgresql.messages import Field
+from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
+from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
+from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.execution.executor import Executor
+
+
+@dataclass(frozen=True, eq=False)
+class Statement:
+    """One statement whose syntax, names and types the mirror has accepted.
+
+    Attributes:
+        keyword: the first token, in upper case.
+        tree: the QUERY node, or None for a utility statement, of which only the syntax has been checked.
+        fields: the result columns, or None if the statement returns no rows.
+    """
+
+    sql: str
+    keyword: str
+    tree: Node | None
+    param_types: tuple[int, ...]
+    fields: tuple[Field, ...] | None
+    schema: MirrorSchema
+
+
+class RowBatch(NamedTuple):
+    """Complete DataRow messages, one after the other."""
+
+    data: bytes
+    row_count: int
+
+
+@dataclass(slots=True)
+class Outcome:
+    """The result of a statement. The session appends the number of rows to the tag "SELECT", and closes a stream."""
+
+    tag: str
+    rows: RowBatch | AsyncIterator[RowBatch] | None = None
+
+
+class Client(Protocol):
+    """The client's connection, for COPY and notices."""
+
+    def send(self, message: bytes) -> None: ...
+
+    async def flush(self) -> None:
+        """Write the messages, and wait while the client is slow to read them."""
+
+    async def receive(self) -> tuple[bytes, bytes]:
+        """Return the type and body of the next message."""
+
+
+class Session(Protocol):
+    """The part of a session that planners and plans use."""
+
+    executor: Executor
+    ctx: SessionContext
+    client: Client
+    mirror: MirrorConnection
+    database: MirrorDatabase
+
+    @property
+    def settings(self) -> Mapping[str, str]:
+        """The values of TimeZone, DateStyle, IntervalStyle and search_path, among others."""
+
+    async def analyse(self, sql: str, param_types: Sequence[int] = ()) -> Statement: ...
+
+    async def execute(self, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
+        """Plan and run a statement as a part of the current one."""
+
+
+class Plan(Protocol):
+    """An executable statement, which sessions with the same schema and settings share.
+
+    `ctx.transaction` is open while the plan runs, and the session rolls it back after an error.
+    """
+
+    async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
+        """Check the privileges and run the statement.
+
+        `params` are as the client sent them: `str` in text format, `bytes` in binary. `formats` has one per column.
+
+        Raises:
+            StalePlanError: a table has changed and nothing was done. The session analyses the statement again.
+        """

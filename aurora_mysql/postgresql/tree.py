@@ -1,0 +1,67 @@
+"""Read the analysed query tree that PostgreSQL prints when debug_print_parse is on."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+#: A node has its type, such as "VAR", under "node", and its fields under their names. Fields are nodes, lists,
+#: integers, booleans, strings or None. A constant's "constvalue" is the datum's bytes.
+Node = dict[str, Any]
+
+#: Lower object ids belong to PostgreSQL's own catalog.
+FIRST_USER_OID = 16384
+SELECT, UPDATE, INSERT, DELETE = 1, 2, 3, 4
+
+_TOKEN = re.compile(r"[{}()]|(?:[^ \n\t{}()\\]++|\\.)++", re.DOTALL)
+_ESCAPE = re.compile(r"\\(.)", re.DOTALL)
+_WORDS = {"<>": None, "true": True, "false": False}
+#: These start a list of integers, a list of object ids, and a bit set.
+_LIST_MARKERS = ("i", "o", "b")
+
+
+def parse_tree(text: str) -> Node:
+    """Return the tree's root. PostgreSQL wraps lines inside names, so they are reliable only up to white space."""
+    tokens = (match[0] for match in _TOKEN.finditer(text))
+    next(tokens)
+    return _read_node(tokens)
+
+
+def _read_node(tokens: Iterator[str]) -> Node:
+    node: Node = {"node": next(tokens)}
+    name = ""
+    while (token := next(tokens)) != "}":
+        if token == "[" and name == "constvalue":
+            node[name] = bytes([int(byte) & 0xFF for byte in iter(tokens.__next__, "]")])
+        elif token[0] == ":":
+            name = token[1:]
+            node[name] = _read_value(next(tokens), tokens)
+        else:
+            node[name] = f"{node[name]}{_read_value(token, tokens)}"
+    return node
+
+
+def _read_value(token: str, tokens: Iterator[str]) -> Any:
+    if token.isascii() and token.removeprefix("-").isdigit():
+        return int(token)
+    if token in _WORDS:
+        return _WORDS[token]
+    if token == "{":
+        return _read_node(tokens)
+    if token == "(":
+        items = [_read_value(item, tokens) for item in iter(tokens.__next__, ")")]
+        return items[1:] if items and items[0] in _LIST_MARKERS else items
+    return _ESCAPE.sub(r"\1", token.replace("\n", " ")) if "\\" in token else token
+
+
+def walk(root: Any) -> Iterator[Node]:
+    """Yield every node in a node or list, parents first."""
+    pending = [root]
+    while pending:
+        item = pending.pop()
+        if isinstance(item, dict):
+            yield item
+            pending.extend(item.values())
+        elif isinstance(item, list):
+            pending.extend(item)
