@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from aurora_mysql.catalog.model import Catalog, Table, View
+from aurora_mysql.catalog.model import Catalog, Index, Table, View
+from aurora_mysql.errors import StalePlanError
+from aurora_mysql.postgresql.tree import Node, walk
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,20 +18,44 @@ class Attribute:
     position: int
     type_oid: int
     typmod: int
+    is_always_identity: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Relation:
-    """A table or view in the mirror. It has only the columns that the account may see, by attribute number."""
+    """A table or view in the mirror. It has only the columns and indexes that the account may see.
+
+    Attributes:
+        attributes: the columns by attribute number.
+        index_names: the PostgreSQL name of each index, by `Index.name`.
+        constraints: the primary key and the unique constraints, by their object ids in pg_constraint.
+    """
 
     oid: int
     source: Table | View
     attributes: Mapping[int, Attribute]
+    name: str
+    index_names: Mapping[str, str]
+    constraints: Mapping[int, Index]
 
 
 @dataclass(frozen=True, eq=False)
 class MirrorSchema:
-    """The contents of a mirror database at one version of the catalog."""
+    """The contents of a mirror database at one version of the catalog. `sequences` has each sequence's table."""
 
     catalog: Catalog
     relations: Mapping[int, Relation]
+    sequences: Mapping[int, Table]
+    last_system_oid: int
+
+    def has_user_tables(self, tree: Node) -> bool:
+        """Return True if a statement names a table or view of the engine.
+
+        Raises:
+            StalePlanError: the mirror was updated before it analysed the statement.
+        """
+        named = {node.get("relid", 0) for node in walk(tree) if "rtekind" in node}
+        oids = {oid for oid in named if oid > self.last_system_oid and oid not in self.sequences}
+        if not oids <= self.relations.keys():
+            raise StalePlanError
+        return bool(oids)

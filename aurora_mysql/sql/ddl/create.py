@@ -108,8 +108,9 @@ _UNSET_BY_ZERO = (
 
 
 def filter_stored_options(options: Mapping[str, str]) -> dict[str, str]:
-    """Return the table options that are stored for SHOW CREATE TABLE."""
-    return {
+    """Return the table options that are stored: those for SHOW CREATE TABLE, and the uninterpreted ENGINE_ATTRIBUTE."""
+    attribute = {name: value for name, value in options.items() if name == "ENGINE_ATTRIBUTE" and value}
+    return attribute | {
         name: value.upper()
         for name, value in options.items()
         if value.upper() != "DEFAULT" and (name in _SWITCHES or (name in _UNSET_BY_ZERO and value != "0"))

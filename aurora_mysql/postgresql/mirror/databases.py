@@ -1,0 +1,220 @@
+"""The databases of the mirror: one for each combination of an account, its active roles and a database.
+
+PostgreSQL's catalogs show everything to everybody, so each holds only what its account may see. Their own names are
+never shown (see template.sql). A client connects as an unprivileged role that has its user name.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import re
+import zlib
+from collections import Counter
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from contextlib import closing
+
+from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Column, Table, View
+from aurora_mysql.postgresql.lexer import quote_literal, quote_name, tokenize
+from aurora_mysql.postgresql.mirror.connection import MirrorConnection
+from aurora_mysql.postgresql.mirror.definitions import define_relations
+from aurora_mysql.postgresql.mirror.names import hash_name, truncate_name
+from aurora_mysql.postgresql.mirror.process import SUPERUSER, MirrorProcess
+from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.mirror.template import TEMPLATE, Template, prepare_template
+from aurora_mysql.postgresql.mirror.updates import LOCK_TIMEOUT, Contents
+from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.sql.access.visibility import Visibility
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.ddl.plan import SYSTEM_SCHEMAS
+from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.show.table_sizes import TableSizes
+from aurora_mysql.sql.show.view_columns import view_columns
+
+MAINTENANCE_DATABASE = "postgres"
+MAX_UNUSED_DATABASES = 8
+_SCHEMAS = ("public", "pg_catalog", "information_schema")
+_MAY_NAME_DATABASE = re.compile(rf'current_catalog|\."?(?:{"|".join(_SCHEMAS)})"?\.', re.IGNORECASE)
+_ADMIN_SETTINGS = {"lock_timeout": LOCK_TIMEOUT, "client_min_messages": "error", "search_path": "", "jit": "off"}
+
+
+class MirrorDatabase:
+    """One database of the mirror. Whoever changes it, even temporarily, holds `lock`."""
+
+    def __init__(
+        self, process: MirrorProcess, services: InstanceServices, template: Template, name: str, ctx: SessionContext
+    ) -> None:
+        self._process, self._services, self._template = process, services, template
+        self._database = ctx.database
+        self._shown_name = ctx.database or MAINTENANCE_DATABASE
+        self._contents = Contents()
+        self._schema: MirrorSchema | None = None
+        self._access_script = ""
+        self._loaded_facts: set[str] = set()
+        self.name, self.role = name, _name_role(ctx.user.user)
+        self.lock = asyncio.Lock()
+        self.session_count = 0
+
+    def release(self) -> None:
+        self.session_count -= 1
+
+    async def connect(self, settings: Mapping[str, str]) -> MirrorConnection:
+        return await self._process.connect(self.name, self.role, settings)
+
+    async def refresh(self, ctx: SessionContext) -> MirrorSchema:
+        """Update the database if the catalog has changed."""
+        engine = self._services.engine
+        if self._schema is None or self._schema.catalog is not engine.catalog:
+            async with self.lock:
+                if self._schema is None or self._schema.catalog is not engine.catalog:
+                    self._schema = await self._update(engine.catalog, ctx)
+        return self._schema
+
+    def is_current(self, schema: MirrorSchema) -> bool:
+        """Return True if no update has begun since `schema` was made."""
+        return schema is self._schema
+
+    def rewrite(self, sql: str) -> str:
+        """Replace CURRENT_CATALOG and remove the database from qualified names: both would mean the mirror's name."""
+        if not _MAY_NAME_DATABASE.search(sql):
+            return sql
+        tokens, parts, offset = list(tokenize(sql)), [], 0
+        for position, token in enumerate(tokens[1:], 1):
+            following = [later.name for later in tokens[position + 1 : position + 4]]
+            if tokens[position - 1].keyword in ("AS", "."):
+                continue
+            if token.keyword == "CURRENT_CATALOG":
+                parts += [sql[offset : token.start], '"current_catalog"()']
+                offset = token.end
+            elif token.name == self._shown_name and following[::2] == [".", "."] and following[1] in _SCHEMAS:
+                parts += [sql[offset : token.start], " " * (tokens[position + 1].end - token.start)]
+                offset = tokens[position + 1].end
+        return "".join([*parts, sql[offset:]])
+
+    def check_query(self, tree: Node, schema: MirrorSchema) -> bool:
+        """Return True if :meth:`load_facts` must precede each run of a statement. Raises 0A000 for a refused object."""
+        oids = self._template.check_references(tree)
+        return any(oid in self._template.measuring or oid in schema.sequences for oid in oids)
+
+    async def load_facts(self, ctx: SessionContext) -> None:
+        """Copy the figures that change without DDL: sizes, AUTO_INCREMENT counters and the instance's role."""
+        schema = await self.refresh(ctx)
+        async with self.lock:
+            facts = set(self._describe_facts(schema, Visibility(schema.catalog, ctx)))
+            if changed := facts - self._loaded_facts:
+                self._loaded_facts = set()
+                with await self._connect_as_superuser() as connection:
+                    await connection.run_script(";".join(changed))
+            self._loaded_facts = facts
+
+    async def _connect_as_superuser(self) -> closing[MirrorConnection]:
+        return closing(await self._process.connect(self.name, SUPERUSER, _ADMIN_SETTINGS))
+
+    async def _update(self, catalog: Catalog, ctx: SessionContext) -> MirrorSchema:
+        self._schema = None
+        visibility = Visibility(catalog, ctx)
+        sources: list[tuple[Table | View, Sequence[Column]]] = []
+        for key, table in catalog.tables.items():
+            if key[0] == self._database and visibility.can_see_table(*key):
+                sources.append((table, table.columns))
+        for key, view in catalog.views.items():
+            if key[0] == self._database and visibility.can_see_table(*key):
+                sources.append((view, view_columns(view, ctx, self._services)))
+                await asyncio.sleep(0)  # planning a view takes milliseconds
+        definitions = await asyncio.to_thread(define_relations, sources, visibility, self.role)
+        script = ";".join(self._describe_access(catalog, visibility))
+        if script != self._access_script or not self._contents.matches(definitions):
+            self._access_script, self._loaded_facts = "", set()
+            with await self._connect_as_superuser() as connection:
+                await connection.run_script(script)
+                await self._contents.update(connection, definitions)
+            self._access_script = script
+        return await asyncio.to_thread(self._contents.build_schema, catalog, definitions, self._template.last_oid)
+
+    def _describe_access(self, catalog: Catalog, visibility: Visibility) -> Iterator[str]:
+        """Yield the statements that list the visible databases, and allow DDL if the account may run any."""
+        yield "DELETE FROM mirror_databases; DELETE FROM mirror_facts WHERE subject <> 'instance'"
+        visible = set(filter(visibility.can_see_database, catalog.databases)) - {INTERNAL_DATABASE, *SYSTEM_SCHEMAS}
+        for name in sorted({*visible, MAINTENANCE_DATABASE, self._shown_name}):
+            is_current = name == self._shown_name
+            own_oid = f"(SELECT oid FROM mirror_pg_database WHERE datname = '{self.name}')"
+            oid = own_oid if is_current else zlib.crc32(name.encode()) >> 1
+            can_connect = name not in catalog.databases or visibility.can_use(name)
+            yield f"INSERT INTO mirror_databases VALUES ({oid}, {quote_literal(name)}, {is_current}, {can_connect})"
+        levels = {"", *(table for _, _, database, table in catalog.grants if database == self._database)}
+        has_ddl = any(visibility.privileges_on(self._database, t) & {"CREATE", "ALTER", "INDEX"} for t in levels)
+        yield f"ALTER DATABASE {self.name} OWNER TO {quote_name(self.role if has_ddl else SUPERUSER)}"
+
+    def _describe_facts(self, schema: MirrorSchema, visibility: Visibility) -> Iterator[str]:
+        engine, sizes = self._services.engine, TableSizes(self._services)
+        oids = {(self._database, relation.source.name): str(oid) for oid, relation in schema.relations.items()}
+        facts = Counter({("instance", "is_reader"): int(not engine.is_writer)})
+        for key, table in schema.catalog.tables.items():
+            if visibility.can_see_table(*key):
+                row_count, _, size_bytes = sizes.estimate_size(table)
+                facts[f"database:{table.database}", "bytes"] += size_bytes
+                if key in oids:
+                    facts[oids[key], "rows"], facts[oids[key], "bytes"] = row_count, size_bytes
+        for (subject, measure), value in facts.items():
+            yield (
+                f"INSERT INTO mirror_facts VALUES ({quote_literal(subject)}, '{measure}', {value}) "
+                "ON CONFLICT (subject, measure) DO UPDATE SET value = excluded.value"
+            )
+        for oid, table in schema.sequences.items():
+            last = engine.auto_increment.peek(table) - 1
+            yield (
+                f"SELECT mirror_setval(seqrelid, least({max(last, 1)}, seqmax)::bigint, {last > 0}) "
+                f"FROM pg_sequence WHERE seqrelid = {oid}"
+            )
+
+
+class MirrorDatabases:
+    """Creates databases on demand, and drops the least recently acquired of those without sessions."""
+
+    def __init__(self, process: MirrorProcess, executor: Executor) -> None:
+        self._process, self._services = process, executor.services
+        self._template: Template | None = None
+        self._databases: dict[Hashable, MirrorDatabase] = {}
+        self._numbers = itertools.count(1)
+        self._lock = asyncio.Lock()
+
+    async def acquire(self, ctx: SessionContext) -> MirrorDatabase:
+        """Return the session's database. The caller releases it."""
+        key = (ctx.user.user, ctx.user.host, frozenset(ctx.roles), ctx.mandatory_roles, ctx.database)
+        while key not in self._databases:
+            await asyncio.shield(self._create(key, ctx))  # a client that gives up must not leave half a database
+        database = self._databases[key] = self._databases.pop(key)
+        database.session_count += 1
+        return database
+
+    def close(self) -> None:
+        self._databases.clear()
+
+    async def _create(self, key: Hashable, ctx: SessionContext) -> None:
+        async with self._lock:
+            if key in self._databases:
+                return
+            self._template = self._template or await prepare_template(self._process)
+            name = f"mirror_{next(self._numbers)}"
+            database = MirrorDatabase(self._process, self._services, self._template, name, ctx)
+            with closing(await self._process.connect(MAINTENANCE_DATABASE)) as connection:
+                await self._drop_unused(connection)
+                if not (await connection.query("SELECT FROM pg_roles WHERE rolname = $1", [database.role])).data_rows:
+                    await connection.run_script(f"CREATE ROLE {quote_name(database.role)} LOGIN")
+                await connection.run_script(f"CREATE DATABASE {name} TEMPLATE {TEMPLATE} STRATEGY FILE_COPY")
+            self._databases[key] = database
+
+    async def _drop_unused(self, connection: MirrorConnection) -> None:
+        while len(unused := [key for key, d in self._databases.items() if not d.session_count]) > MAX_UNUSED_DATABASES:
+            database = self._databases.pop(unused[0])
+            await connection.run_script(f"DROP DATABASE {database.name} (FORCE)")
+            if all(other.role != database.role for other in self._databases.values()):
+                await connection.run_script(f"DROP ROLE {quote_name(database.role)}")
+
+
+def _name_role(user: str) -> str:
+    """Return the user name, or a substitute if PostgreSQL doesn't allow a role with that name."""
+    if user in ("", "public", "none", SUPERUSER) or user.startswith("pg_") or user != truncate_name(user):
+        return truncate_name(f"user_{user}", f"_{hash_name(user)}")
+    return user

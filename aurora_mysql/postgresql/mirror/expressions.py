@@ -1,0 +1,205 @@
+"""Convert the expressions of checks and generated columns between the dialects, where both give them one meaning."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+import sqlglot
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import Column
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.postgresql.lexer import quote_literal, quote_name
+from aurora_mysql.postgresql.mirror.column_types import CHARSET, COLLATION, map_type, strip_modifiers
+from aurora_mysql.sql.syntax.ddl.columns import quote_string
+from aurora_mysql.sql.syntax.ddl.printer import backtick
+from aurora_mysql.sql.syntax.parser import parse_one_mysql
+
+NUMBER = re.compile(r"-?[0-9]+(\.[0-9]+)?")
+DATE_TIME = re.compile(r"\d{4}-\d\d-\d\d( [\d:.]+)?")
+#: A kind is the name of a PostgreSQL type, except that types which compute alike share one.
+_KINDS = {
+    "smallint": "integer", "int": "integer", "bigint": "integer", "decimal": "numeric", "character varying": "text",
+    "varchar": "text", "bpchar": "character", "timestamp without time zone": "timestamp",
+}  # fmt: skip
+#: Each of these converts implicitly to the later ones.
+_NUMBERS = ("integer", "numeric", "double precision")
+_STRINGS = ("text", "character")
+_COMPARISONS = {"eq": "=", "neq": "<>", "lt": "<", "lte": "<=", "gt": ">", "gte": ">="}
+_ARITHMETIC = {"add": "+", "sub": "-", "mul": "*"}
+
+
+class _InexactError(Exception):
+    """The other dialect has no expression with the same meaning."""
+
+
+class _Term(NamedTuple):
+    sql: str
+    kind: str
+
+
+def convert_to_mysql(expression: str, columns: Mapping[str, Column]) -> str | None:
+    """Convert the output of pg_get_expr(), or return None. `columns` are keyed by their PostgreSQL names."""
+    terms = {}
+    for name, column in columns.items():
+        sql = backtick(column.name)
+        if column.type.collation not in (None, COLLATION) or column.type.values:
+            sql = f"(CONVERT({sql} USING {CHARSET}) COLLATE {COLLATION})"
+        terms[name] = _Term(sql, _classify(map_type(column.type)))
+    # MySQL has two names for the function too, so the client's spelling can be kept.
+    converter = _Converter(terms, True, "char_length" if "char_length(" in expression else "character_length")
+    try:
+        return converter.convert(sqlglot.parse_one(expression, read="postgres")).sql
+    except (_InexactError, sqlglot.errors.SqlglotError, RecursionError):
+        return None
+
+
+def convert_to_postgresql(expression: str, columns: Mapping[str, Column]) -> str | None:
+    """Convert an expression from the catalog, or return None. Collations are ignored."""
+    terms = {column.name: _Term(quote_name(name), _classify(map_type(column.type))) for name, column in columns.items()}
+    converter = _Converter(terms, False, "char_length" if "char_length(" in expression else "length")
+    try:
+        return converter.convert(parse_one_mysql(f"SELECT {expression}", []).expressions[0]).sql
+    except (_InexactError, MySQLError, RecursionError):
+        return None
+
+
+def _classify(type_name: str) -> str:
+    base = strip_modifiers(type_name)
+    return _KINDS.get(base, base)
+
+
+def _require(condition: object) -> None:
+    if not condition:
+        raise _InexactError
+
+
+@dataclass
+class _Converter:
+    columns: Mapping[str, _Term]
+    is_to_mysql: bool
+    length_function: str
+
+    def convert(self, node: Any) -> _Term:
+        match node:
+            case exp.Paren():
+                return self.convert(node.this)
+            case exp.Column() if node.name in self.columns:
+                return self.columns[node.name]
+            case exp.Literal(is_string=True):
+                return self._convert_literal(node.name, "text")
+            case exp.Literal():
+                return self._convert_literal(node.name, "numeric" if "." in node.name else "integer")
+            case exp.Boolean():
+                return _Term(str(node.this), "boolean")
+            case exp.Null():
+                return _Term("NULL", "null")
+            case exp.Introducer() if node.name == f"_{CHARSET}":
+                return self.convert(node.expression)
+            case exp.Collate() if node.expression.name == COLLATION:
+                return self.convert(node.this)
+            case exp.Cast():
+                return self._convert_cast(node)
+            case exp.Predicate() | exp.Connector() | exp.Not():
+                return _Term(f"({self._convert_condition(node)})", "boolean")
+        return self._convert_computation(node)
+
+    def _convert_literal(self, text: str, kind: str) -> _Term:
+        if kind in _NUMBERS and NUMBER.fullmatch(text):
+            return _Term(text, kind)
+        if kind in ("date", "timestamp") and DATE_TIME.fullmatch(text):
+            return _Term(f"{kind} '{text}'", kind)
+        _require(kind in _STRINGS)
+        text = text.rstrip(" ") if kind == "character" else text
+        return _Term(quote_string(text) if self.is_to_mysql else quote_literal(text), kind)
+
+    def _convert_cast(self, node: exp.Cast) -> _Term:
+        if node.to.this == exp.DataType.Type.CHARACTER_SET:
+            return self.convert(node.this)
+        _require(not node.to.expressions)
+        kind = _classify(node.to.sql("postgres").lower())
+        if node.this.is_string:
+            return self._convert_literal(node.this.name, kind if self.is_to_mysql else kind.removesuffix("tz"))
+        sql, source = self.convert(node.this)
+        if (source, kind) == ("boolean", "integer"):
+            return _Term(f"CAST({sql} AS {'SIGNED' if self.is_to_mysql else 'integer'})", kind)
+        is_wider = {source, kind} <= set(_NUMBERS) and _NUMBERS.index(source) < _NUMBERS.index(kind)
+        _require(is_wider or source in (kind, "null") or (source, kind) == ("character", "text"))
+        if kind == "double precision" and self.is_to_mysql:
+            return _Term(f"CAST({sql} AS DOUBLE)", kind)
+        _require(self.is_to_mysql or kind == "double precision")
+        return _Term(sql if self.is_to_mysql else f"({sql})::{kind}", kind)
+
+    def _convert_operands(self, nodes: list[Any], allowed: tuple[str, ...] = ()) -> tuple[list[str], str]:
+        """Return the SQL of operands and their common kind, which must be among `allowed` if that is given."""
+        terms = [self.convert(node) for node in nodes]
+        kinds = {term.kind for term in terms} - {"null"}
+        _require(kinds and "jsonb" not in kinds and (not allowed or kinds <= set(allowed)))
+        if self.is_to_mysql:
+            _require(len(kinds) == 1 or kinds == {"real", "double precision"})
+            # Without a column among the operands, MySQL would compare in the connection's collation.
+            _require(kinds.isdisjoint(_STRINGS) or any(node.find(exp.Column) for node in nodes))
+        return [term.sql for term in terms], min(kinds)
+
+    def _convert_condition(self, node: Any, *, is_negated: bool = False) -> str:
+        negation = "NOT " if is_negated != bool(node.args.get("negate")) else ""
+        left, right = node.this, node.expression
+        match node:
+            case exp.Not(this=exp.Is() | exp.In() | exp.Like()):
+                return self._convert_condition(left, is_negated=True)
+            case exp.Not():
+                return f"NOT {self.convert(left).sql}"
+            case exp.And() | exp.Or():
+                return f" {node.key} ".join(self.convert(operand).sql for operand in node.flatten())
+            case exp.Is():
+                return f"{self.convert(left).sql} IS {negation}{self.convert(right).sql}"
+            case exp.Like():
+                return f" {negation}LIKE ".join(self._convert_operands([left, right], ("text",))[0])
+            case exp.Between():
+                bounds = [node.args["low"], node.args["high"]]
+                return "{} BETWEEN {} AND {}".format(*self._convert_operands([left, *bounds])[0])
+            case exp.In():
+                return self._convert_list(left, negation, node.expressions)
+            case exp.EQ(expression=exp.Any()):
+                return self._convert_list(left, "", _list_elements(right.this))
+            case exp.NEQ(expression=exp.Anonymous(name="ALL")):
+                return self._convert_list(left, "NOT ", _list_elements(right.expressions[0]))
+        _require(node.key in _COMPARISONS)
+        return f" {_COMPARISONS[node.key]} ".join(self._convert_operands([left, right])[0])
+
+    def _convert_list(self, operand: Any, negation: str, elements: list[Any]) -> str:
+        _require(elements)
+        (first, *rest), _ = self._convert_operands([operand, *elements])
+        return f"{first} {negation}IN ({', '.join(rest)})"
+
+    def _convert_computation(self, node: Any) -> _Term:
+        name, operands = node.key, list(node.iter_expressions())
+        if isinstance(node, exp.Anonymous):
+            _require(not self.is_to_mysql)
+            name = node.name.lower()
+        if name in _ARITHMETIC:
+            texts, kind = self._convert_operands(operands, _NUMBERS)
+            return _Term(f"({texts[0]} {_ARITHMETIC[name]} {texts[1]})", kind)
+        if name == "mod" and operands[1].is_int and operands[1].to_py():
+            return _Term("({} % {})".format(*self._convert_operands(operands, ("integer",))[0]), "integer")
+        if name in ("neg", "abs", "coalesce"):
+            texts, kind = self._convert_operands(operands, () if name == "coalesce" else _NUMBERS)
+            return _Term(f"{'-' if name == 'neg' else name}({', '.join(texts)})", kind)
+        texts, _ = self._convert_operands(operands, _STRINGS)
+        if name in (("length",) if self.is_to_mysql else ("char_length", "character_length")):
+            return _Term(f"{self.length_function}({texts[0]})", "integer")
+        if name == "trim" and len(texts) == 1 and node.args.get("position") in (None, "BOTH"):
+            return _Term(f"trim({texts[0]})", "text")
+        _require(name == ("dpipe" if self.is_to_mysql else "concat"))
+        return _Term(f"concat({', '.join(texts)})" if self.is_to_mysql else f"({' || '.join(texts)})", "text")
+
+
+def _list_elements(node: Any) -> list[Any]:
+    array = node.unnest()
+    if isinstance(array, exp.Cast) and array.to.sql("postgres") == "TEXT[]":
+        array = array.this.unnest()
+    _require(isinstance(array, exp.Array))
+    return list(array.expressions)

@@ -1,0 +1,64 @@
+"""The PostgreSQL names of the engine's objects, and the annotations that keep what MySQL's definitions cannot express.
+
+Annotations are a JSON object in the table's ENGINE_ATTRIBUTE option. Anyone who may alter the table can write them, so
+a value never becomes SQL unless it is quoted or validated. These keys exist; NAME is a MySQL name:
+
+- ``primary`` and ``constraint:NAME``: the name of the primary key, or of a foreign key or check.
+- ``identity`` and ``sequence``: how the AUTO_INCREMENT column was declared, and the name of its sequence.
+- ``index:NAME``: set if a unique index is not a constraint. ``pattern:NAME``: set for pattern operator classes.
+- ``type:NAME`` and ``default:NAME``: the spelling of a column's type and default.
+"""
+
+from __future__ import annotations
+
+import json
+import zlib
+
+from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.postgresql.lexer import MAX_NAME_BYTES
+
+#: MySQL requires an index for each foreign key and AUTO_INCREMENT column. Those that we add for this are not shown.
+SUPPORT_INDEX_PREFIX = "pg_support_"
+
+
+def read_annotations(table: Table) -> dict[str, str]:
+    try:
+        stored = json.loads(table.options.get("ENGINE_ATTRIBUTE", "{}"))
+    except (ValueError, RecursionError):
+        return {}  # a MySQL client has used the option for something else
+    items = stored.items() if isinstance(stored, dict) else ()
+    return {key: value for key, value in items if isinstance(value, str) and value and value.isprintable()}
+
+
+def truncate_name(name: str, suffix: str = "") -> str:
+    return name.encode()[: MAX_NAME_BYTES - len(suffix)].decode(errors="ignore") + suffix
+
+
+def hash_name(name: str) -> str:
+    return f"{zlib.crc32(name.encode()):08x}"
+
+
+def claim_name(name: str, taken: set[str]) -> str:
+    """Return `name`, truncated and numbered as necessary, and add it to `taken`."""
+    candidate, number = truncate_name(name), 0
+    while candidate in taken:
+        number += 1
+        candidate = truncate_name(name, str(number))
+    taken.add(candidate)
+    return candidate
+
+
+def name_index(table: Table, index: Index) -> str:
+    """Return the name that an index has unless another relation has the same."""
+    if index.name == "PRIMARY":
+        return truncate_name(read_annotations(table).get("primary", truncate_name(table.name, "_pkey")))
+    return truncate_name(index.name)
+
+
+def name_constraint(table: Table, name: str) -> str:
+    """Return the PostgreSQL name of a foreign key or check."""
+    return truncate_name(read_annotations(table).get(f"constraint:{name}", name))
+
+
+def is_support_index(index: Index) -> bool:
+    return index.generated or (index.name.startswith(SUPPORT_INDEX_PREFIX) and not index.unique)

@@ -1,0 +1,57 @@
+"""Prepare the template of the mirror's databases, and find the statements that use what it replaces or refuses."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from contextlib import closing
+from dataclasses import dataclass
+from importlib.resources import files
+from typing import Any
+
+from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.mirror.connection import MirrorConnection
+from aurora_mysql.postgresql.mirror.process import MirrorProcess
+from aurora_mysql.postgresql.tree import Node, walk
+
+TEMPLATE = "template1"
+_REFERENCE_FIELDS = ("funcid", "relid", "resulttype", "consttype", "funcresulttype", "paramtype")
+_SUMMARY = """
+WITH objects (oid, name) AS (SELECT oid, proname FROM pg_proc UNION ALL SELECT oid, relname FROM pg_class)
+SELECT (SELECT json_object_agg(oid, name) FROM mirror_refused) AS refused, max(oid::bigint) AS last_oid,
+    array_agg(oid::bigint) FILTER (WHERE name ~ '^pg_.*(relation|table|database)_size$|^pg_stat_.*(tables|live_tuples)$'
+        OR name ~ '^(pg_is_in_recovery|pg_sequences|pg_sequence_last_value|pg_get_sequence_data|setval)$') AS measuring
+FROM objects"""
+
+
+async def fetch_objects(connection: MirrorConnection, sql: str, *params: str) -> list[dict[str, Any]]:
+    """Return the rows of a query as JSON objects."""
+    response = await connection.query(f"SELECT pg_catalog.to_json(result) FROM ({sql}) result", params)
+    return [json.loads(str(text)) for (text,) in response.decode_rows()]
+
+
+@dataclass(frozen=True)
+class Template:
+    """The object ids of the template. `measuring` are the functions and views that read the engine's figures."""
+
+    refused: Mapping[int, str]
+    measuring: frozenset[int]
+    last_oid: int
+
+    def check_references(self, tree: Node) -> set[int]:
+        """Return the functions, relations and types that a statement uses. Raises 0A000 if one of them is refused."""
+        oids = {node[name] for node in walk(tree) for name in _REFERENCE_FIELDS if name in node}
+        if refused := oids & self.refused.keys():
+            name = self.refused[min(refused)]
+            if name in ("nextval()", "currval()", "lastval()"):
+                raise unsupported(name, "Omit the column or write DEFAULT, and read its value with RETURNING.")
+            raise unsupported(name, "Sessions, locks and storage are the cluster's; use the MySQL endpoint for them.")
+        return oids
+
+
+async def prepare_template(process: MirrorProcess) -> Template:
+    with closing(await process.connect(TEMPLATE)) as connection:
+        await connection.run_script(files(__package__).joinpath("template.sql").read_text())
+        (summary,) = await fetch_objects(connection, _SUMMARY)
+    refused = {int(oid): name for oid, name in summary["refused"].items()}
+    return Template(refused, frozenset(summary["measuring"]), summary["last_oid"])

@@ -1,0 +1,135 @@
+-- Prepares the template of every mirror database. PostgreSQL's catalogs and functions would describe the mirror and all
+-- its users, so some are renamed to mirror_NAME and replaced. Everything is in pg_catalog, which pg_dump skips.
+SET allow_system_table_mods = on;
+SET search_path = pg_catalog;
+SET check_function_bodies = off;
+
+-- Views refer to objects by id, so they are defined again once the replacements exist.
+CREATE TEMPORARY TABLE saved_views AS
+SELECT oid::regclass::text AS name, rtrim(pg_get_viewdef(oid), ';') AS body FROM pg_class WHERE relkind = 'v';
+
+CREATE TABLE mirror_databases (id oid, name name, is_current bool, can_connect bool);
+-- The subject is a table's id, "database:NAME" or "instance".
+CREATE TABLE mirror_facts (subject text, measure text, value bigint, PRIMARY KEY (subject, measure));
+GRANT SELECT ON mirror_databases, mirror_facts TO PUBLIC;
+
+CREATE FUNCTION mirror_fact(text, text) RETURNS bigint STABLE LANGUAGE sql
+RETURN coalesce((SELECT value FROM mirror_facts WHERE subject = $1 AND measure = $2), 0);
+
+CREATE FUNCTION mirror_find_database(name) RETURNS mirror_databases STABLE LANGUAGE plpgsql AS $$
+DECLARE result mirror_databases := (SELECT d FROM pg_catalog.mirror_databases d WHERE name = $1 LIMIT 1);
+BEGIN
+    IF result IS NULL THEN RAISE invalid_catalog_name USING MESSAGE = format('database "%s" does not exist', $1); END IF;
+    RETURN result;
+END $$;
+
+CREATE FUNCTION mirror_find_database(oid) RETURNS mirror_databases STABLE LANGUAGE sql
+RETURN (SELECT d FROM mirror_databases d WHERE id = $1 LIMIT 1);
+
+-- Runs each statement, and returns the SQLSTATE of those that PostgreSQL finds invalid.
+CREATE FUNCTION mirror_try(statements json) RETURNS SETOF text LANGUAGE plpgsql AS $$
+DECLARE statement text;
+BEGIN
+    FOR statement IN SELECT json_array_elements_text(statements) LOOP
+        BEGIN
+            EXECUTE statement;
+        EXCEPTION WHEN syntax_error_or_access_rule_violation OR data_exception OR feature_not_supported
+            OR program_limit_exceeded THEN RETURN NEXT SQLSTATE;
+        END;
+    END LOOP;
+END $$;
+
+CREATE FUNCTION mirror_locked_relations() RETURNS oid[] STABLE SECURITY DEFINER LANGUAGE sql
+RETURN ARRAY(SELECT relation FROM pg_locks WHERE pid = pg_backend_pid() AND relation IS NOT NULL);
+
+-- A dump ends with setval() calls. They succeed if inserting the rows has already moved the counter to that value.
+CREATE FUNCTION mirror_confirm_sequence(regclass, bigint, bool) RETURNS bigint STABLE LANGUAGE plpgsql AS $$
+BEGIN
+    IF coalesce(pg_sequence_last_value($1), 0) + 1 = $2 + $3::int THEN RETURN $2; END IF;
+    RAISE feature_not_supported USING MESSAGE = 'changing a sequence with setval() is not supported',
+        HINT = 'Use ALTER TABLE ... ALTER COLUMN ... RESTART WITH. Explicit ids also advance the counter.';
+END $$;
+
+DO $$
+DECLARE
+    original record;
+    database_id oid := 'pg_database'::regclass;
+BEGIN
+    ALTER TABLE pg_authid RENAME TO mirror_pg_authid;
+    CREATE VIEW pg_authid WITH (security_barrier) AS
+    SELECT * FROM mirror_pg_authid WHERE oid < 16384 OR rolname = session_user;
+
+    ALTER TABLE pg_database RENAME TO mirror_pg_database;
+    REVOKE ALL ON mirror_pg_database, pg_shdepend FROM PUBLIC;
+    EXECUTE format(
+        'CREATE VIEW pg_database WITH (security_barrier) AS SELECT id AS oid, name AS datname, %s, d.tableoid
+         FROM mirror_databases, mirror_pg_database d WHERE d.datname = current_database()',
+        (SELECT string_agg(attname, ', ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = database_id AND attnum > 2));
+    GRANT SELECT ON pg_database TO PUBLIC;
+
+    FOR original IN
+        SELECT proname, pg_get_function_arguments(oid) AS arguments, pg_get_function_result(oid) AS result, body,
+            proname IN ('pg_stat_get_activity', 'acldefault') AS is_filter
+        FROM pg_proc, LATERAL (VALUES
+            ('current_database', 'name FROM mirror_databases WHERE is_current'),
+            ('pg_is_in_recovery', $b$mirror_fact('instance', 'is_reader') = 1$b$),
+            ('pg_get_userbyid', $b$coalesce((SELECT rolname FROM pg_roles WHERE oid = $1), 'unknown (OID=' || $1 || ')')$b$),
+            ('acldefault', 'mirror_acldefault($1, oid) FROM pg_roles WHERE oid = $2'),
+            ('pg_stat_get_activity', '* FROM mirror_pg_stat_get_activity($1) a WHERE a.pid = pg_backend_pid()'),
+            ('pg_stat_get_live_tuples', $b$mirror_fact($1::text, 'rows')$b$),
+            ('pg_table_size', $b$mirror_fact($1::oid::text, 'bytes')$b$),
+            ('pg_total_relation_size', 'pg_table_size($1)'),
+            ('pg_relation_size', 'pg_table_size($1)' || CASE pronargs WHEN 2 THEN $b$ * ($2 = 'main')::int$b$ ELSE '' END),
+            ('pg_indexes_size', '0::bigint'),
+            ('pg_database_size', $b$mirror_fact('database:' || name, 'bytes') FROM mirror_find_database($1)$b$),
+            ('setval', format('mirror_confirm_sequence($1, $2, %s)', CASE pronargs WHEN 3 THEN '$3' ELSE 'true' END)),
+            ('has_database_privilege', format(
+                $b$can_connect AND $%s ~* 'connect\s*(,|$)' FROM mirror_find_database($%s)$b$, pronargs, pronargs - 1))
+        ) AS replacement (name, body) WHERE proname = name
+    LOOP
+        EXECUTE format('ALTER FUNCTION %s(%s) RENAME TO mirror_%1$s', original.proname, original.arguments);
+        EXECUTE format(
+            'CREATE FUNCTION %s(%s) RETURNS %s STABLE STRICT %s LANGUAGE sql SET search_path = pg_catalog AS %L',
+            original.proname, original.arguments, original.result,
+            CASE WHEN original.is_filter THEN 'SECURITY DEFINER' END, 'SELECT ' || original.body);
+    END LOOP;
+    ALTER FUNCTION pg_stat_get_activity CALLED ON NULL INPUT;
+    CREATE FUNCTION "current_catalog"() RETURNS name STABLE LANGUAGE sql RETURN current_database();
+
+    FOR original IN
+        SELECT * FROM saved_views
+        WHERE body ~ 'pg_authid|pg_database|current_database|pg_get_userbyid|acldefault|pg_stat_get_(activity|live)'
+    LOOP
+        EXECUTE format('CREATE OR REPLACE VIEW %s AS %s', original.name, original.body);
+    END LOOP;
+END $$;
+
+-- These functions have effects, run SQL, or report on the mirror.
+CREATE TABLE mirror_refused AS
+SELECT oid, proname || '()' AS name FROM pg_proc
+WHERE (provolatile = 'v' AND prorettype <> 'trigger'::regtype AND 'internal'::regtype <> ALL (proargtypes)
+       AND proname !~ '^(random|setseed$|gen_random_uuid|uuidv|array_s|clock_timestamp|timeofday|pg_sleep|set_config)'
+       AND proname !~ '^(current_query|pg_partition_|pg_sequence_last|pg_get_sequence_data|pg_jit_|plpgsql_)'
+       AND proname !~ 'collation_actual_version$')
+    OR proname ~ '_to_xml|^txid_current|^pg_current_(xact|snapshot)|^pg_(identify|describe)_object|^pg_get_object_add'
+    OR proname ~ '^pg_stat_get_(backend|db|progress|wal|io|slru|bgwriter|checkpoint|archiver)|^pg_relation_filepath'
+    OR proname ~ '^(makeaclitem|pg_get_acl|regrole(in|out)|to_regrole|inet_(client|server)_.*)$'
+    OR (proname ~ '^mirror_' AND oid < 16384 AND proname <> 'mirror_current_database');
+
+-- DDL can evaluate expressions without a query tree, so privileges stop them too. Adding a serial column needs nextval.
+UPDATE pg_proc SET proacl = '{}' WHERE oid IN (SELECT oid FROM mirror_refused) AND proname <> 'nextval';
+UPDATE pg_type SET typoutput = 'oidout'::regproc WHERE typname = 'regrole';
+
+INSERT INTO mirror_refused
+SELECT DISTINCT ev_class, ev_class::regclass::text
+FROM pg_rewrite, regexp_matches(ev_action::text, ':funcid (\d+)', 'g') AS called
+WHERE called[1]::oid IN (SELECT oid FROM mirror_refused)
+UNION SELECT oid, relname FROM pg_class WHERE relname IN ('pg_shdepend', 'pg_stat_replication', 'pg_stat_ssl')
+UNION SELECT oid, 'the type regrole' FROM pg_type WHERE typname IN ('regrole', '_regrole');
+
+-- pg_dump prints the privileges that differ from the initial ones.
+DELETE FROM pg_init_privs WHERE classoid IN ('pg_proc'::regclass, 'pg_class'::regclass) AND objsubid = 0;
+INSERT INTO pg_init_privs
+SELECT oid, tableoid, 0, 'i'::"char", proacl FROM pg_proc WHERE proacl IS NOT NULL
+UNION ALL SELECT oid, tableoid, 0, 'i', relacl FROM pg_class WHERE relacl IS NOT NULL;
+DROP TABLE saved_views;
