@@ -101,6 +101,10 @@ def _build_parser() -> argparse.ArgumentParser:
     ):
         text = f"port of the {name} endpoint; 0 picks a free one (default: from the configuration, or {default})"
         start.add_argument(flag, type=int, metavar="N", help=text)
+    text = "turn on the PostgreSQL endpoint at this port; 0 picks a free one (default: from the configuration, or off)"
+    start.add_argument("--postgresql-port", type=int, metavar="N", help=text)
+    # These abbreviations of --port would otherwise be ambiguous.
+    start.add_argument("--p", "--po", dest="port", type=int, help=argparse.SUPPRESS)
     # The manager passes this, because it has written the list of instances, which may be empty.
     start.add_argument("--listed-instances", action="store_true", help=argparse.SUPPRESS)
     start.add_argument("--must-exist", action="store_true", help="fail instead of creating a new cluster")
@@ -165,7 +169,7 @@ def _load_config(options: argparse.Namespace) -> ClusterConfig:
     overrides = {"data_dir": options.data_dir, "admin_password": os.environ.get("AURORA_MYSQL_ADMIN_PASSWORD")}
     for name, setting in (("encrypted", "encrypted"), ("key", "encryption_key")):
         overrides[setting] = getattr(options, name, None) if options.run in (_start, _init) else None
-    for name in ("port", "reader_port", "routing_port", "manager_port"):
+    for name in ("port", "reader_port", "routing_port", "postgresql_port", "manager_port"):
         overrides[name] = getattr(options, name, None)
     warn = _print_warning if getattr(options, "show_warnings", False) else None
     options.show_warnings = False  # a command may load the configuration several times
@@ -223,6 +227,7 @@ def _collect_start_options(options: argparse.Namespace) -> StartOptions:
         port=options.port,
         reader_port=options.reader_port,
         routing_port=options.routing_port,
+        postgresql_port=options.postgresql_port,
         key=options.key,
         is_service="NOTIFY_SOCKET" in os.environ,
     )

@@ -15,6 +15,7 @@ import uvloop
 
 from aurora_mysql.cluster.instance import malloc_tuning
 from aurora_mysql.cluster.instance.instance import Instance
+from aurora_mysql.cluster.instance.postgresql_api import PostgresqlFactory
 from aurora_mysql.cluster.members.child_process import DUMP_STACKS_SIGNAL
 from aurora_mysql.cluster.process.log_file import LogFile
 from aurora_mysql.cluster.process.logs import log_loop_exception, redact_uncaught_exceptions, set_up_logging
@@ -32,7 +33,7 @@ log = logging.getLogger("aurora_mysql.cluster.instance_main")
 _SWITCH_INTERVAL_S = 0.001
 
 
-def main(arguments: Sequence[str]) -> int:
+def main(arguments: Sequence[str], postgresql: PostgresqlFactory | None = None) -> int:
     """Run the instance or router given by ``--data-dir DIR --id ID`` and return its exit code.
 
     The first line of standard input is the cluster's root key, or empty if the cluster is not encrypted.
@@ -64,7 +65,7 @@ def main(arguments: Sequence[str]) -> int:
         if options.id == ROUTER:
             await RouterService(directory, config, root).run()
         else:
-            await Instance(directory, config, options.id, root).run()
+            await Instance(directory, config, options.id, root, postgresql).run()
 
     try:
         uvloop.run(run())

@@ -128,7 +128,13 @@ def _list_home_ports(manager: Manager) -> set[int]:
     }
     if home.exists():
         state = home.load()
-        ports |= {state.port, state.reader_port, state.routing_port}
+        ports |= {
+            state.port,
+            state.reader_port,
+            state.routing_port,
+            state.postgresql_port,
+            state.postgresql_reader_port,
+        }
         ports |= {port for spec in state.members for port in (spec.port, spec.metrics_port)}
     return ports
 

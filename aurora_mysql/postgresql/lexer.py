@@ -10,13 +10,13 @@ from typing import NamedTuple
 MAX_NAME_BYTES = 63
 _LETTER = r"A-Za-z_\x80-\U0010ffff"
 #: Two strings that only white space with a line break separates are one string.
-_CONTINUATION = r"'[ \t\f]*+(?:--[^\n\r]*+)?[\n\r](?:\s|--[^\n\r]*+)*+'"
+_CONTINUATION = r"'[ \t\f]*+(?:--[^\n\r]*+)?[\n\r](?>(?:\s++|--[^\n\r]*+)*)'"
 _TOKEN = re.compile(
-    rf"""(?:\s|--[^\n\r]*+)*+(?:
-      (?P<string>[eE]'(?:[^'\\]++|\\.|''|{_CONTINUATION})*+'?
-        |(?:[bBxXnN]|[uU]&)?'(?:[^']++|''|{_CONTINUATION})*+'?
+    rf"""(?>(?:\s++|--[^\n\r]*+)*)(?:
+      (?P<string>[eE]'(?>(?:[^'\\]++|\\.|''|{_CONTINUATION})*)'?
+        |(?:[bBxXnN]|[uU]&)?'(?>(?:[^']++|''|{_CONTINUATION})*)'?
         |(?P<tag>\$(?:[{_LETTER}][{_LETTER}0-9]*+)?\$).*?(?:(?P=tag)|\Z))
-    | (?P<quoted>(?:[uU]&)?"(?:[^"]++|"")*+"?)
+    | (?P<quoted>(?:[uU]&)?"(?>(?:[^"]++|"")*)"?)
     | (?P<word>[{_LETTER}][{_LETTER}0-9$]*+)
     | (?P<number>(?:\d++\.?\d*+|\.\d++)(?:[eE][-+]?\d++)?\w*+)
     | (?P<parameter>\$\d++)
@@ -67,6 +67,11 @@ def tokenize(sql: str) -> Iterator[Token]:
         else:
             yield Token("symbol", "/", offset - 2)  # an unterminated comment is not an empty statement
             return
+
+
+def read_keyword(sql: str) -> str:
+    """Return the keyword with which a statement begins, or '' for an empty statement."""
+    return next((token.keyword for token in tokenize(sql) if token.text != ";"), "")
 
 
 def split_statements(sql: str) -> list[tuple[int, str]]:

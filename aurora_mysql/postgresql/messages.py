@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from aurora_mysql.postgresql.errors import PgError, protocol_violation
+from aurora_mysql.postgresql.lexer import MAX_NAME_BYTES
 
 PROTOCOL_VERSION = 3 << 16
 CANCEL_REQUEST, TLS_REQUEST, GSS_REQUEST = 80877102, 80877103, 80877104
@@ -49,6 +50,10 @@ class Reader:
         if end < 0:
             raise protocol_violation("invalid string in message")
         return decode_text(self.read(end + 1 - self._offset)[:-1])
+
+    def read_name(self) -> str:
+        """Read the name of a statement or portal, of which only the beginning counts."""
+        return self.read_string()[:MAX_NAME_BYTES]
 
     def read_values(self) -> list[bytes | None]:
         values: list[bytes | None] = []

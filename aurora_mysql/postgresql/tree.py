@@ -14,7 +14,7 @@ Node = dict[str, Any]
 FIRST_USER_OID = 16384
 SELECT, UPDATE, INSERT, DELETE = 1, 2, 3, 4
 
-_TOKEN = re.compile(r"[{}()]|(?:[^ \n\t{}()\\]++|\\.)++", re.DOTALL)
+_TOKEN = re.compile(r"[{}()]|(?:[^ \n\t{}()\\]++|\\.)+", re.DOTALL)
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
 _WORDS = {"<>": None, "true": True, "false": False}
 #: These start a list of integers, a list of object ids, and a bit set.

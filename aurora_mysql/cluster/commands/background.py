@@ -37,6 +37,7 @@ class StartOptions:
     key: str | None = None
     is_service: bool = False
     routing_port: int | None = None
+    postgresql_port: int | None = None
 
     def save(self, directory: DataDir) -> None:
         write_atomically(directory.run / _OPTIONS_FILE, json.dumps(dataclasses.asdict(self)))
@@ -56,6 +57,7 @@ class StartOptions:
             "--port": self.port,
             "--reader-port": self.reader_port,
             "--routing-port": self.routing_port,
+            "--postgresql-port": self.postgresql_port,
             "--key": self.key,
         }
         return [f"{flag}={value}" for flag, value in flags.items() if value is not None]

@@ -28,10 +28,11 @@ from aurora_mysql.cluster.process.log_file import LogFile
 from aurora_mysql.cluster.process.logs import set_up_logging
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings, unlock_cluster
-from aurora_mysql.cluster.state.config import ClusterConfig
+from aurora_mysql.cluster.state.config import OFF, ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ROUTER, ClusterState, DataDir
 from aurora_mysql.cluster.state.instance_list import check_free, choose_ports, plan_members, read_configured_tiers
 from aurora_mysql.cluster.state.manager_dir import MANAGER
+from aurora_mysql.cluster.state.postgresql_ports import choose_postgresql_ports
 from aurora_mysql.cluster.state.routing_port import choose_routing_port
 from aurora_mysql.cluster.supervisor.handlers import Requests
 from aurora_mysql.cluster.supervisor.supervisor import INSTANCE_MODULE, Supervisor
@@ -46,6 +47,7 @@ from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.storage.volume.volume import create_volume as format_copies
 from aurora_mysql.util import subprocesses
 from aurora_mysql.util.addresses import format_endpoint
+from aurora_mysql.util.postgresql_programs import find_postgresql
 from aurora_mysql.util.unix_sockets import check_socket_path
 
 log = logging.getLogger(__name__)
@@ -54,6 +56,7 @@ _JOIN_TOKEN_LIFETIME_S = 3600.0
 #: A slow start reports what it waits for when that changes, checking at the first interval, and repeats at the second.
 _PROGRESS_INTERVAL_S, _PROGRESS_REPEAT_S = 2.0, 30.0
 _CRASH_LOOP_EXITS = 3
+_POSTGRESQL_MODULE = "aurora_mysql.cluster.postgresql_main"
 #: Set in the environment of a supervisor that re-executed itself for an upgrade. Older releases set the same name.
 _REEXEC_VARIABLE = "AURORA_MYSQL_GOING_ON"
 
@@ -127,6 +130,8 @@ async def start(
     if start_options is not None:
         start_options.save(directory)
     _print_progress(f"starting {', '.join(spec.id for spec in state.members)} (logs are in {directory.logs})")
+    if state.postgresql_port:
+        module = _POSTGRESQL_MODULE
     supervisor = Supervisor(config, directory, state, root=root, module=module)
     running = asyncio.create_task(supervisor.run(stop, Requests(supervisor).handle))
     ready = asyncio.create_task(supervisor.ready.wait())
@@ -138,6 +143,9 @@ async def start(
         output(f"reader endpoint: {format_endpoint(config.reader_host, state.reader_port)}")
         if state.routing_port:
             output(f"routing endpoint: {format_endpoint(config.routing_host, state.routing_port)}")
+        if state.postgresql_port:
+            output(f"postgresql endpoint: {format_endpoint(config.host, state.postgresql_port)}")
+            output(f"postgresql reader endpoint: {format_endpoint(config.reader_host, state.postgresql_reader_port)}")
         if config.socket:
             output(f"socket: {config.socket}")
         for spec in state.members:
@@ -220,6 +228,8 @@ async def _prepare(
     """
     directory = DataDir(config.data_dir)
     node_dir = NodeDirectory(directory.root)
+    if config.postgresql_port != OFF:
+        find_postgresql()
     if token and not directory.exists():
         parsed = Token.parse(token.read())
         directory.initialise(config)
@@ -252,6 +262,8 @@ async def _prepare(
         plan_members(config, state, readers=readers, last_tiers=read_configured_tiers(directory))
     _check_ports(config, directory, state)
     _check_socket(config, directory, state)
+    is_running = any(directory.find_process(name) for name in (GATEWAY, *(spec.id for spec in state.members)))
+    choose_postgresql_ports(config, directory, state, is_running=is_running)
     if note := choose_routing_port(config, directory, state):
         _print_progress(note)
     stream = directory.log("supervisor").open("a", buffering=1)

@@ -82,6 +82,8 @@ def format_status(document: Mapping[str, Any]) -> str:
     ]
     if routing := endpoints.get("routing"):  # a supervisor of an earlier release reports none
         lines.append(_format_field("routing endpoint", routing))
+    if postgresql := endpoints.get("postgresql"):
+        lines.append(_format_field("postgresql", f"{postgresql} (readers: {endpoints['postgresql_reader']})"))
     lines.append(_format_field("cluster id", document["cluster_id"]))
     if encryption["enabled"]:
         reason = f": {encryption['reason']}" if encryption["reason"] else ""

@@ -14,6 +14,7 @@ import random
 import resource
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from aurora_mysql.cluster.fleet import tunnels
@@ -29,7 +30,7 @@ from aurora_mysql.monitoring.metrics_server import MetricsServer
 from aurora_mysql.network.addresses import listen_address
 from aurora_mysql.network.node_directory import PROTOCOL_VERSIONS, NodeDirectory, is_local_peer, tune_socket
 from aurora_mysql.util.addresses import get_local_port
-from aurora_mysql.util.tcp_server import ConnectionServer
+from aurora_mysql.util.tcp_server import ConnectionServer, Serve
 
 log = logging.getLogger(__name__)
 
@@ -66,9 +67,15 @@ class Gateway:
         self._state, self._token = directory.load(), directory.token()
         self._routes = Routes()
         self._redo_port = self._link_port = self._unauthenticated = 0
+        proxies: dict[str, Serve] = {
+            "writer": self._proxy_to_writer,
+            "reader": self._proxy_to_reader,
+            "PostgreSQL writer": partial(self._proxy_to_writer, protocol="postgresql"),
+            "PostgreSQL reader": self._proxy_postgresql_to_reader,
+        }
         self._endpoints = {
-            "writer": ConnectionServer("cluster endpoint", self._proxy_to_writer, max_connections=_MAX_CONNECTIONS),
-            "reader": ConnectionServer("reader endpoint", self._proxy_to_reader, max_connections=_MAX_CONNECTIONS),
+            role: ConnectionServer(f"{role} endpoint", proxy, max_connections=_MAX_CONNECTIONS)
+            for role, proxy in proxies.items()
         }
         #: The remote machine and the kind of each open tunnel. The kind is the tunnel's target, such as "writer", with
         #: the prefix "here: " if the tunnel is inbound.
@@ -138,6 +145,13 @@ class Gateway:
         config, state = self._config, self._state
         listens = await self._listen("writer", routes.writer is not None, config.host, state.port)
         listens &= await self._listen("reader", bool(routes.readers), config.reader_host, state.reader_port)
+        if state.postgresql_port:
+            listens &= await self._listen(
+                "PostgreSQL writer", routes.writer is not None, config.host, state.postgresql_port
+            )
+            listens &= await self._listen(
+                "PostgreSQL reader", bool(routes.readers), config.reader_host, state.postgresql_reader_port
+            )
         return {"redo_port": self._redo_port, "link_port": self._link_port, "listens": listens}
 
     async def _listen(self, role: str, enabled: bool, host: str, port: int) -> bool:
@@ -147,7 +161,7 @@ class Gateway:
             server.stop_listening()
         elif not server.is_listening:
             try:
-                await server.start(host, port, reuse_port=role == "reader", backlog=1024)
+                await server.start(host, port, reuse_port=role.endswith("reader"), backlog=1024)
             except OSError as error:
                 log.debug("cannot listen on %s:%d yet: %s", host, port, error)
                 return False
@@ -155,14 +169,25 @@ class Gateway:
 
     # -- outbound -------------------------------------------------------------------------------------------------
 
-    async def _proxy_to_writer(self, reader: asyncio.StreamReader, client: asyncio.StreamWriter) -> None:
+    async def _proxy_to_writer(self, reader: asyncio.StreamReader, client: asyncio.StreamWriter, **header: Any) -> None:
         if (writer := self._routes.writer) is not None:
-            await self._proxy((reader, client), writer[0], to="writer", instance=writer[1], **_describe_client(client))
+            header.update(_describe_client(client))
+            await self._proxy((reader, client), writer[0], to="writer", instance=writer[1], **header)
 
     async def _proxy_to_reader(self, reader: asyncio.StreamReader, client: asyncio.StreamWriter) -> None:
         if self._routes.readers:
             machine, instance = random.choice(self._routes.readers)
             await self._proxy((reader, client), machine, to="reader", instance=instance, **_describe_client(client))
+
+    async def _proxy_postgresql_to_reader(self, reader: asyncio.StreamReader, client: asyncio.StreamWriter) -> None:
+        """Choose the machine by the client's address, so that a cancel request reaches the machine of its session."""
+        if readers := self._routes.readers:
+            header = _describe_client(client)
+            machine = max((name for name, _ in readers), key=lambda name: hash((name, header["client"])))
+            instance = random.choice([instance for name, instance in readers if name == machine])
+            await self._proxy(
+                (reader, client), machine, to="reader", instance=instance, protocol="postgresql", **header
+            )
 
     async def _proxy_link(self, reader: asyncio.StreamReader, link: asyncio.StreamWriter) -> None:
         """Tunnel a link from the router or a forwarding reader to the machine that its header names."""

@@ -7,6 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
+from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ClusterState
@@ -24,7 +25,9 @@ class EndpointListeners:
         self._config, self._state = config, state
         self._cluster = self._reader = False
 
-    async def listen(self, server: SqlServer, *, cluster: bool, reader: bool) -> None:
+    async def listen(
+        self, server: SqlServer, postgresql: PostgresqlEndpoint | None, *, cluster: bool, reader: bool
+    ) -> None:
         """Make `server` listen on exactly the selected endpoints.
 
         Raises:
@@ -39,6 +42,7 @@ class EndpointListeners:
                 await server.remove_unix_listener()
                 await server.remove_listener(config.host, state.port)
             self._cluster = cluster
+            await _switch_postgresql(server, postgresql, (config.host, state.postgresql_port), is_on=cluster)
         if reader != self._reader:
             if reader:
                 await _listen_with_retry(
@@ -47,6 +51,8 @@ class EndpointListeners:
             else:
                 await server.remove_listener(config.reader_host, state.reader_port)
             self._reader = reader
+            address = config.reader_host, state.postgresql_reader_port
+            await _switch_postgresql(server, postgresql, address, is_on=reader, reuse_port=True)
 
     async def _listen_on_socket(self, server: SqlServer) -> None:
         if not self._config.socket:
@@ -55,6 +61,25 @@ class EndpointListeners:
             await server.add_unix_listener(Path(self._config.socket))
         except OSError as error:  # clients that use TCP must get their writer in any case
             log.error("cannot listen on the socket %s: %s", self._config.socket, error.strerror or error)
+
+
+async def _switch_postgresql(
+    server: SqlServer,
+    endpoint: PostgresqlEndpoint | None,
+    address: tuple[str, int],
+    *,
+    is_on: bool,
+    reuse_port: bool = False,
+) -> None:
+    if endpoint is None or not is_on:
+        await server.remove_listener(*address)
+        return
+    try:
+        await _listen_with_retry(
+            lambda: server.add_listener(*address, reuse_port=reuse_port, protocol=endpoint.create_protocol)
+        )
+    except ControlError as error:  # MySQL clients must get their endpoints in any case
+        log.error("the PostgreSQL endpoint on port %d is not available: %s", address[1], error)
 
 
 async def _listen_with_retry(listen: Callable[[], Awaitable[int]]) -> None:

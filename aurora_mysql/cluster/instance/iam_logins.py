@@ -34,6 +34,7 @@ def _list_own_addresses(instance: InstanceContext) -> Iterator[str]:
     config, state = instance.config, instance.state
     endpoints = [(config.host, state.port), (config.reader_host, state.reader_port)]
     endpoints += [(config.routing_host, state.routing_port), *((spec.host, spec.port) for spec in state.members)]
+    endpoints += [(config.host, state.postgresql_port), (config.reader_host, state.postgresql_reader_port)]
     for host, port in endpoints:
         names = {host, connect_address(host)}
         if len(names) > 1:  # it listens on every address

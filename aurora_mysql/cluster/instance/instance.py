@@ -27,6 +27,7 @@ from aurora_mysql.cluster.instance.log_settings import build_log_options, build_
 from aurora_mysql.cluster.instance.metrics import InstanceMetrics
 from aurora_mysql.cluster.instance.multi_node import MultiNodeState
 from aurora_mysql.cluster.instance.parameters import GroupParameters
+from aurora_mysql.cluster.instance.postgresql_api import CANCEL_REQUEST, PostgresqlEndpoint, PostgresqlFactory
 from aurora_mysql.cluster.instance.role import WriterRole
 from aurora_mysql.cluster.instance.routing import InstanceRouting
 from aurora_mysql.cluster.instance.writer_role import WriterTerm
@@ -75,9 +76,16 @@ class Instance(InstanceContext):
     """A database instance. It starts as a reader, and the supervisor promotes, demotes, assigns and stops it."""
 
     def __init__(
-        self, directory: DataDir, config: ClusterConfig, instance_id: str, root: RootKey | None = None
+        self,
+        directory: DataDir,
+        config: ClusterConfig,
+        instance_id: str,
+        root: RootKey | None = None,
+        postgresql: PostgresqlFactory | None = None,
     ) -> None:
         super().__init__(directory, config, instance_id, root)
+        self._postgresql_factory = postgresql
+        self._postgresql: PostgresqlEndpoint | None = None
         self._role = WriterRole()
         self._multi_node = MultiNodeState(self)
         self._routing = InstanceRouting(self)
@@ -159,7 +167,7 @@ class Instance(InstanceContext):
             return
         await self.server.add_listener(self.spec.host, self.spec.port)
         self.accepts_clients = True
-        await self._endpoints.listen(self.server, **self._assigned_endpoints)
+        await self._endpoints.listen(self.server, self._postgresql, **self._assigned_endpoints)
         await self._custom_endpoints.update()
         log.info("available at LSN %d on %s:%d", self.engine.visible_lsn, self.spec.host, self.spec.port)
 
@@ -198,7 +206,7 @@ class Instance(InstanceContext):
         self.server.services.engine.native.core.set_deadline(deadline_s)
 
     async def _start(self) -> None:
-        config = self.config
+        config, postgresql = self.config, self._postgresql_factory
         reader = self._reader
         first_lsn, vdl = await asyncio.to_thread(_read_log_range, reader)
         options = EngineOptions(
@@ -217,7 +225,7 @@ class Instance(InstanceContext):
             self.directory.instance(self.spec.id),
             instance_id=self.spec.id,
             options=options,
-            bootstrap=bootstrap,
+            bootstrap=bootstrap if postgresql is None else [*bootstrap, postgresql.bootstrap],
             checkpoints=self.checkpoints,
             first_lsn=first_lsn,
             hydrate_above_bytes=config.hydrate_above_bytes,
@@ -257,7 +265,8 @@ class Instance(InstanceContext):
         self._server.on_waking = self._confirm_writer_role
         self._server.follows_upgrade = lambda: self._follows_upgrade
         watch_iam_settings(self)
-        await self._routing.start()
+        self._postgresql = None if postgresql is None else postgresql.start(self, executor)
+        await self._routing.start(self._postgresql)
         self.garbage_collector.start()  # takes 100 ms, so do it before clients connect
         self._status = "available"
         self.stall_detector.serving = True
@@ -286,6 +295,8 @@ class Instance(InstanceContext):
             await self._release_writer_role()
             if self._engine is not None:
                 await self._engine.close()
+        if self._postgresql is not None:
+            await self._postgresql.stop()
         log.info("stopped")
 
     async def _release_writer_role(self) -> None:
@@ -361,6 +372,8 @@ class Instance(InstanceContext):
             return True
         if op == "pending_parameters":
             return [] if self._parameters is None else self._parameters.pending
+        if op == CANCEL_REQUEST:
+            return self._postgresql is not None and self._postgresql.cancel(bytes.fromhex(args["key"]))
         if op == "stop":
             self._stopping.set()
             return True
@@ -468,7 +481,7 @@ class Instance(InstanceContext):
             await self._multi_node.assign(regions, "" if writer is None else writer.get("machine", ""), self._role.term)
         self._assigned_endpoints = {"cluster": cluster_endpoint, "reader": reader_endpoint}
         if self.accepts_clients:
-            await self._endpoints.listen(self.server, **self._assigned_endpoints)
+            await self._endpoints.listen(self.server, self._postgresql, **self._assigned_endpoints)
             await self._custom_endpoints.update()
         if self._server is not None:
             self._routing.set_writer(writer)

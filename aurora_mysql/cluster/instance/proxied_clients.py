@@ -13,6 +13,7 @@ import logging
 from collections.abc import Mapping
 from typing import Any, cast
 
+from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.session.mysql.packet_channel import ProxiedClient
 from aurora_mysql.session.mysql.server import BACKLOG, SqlServer
@@ -27,19 +28,24 @@ _MAX_HEADER_BYTES, _HEADER_TIMEOUT_S = 4096, 5.0
 Endpoints = Mapping[str, tuple[str, int]]
 
 
-async def listen_for_proxied(server: SqlServer, endpoints: Endpoints, policy: ReadPolicy) -> asyncio.Server:
+async def listen_for_proxied(
+    server: SqlServer, endpoints: Endpoints, policy: ReadPolicy, postgresql: PostgresqlEndpoint | None = None
+) -> asyncio.Server:
     """Listen for proxied clients on a free loopback port."""
     return await server.loop.create_server(
-        lambda: _HeaderProtocol(server, endpoints, policy), "127.0.0.1", 0, backlog=BACKLOG
+        lambda: _HeaderProtocol(server, endpoints, policy, postgresql), "127.0.0.1", 0, backlog=BACKLOG
     )
 
 
 class _HeaderProtocol(asyncio.Protocol):
-    """Reads the header line. Only a link sends more at once, because in MySQL's protocol the server speaks first."""
+    """Reads the header line, and passes any further bytes to the session's protocol."""
 
-    def __init__(self, server: SqlServer, endpoints: Endpoints, policy: ReadPolicy) -> None:
+    def __init__(
+        self, server: SqlServer, endpoints: Endpoints, policy: ReadPolicy, postgresql: PostgresqlEndpoint | None
+    ) -> None:
         self._server, self._endpoints, self._policy = server, endpoints, policy
         self._token = server.settings.cluster_token.encode()
+        self._postgresql = postgresql
         self._line = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -60,7 +66,11 @@ class _HeaderProtocol(asyncio.Protocol):
                 raise ValueError("this instance is not the writer")
             listener = self._endpoints[header["to"]]
             client = ProxiedClient(str(header["client"]), bool(header["own"]), listener, _find_port(header, listener))
-            if "link" not in header:
+            if header.get("protocol") == "postgresql":
+                if self._postgresql is None:
+                    raise ValueError("the PostgreSQL endpoint is off on this machine")
+                connection = self._postgresql.create_protocol(client)
+            elif "link" not in header:
                 connection = Connection(self._server, client)
             elif header["link"] == link_protocol.VERSION:
                 connection = LinkConnection(self._server, client, self._policy)

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from aurora_mysql.cluster.instance.context import InstanceContext
+from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.cluster.instance.proxied_clients import listen_for_proxied
 from aurora_mysql.cluster.state.config import connect_address
 from aurora_mysql.session.mysql.connection import Connection
@@ -25,7 +26,7 @@ class InstanceRouting:
         self._writer: Target | None = None
         self.port = 0
 
-    async def start(self) -> None:
+    async def start(self, postgresql: PostgresqlEndpoint | None) -> None:
         """Listen on a free loopback port, and enable write forwarding. The instance's SQL server must exist."""
         instance = self._instance
         server, config, state = instance.server, instance.config, instance.state
@@ -40,7 +41,7 @@ class InstanceRouting:
             "writer": (connect_address(config.host), state.port),
             "reader": (connect_address(config.reader_host), state.reader_port),
         }
-        self._listener = await listen_for_proxied(server, endpoints, policy)
+        self._listener = await listen_for_proxied(server, endpoints, policy, postgresql)
         self.port = self._listener.sockets[0].getsockname()[1]
 
     def set_writer(self, writer: dict[str, Any] | None) -> None:

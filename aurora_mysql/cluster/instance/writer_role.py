@@ -12,7 +12,7 @@ from typing import Any
 
 from aurora_mysql.catalog.account_controls import with_login_restored
 from aurora_mysql.catalog.model import CatalogDelta, Grant, User
-from aurora_mysql.catalog.passwords import make_auth_string
+from aurora_mysql.catalog.scram import with_password
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.placement import Placement
 from aurora_mysql.cluster.state.config import ClusterConfig
@@ -208,13 +208,8 @@ class WriterTerm:
         instance = self._instance
         plugin = instance.config.default_authentication_plugin
         existing = instance.engine.catalog.users.get((name, "%")) or User(name)
-        user = dataclasses.replace(
-            with_login_restored(existing, time.time()),
-            plugin=plugin,
-            auth_string=make_auth_string(plugin, password),
-            locked=False,
-            password_expired=False,
-        )
+        restored = dataclasses.replace(with_login_restored(existing, time.time()), locked=False)
+        user = with_password(restored, plugin, password)
         grant = Grant(user.user, user.host, "", "", frozenset({"ALL PRIVILEGES"}), True)
         delta = CatalogDelta(users={(user.user, user.host): user}, grants={(user.user, user.host, "", ""): grant})
         await instance.engine.commit_schema(SessionContext(0, user), delta, ())

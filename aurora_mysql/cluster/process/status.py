@@ -24,11 +24,17 @@ def list_endpoints(config: ClusterConfig, state: ClusterState, metrics_ports: Ma
     return {
         "cluster": format_endpoint(config.host, state.port),
         "reader": format_endpoint(config.reader_host, state.reader_port),
-        "routing": format_endpoint(config.routing_host, state.routing_port) if state.routing_port else None,
+        "routing": _format_optional(config.routing_host, state.routing_port),
+        "postgresql": _format_optional(config.host, state.postgresql_port),
+        "postgresql_reader": _format_optional(config.reader_host, state.postgresql_reader_port),
         "socket": config.socket or None,
         "instances": {spec.id: format_endpoint(spec.host, spec.port) for spec in state.members},
         "metrics": {name: format_endpoint(config.metrics_host, port) for name, port in ports.items() if port},
     }
+
+
+def _format_optional(host: str, port: int) -> str | None:
+    return format_endpoint(host, port) if port else None
 
 
 async def fetch_unsupervised_status(directory: DataDir, config: ClusterConfig, state: ClusterState) -> dict[str, Any]:
@@ -60,15 +66,15 @@ def _instance_status(name: str, is_running: bool, report: Mapping[str, Any] | No
     return {"id": name, **{key: report[key] for key in ("role", "pid", "state", "applied_lsn", "lag_ms")}}
 
 
-async def try_call_process(directory: DataDir, name: str, op: str, timeout_s: float = _TIMEOUT_S) -> Any:
-    """Send a request without arguments to the process `name`. Return None if that fails."""
+async def try_call_process(directory: DataDir, name: str, op: str, timeout_s: float = _TIMEOUT_S, **args: Any) -> Any:
+    """Send a request to the process `name`. Return None if that fails."""
     process_info = directory.find_process(name)
     if process_info is None:
         return None
     try:
         client = await ControlClient.connect(process_info["control_port"], directory.token())
         try:
-            return await client.call(op, timeout_s=timeout_s)
+            return await client.call(op, timeout_s=timeout_s, **args)
         finally:
             client.close()
     except ControlError:

@@ -21,6 +21,8 @@ from aurora_mysql.storage.buckets.access import BucketAccess
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 
 MAX_READERS = 15
+#: The port of an endpoint that is turned off.
+OFF = -1
 #: The promotion tier with the lowest priority.
 LAST_TIER = 15
 #: The value "off" in this environment variable changes the default of `[manager] enabled`.
@@ -62,6 +64,8 @@ class ClusterConfig:
     routing: bool = True
     routing_host: str = "127.0.0.1"
     routing_port: int = 3308
+    postgresql_port: int = OFF
+    postgresql_reader_port: int = 0
     readers: int = 2
     instance_host: str = "127.0.0.1"
     instance_port: int = 0
@@ -253,6 +257,8 @@ SECTIONS: dict[str, dict[str, str]] = {
         "routing": "routing",
         "routing_host": "routing_host",
         "routing_port": "routing_port",
+        "postgresql_port": "postgresql_port",
+        "postgresql_reader_port": "postgresql_reader_port",
     },
     "instances": {"host": "instance_host", "port": "instance_port"},
     "admin": {

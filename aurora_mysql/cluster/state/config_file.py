@@ -15,6 +15,7 @@ from aurora_mysql.cluster.state.config import (
     HOSTS,
     LOCATIONS,
     MANAGER_VARIABLE,
+    OFF,
     SECTIONS,
     ClusterConfig,
     InstanceSpec,
@@ -55,6 +56,8 @@ def load_config(
         # `--port 0` starts a cluster beside the one that has the file's ports.
         values.pop("routing_port", None)
         values["manager_port"] = 0
+        if values.get("postgresql_port", OFF) != OFF:
+            values.update(postgresql_port=0, postgresql_reader_port=0)
     if os.environ.get(MANAGER_VARIABLE) == "off":
         values.setdefault("manager", False)
     values.update({key: value for key, value in (overrides or {}).items() if value is not None})

@@ -1,7 +1,7 @@
 """The data directory: the cluster's identity, its instances, and the files through which processes find each other.
 
     cluster.json      identity, format, instances and chosen ports (written only by the supervisor)
-    routing-port      the routing endpoint's port; earlier releases would reject it in cluster.json
+    *-port            the routing and PostgreSQL ports; earlier releases would reject them in cluster.json
     admin-password    the administrator's initial password, 0600; encrypted in an encrypted cluster
     run/              supervisor.json, <instance>.json, config.json, the supervisor's lock; token, 0600
     instances/<id>/   an instance's DuckDB file, which can be rebuilt
@@ -52,6 +52,11 @@ _LEFTOVERS = ("run", "log", "admin-password", ".gitignore", "manager")
 #: Marks an encrypted administrator's password.
 _ENCRYPTED_PREFIX = "sealed:"
 _PASSWORD_PURPOSE = "administrator's password"
+_PORT_FILES = {
+    "routing_port": "routing-port",
+    "postgresql_port": "postgresql-port",
+    "postgresql_reader_port": "postgresql-reader-port",
+}
 
 
 @dataclass(slots=True)
@@ -64,7 +69,7 @@ class ClusterState:
         chosen_ports: which of `port`, `reader_port` and `routing_port` were picked automatically.
         machine: this machine's name in a multi-machine cluster.
         instance_prefix: the prefix of this machine's instance ids.
-        routing_port: 0 if the routing endpoint is off. It is stored in a file of its own.
+        routing_port, postgresql_port, postgresql_reader_port: 0 if the endpoint is off. Each has a file of its own.
     """
 
     cluster_id: str
@@ -80,6 +85,8 @@ class ClusterState:
     machine: str = ""
     instance_prefix: str = "instance"
     routing_port: int = 0
+    postgresql_port: int = 0
+    postgresql_reader_port: int = 0
 
 
 class DataDir:
@@ -90,7 +97,6 @@ class DataDir:
         self.run = self.root / "run"
         self.logs = self.root / "log"
         self.state_path = self.root / "cluster.json"
-        self._routing_port_path = self.root / "routing-port"
         self.password_path = self.root / "admin-password"
 
     def instance(self, instance_id: str) -> Path:
@@ -217,7 +223,8 @@ class DataDir:
             members = [InstanceSpec(**member) for member in document.pop("members")]
             document.pop("format_version")
             medium = ChunkBackend(**document.pop("medium", {}))
-            state = ClusterState(**document, members=members, medium=medium, routing_port=self._read_routing_port())
+            document.update({name: _read_port(self.root / file) for name, file in _PORT_FILES.items()})
+            state = ClusterState(**document, members=members, medium=medium)
         except FileNotFoundError:
             raise ConfigError(
                 f"{self.root} is not a cluster data directory (no cluster.json): specify the right one with --data-dir"
@@ -237,21 +244,14 @@ class DataDir:
 
     def save(self, state: ClusterState) -> None:
         document = {"format_version": FORMAT_VERSION, **dataclasses.asdict(state)}
-        del document["routing_port"]
+        ports = {self.root / file: document.pop(name) for name, file in _PORT_FILES.items()}
         if not state.machine:
             del document["machine"], document["instance_prefix"]
             document["format_version"] = _ONE_MACHINE_VERSION
         write_atomically(self.state_path, json.dumps(document, indent=2))
-        if state.routing_port != self._read_routing_port():
-            write_atomically(self._routing_port_path, f"{state.routing_port}\n")
-
-    def _read_routing_port(self) -> int:
-        try:
-            return int(self._routing_port_path.read_text())
-        except FileNotFoundError:
-            return 0
-        except (OSError, ValueError) as error:
-            raise ConfigError(f"{self._routing_port_path} can't be read: {error}") from None
+        for path, port in ports.items():
+            if port != _read_port(path):
+                write_atomically(path, f"{port}\n")
 
     # -- processes ----------------------------------------------------------------------------------------------
 
@@ -322,3 +322,12 @@ def write_private(path: Path, text: str) -> None:
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(descriptor, "w") as file:
         file.write(text)
+
+
+def _read_port(path: Path) -> int:
+    try:
+        return int(path.read_text())
+    except FileNotFoundError:
+        return 0
+    except (OSError, ValueError) as error:
+        raise ConfigError(f"{path} can't be read: {error}") from None

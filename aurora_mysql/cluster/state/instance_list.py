@@ -24,6 +24,8 @@ _PORT_OPTIONS = {
     "cluster endpoint": "`[endpoints] port` in the configuration file, or `aurora-mysql start --port`",
     "reader endpoint": "`[endpoints] reader_port` in the configuration file, or `aurora-mysql start --reader-port`",
     "routing endpoint": "`[endpoints] routing_port` in the configuration file, or `aurora-mysql start --routing-port`",
+    "PostgreSQL endpoint": "`[endpoints] postgresql_port`, or `aurora-mysql start --postgresql-port`",
+    "PostgreSQL reader endpoint": "`[endpoints] postgresql_reader_port` in the configuration file",
 }
 #: An instance's file in run/ is named after its id, and these names belong to other files.
 RESERVED_IDS = ("supervisor", "config")
@@ -168,7 +170,8 @@ def choose_ports(config: ClusterConfig, state: ClusterState) -> None:
     A port that was picked this way also persists if a later start specifies none.
     """
     _reserved_ports.update((config.port, config.reader_port, state.port, state.reader_port))
-    _reserved_ports.update((config.routing_port, state.routing_port))
+    for source in (config, state):
+        _reserved_ports.update((source.routing_port, source.postgresql_port, source.postgresql_reader_port))
     _reserved_ports.update(
         port for spec in (*config.instances, *state.members) for port in (spec.port, spec.metrics_port)
     )

@@ -49,12 +49,20 @@ def choose_routing_port(config: ClusterConfig, directory: DataDir, state: Cluste
 def _check_available(config: ClusterConfig, directory: DataDir, state: ClusterState, port: int) -> None:
     """Raise ConfigError if another part of the cluster needs `port`, or another program listens on it."""
     host = config.routing_host
-    for purpose, other_host, ports in _list_other_ports(config, directory, state):
-        if port in ports and (host == other_host or host in _ANY_ADDRESS or other_host in _ANY_ADDRESS):
-            raise ConfigError(f"cannot listen on {format_endpoint(host, port)} (routing endpoint): {purpose} uses it")
+    check_unassigned(config, directory, state, (host, port), "routing endpoint")
     router = directory.find_process(ROUTER)
     if router is None or router["address"][1] != port:
         check_free(host, port, "routing endpoint")
+
+
+def check_unassigned(
+    config: ClusterConfig, directory: DataDir, state: ClusterState, address: tuple[str, int], purpose: str
+) -> None:
+    """Raise ConfigError if another listener of the cluster needs `address`."""
+    host, port = address
+    for other, other_host, ports in _list_other_ports(config, directory, state):
+        if port in ports and (host == other_host or host in _ANY_ADDRESS or other_host in _ANY_ADDRESS):
+            raise ConfigError(f"cannot listen on {format_endpoint(host, port)} ({purpose}): {other} uses it")
 
 
 def _list_other_ports(config: ClusterConfig, directory: DataDir, state: ClusterState) -> list[tuple[str, str, range]]:
@@ -62,6 +70,8 @@ def _list_other_ports(config: ClusterConfig, directory: DataDir, state: ClusterS
     blocks = [
         ("the cluster endpoint", config.host, state.port, 1),
         ("the reader endpoint", config.reader_host, state.reader_port, 1),
+        ("the PostgreSQL endpoint", config.host, state.postgresql_port, 1),
+        ("the PostgreSQL reader endpoint", config.reader_host, state.postgresql_reader_port, 1),
         ("`[instances] port`", config.instance_host, config.instance_port, 1),
         ("`[metrics] port`", config.metrics_host, config.metrics_port if config.metrics else 0, MAX_READERS + 1),
     ]

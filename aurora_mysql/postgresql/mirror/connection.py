@@ -135,7 +135,10 @@ class MirrorConnection:
 
     async def post(self, sql: str) -> None:
         """Send a statement that cannot fail, usually without waiting for its response."""
-        await self._run(self._post(sql))
+        await self._run(self._post(messages.encode_query(sql)))
+
+    async def close_portal(self, name: str) -> None:
+        await self._run(self._post(messages.encode(b"C", b"P" + messages.encode_string(name)) + messages.SYNC))
 
     async def analyse(self, sql: str, types: Sequence[int]) -> Response:
         """Describe a statement without running it or keeping its locks. The query tree is among the notices."""
@@ -173,10 +176,10 @@ class MirrorConnection:
         self._output += request
         self._unanswered += 1
 
-    def _post(self, sql: str) -> _Exchange:
+    def _post(self, request: bytes) -> _Exchange:
         if self._unanswered >= _MAX_UNANSWERED:
-            return (yield from self._exchange(messages.encode_query(sql)))
-        self._queue(messages.encode_query(sql))
+            return (yield from self._exchange(request))
+        self._queue(request)
         self._send()
         return Response()
 

@@ -111,7 +111,7 @@ class Authenticator:
         Raises:
             MySQLError: 1045, 1251, 3118, 3159 or 3955. The caller must not read from the client afterwards.
         """
-        account = self._resolve_account(request.user, host, host_name)
+        account = self.resolve_account(request.user, host, host_name)
         if account is not None and account.plugin == self.plugins.iam.name and not io.secure:
             # With a decoy, the client would fail on its own: a token is too long to be encrypted with the RSA key.
             log.info("IAM login of %r refused: the connection does not use TLS", request.user)
@@ -145,7 +145,7 @@ class Authenticator:
             raise mysql_error(3118, request.user, host_name)
         return real
 
-    def _resolve_account(self, user: str, host: str, host_name: str) -> User | None:
+    def resolve_account(self, user: str, host: str, host_name: str) -> User | None:
         """Find the account. A loopback client also matches 'localhost', unless an account names its address."""
         account = self._find_account(user, host)
         if host_name == host or (account is not None and account.host == host):

@@ -8,6 +8,7 @@ import time
 from collections import OrderedDict
 from collections.abc import Callable
 from pathlib import Path
+from typing import Protocol
 
 from aurora_mysql.catalog.model import User
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -30,6 +31,17 @@ BACKLOG = 1024
 _NATIVE_IDLE_S = 5.0
 
 
+class OtherSession(Protocol):
+    """A session of another protocol. `is_idle` is True between commands, outside a transaction."""
+
+    ctx: SessionContext
+    is_idle: bool
+
+    def disconnect(self, error: MySQLError | None = None) -> None: ...
+
+    def check_timeouts(self, now_s: float) -> None: ...
+
+
 class SqlServer(ConnectionOwner):
     """Accepts and tracks client connections. Create and use it only on the running event loop.
 
@@ -46,6 +58,8 @@ class SqlServer(ConnectionOwner):
         self._unix_listener: tuple[Path, asyncio.Server] | None = None
         self._half_open: OrderedDict[Connection, None] = OrderedDict()
         self._sessions: dict[int, Connection] = {}
+        #: These sessions count towards the connection limits, and end together with the server's own.
+        self.other_sessions: dict[int, OtherSession] = {}
         self._configured_limit = self._effective_limit = 0
         #: If not None, :meth:`drain` transfers sessions instead of closing them and collects the relay tasks here.
         self.relays: list[asyncio.Task[None]] | None = None
@@ -53,15 +67,18 @@ class SqlServer(ConnectionOwner):
 
     # --- listeners ---
 
-    async def add_listener(self, host: str, port: int, *, reuse_port: bool = False) -> int:
-        """Listen on (`host`, `port`) and return the port. Port 0 picks a free one.
+    async def add_listener(
+        self, host: str, port: int, *, reuse_port: bool = False, protocol: Callable[[], asyncio.Protocol] | None = None
+    ) -> int:
+        """Listen on (`host`, `port`) and return the port. Port 0 picks a free one. `protocol` replaces MySQL's.
 
         Raises:
             OSError: the address is in use or not local.
         """
         self._get_session_limit()
         address = listen_arguments(host, port, reuse_port=reuse_port)
-        server: asyncio.Server = await self.loop.create_server(lambda: Connection(self), backlog=BACKLOG, **address)
+        create = protocol or (lambda: Connection(self))
+        server: asyncio.Server = await self.loop.create_server(create, backlog=BACKLOG, **address)
         actual: int = server.sockets[0].getsockname()[1]
         self._listeners[host, actual] = server
         self.is_draining = False
@@ -124,7 +141,7 @@ class SqlServer(ConnectionOwner):
 
     def admits(self, user: User) -> bool:
         """Apply max_connections. One slot above the limit is reserved for administrators."""
-        count = len(self._sessions)
+        count = len(self._sessions) + len(self.other_sessions)
         limit = self._get_session_limit()
         return count < limit or (count == limit and self.is_administrator(user))
 
@@ -132,7 +149,7 @@ class SqlServer(ConnectionOwner):
         sessions = (connection.handler.ctx for connection in self._sessions.values() if connection.handler is not None)
         return sum(
             ctx.user.user == user.user and ctx.user.host == user.host and ctx.connection_id != except_id
-            for ctx in sessions
+            for ctx in (*sessions, *(other.ctx for other in self.other_sessions.values()))
         )
 
     def session_opened(self, connection: Connection) -> None:
@@ -157,6 +174,8 @@ class SqlServer(ConnectionOwner):
         self._timeout_timer = self.loop.call_later(self.settings.timeout_check_interval_s, self._check_timeouts)
         self._certificate.check_expiry()
         now_s = self.loop.time()
+        for other in list(self.other_sessions.values()):
+            other.check_timeouts(now_s)
         for connection in list(self._half_open):
             if now_s - connection.opened_s < self.settings.connect_timeout_s:
                 break  # they are in order of arrival
@@ -192,11 +211,12 @@ class SqlServer(ConnectionOwner):
     ) -> int:
         """Close matching sessions now and return their number. Statements are interrupted and not acknowledged. Idle
         sessions are sent `error`. Without `predicate`, all sessions and unfinished logins are closed."""
-        victims = [
+        victims: list[Connection | OtherSession] = [
             connection
             for connection in self._sessions.values()
             if predicate is None or (connection.handler is not None and predicate(connection.handler.ctx))
         ]
+        victims += [other for other in self.other_sessions.values() if predicate is None or predicate(other.ctx)]
         if predicate is None:
             victims += list(self._half_open)
         for connection in victims:
@@ -215,11 +235,13 @@ class SqlServer(ConnectionOwner):
         for connection in () if self.is_transferring else list(self._half_open):
             connection.disconnect(mysql_error(1053))
         deadline_s = self.loop.time() + timeout_s
-        while self._sessions or self._half_open:
+        while self._has_clients:
+            for other in [other for other in self.other_sessions.values() if other.is_idle]:
+                other.disconnect(mysql_error(1053))
             for connection in list(self._sessions.values()):
                 if not (connection.busy or (self.is_transferring and connection.is_receiving)):
                     self.try_release_session(connection)
-            if not (self._sessions or self._half_open) or self.loop.time() >= deadline_s:
+            if not self._has_clients or self.loop.time() >= deadline_s:
                 break
             await asyncio.sleep(0.02)
         self.close_sessions(error=mysql_error(1053))
@@ -227,6 +249,10 @@ class SqlServer(ConnectionOwner):
         if self._timeout_timer is not None:
             self._timeout_timer.cancel()
             self._timeout_timer = None
+
+    @property
+    def _has_clients(self) -> bool:
+        return bool(self._sessions or self._half_open or self.other_sessions)
 
     def try_release_session(self, connection: Connection, command: bytes | None = None) -> bool:
         """Close or transfer a session between commands. Return False if it has an open transaction. `command` has

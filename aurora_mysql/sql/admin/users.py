@@ -8,7 +8,8 @@ from collections.abc import Callable
 
 from aurora_mysql.catalog.account_controls import read_controls, with_controls
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, Grant, User
-from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS, make_auth_string
+from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
+from aurora_mysql.catalog.scram import with_password
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import check_definers, check_system_accounts, require_any
 from aurora_mysql.sql.access.privileges import Account
@@ -111,8 +112,7 @@ def _apply_credentials(user: User, spec: _Spec, default_plugin: str) -> User:
     if spec.auth_string is not None:
         return dataclasses.replace(user, plugin=plugin, auth_string=spec.auth_string)
     if spec.password is not None:
-        auth_string = make_auth_string(plugin, spec.password) if spec.password else ""
-        return dataclasses.replace(user, plugin=plugin, auth_string=auth_string, password_expired=False)
+        return with_password(user, plugin, spec.password)
     return dataclasses.replace(user, plugin=plugin) if spec.plugin else user
 
 

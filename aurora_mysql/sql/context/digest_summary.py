@@ -11,7 +11,7 @@ from aurora_mysql.core.types import NativeTotals
 from aurora_mysql.sql.context.statement_record import DUCKDB, StatementRecord
 from aurora_mysql.sql.context.variable_definitions import VARIABLES
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.digest import Digest, compute_digest
+from aurora_mysql.sql.syntax.digest import Digest
 
 #: The number of rows, including the one for all statements that found no room.
 MAX_DIGESTS: int = VARIABLES["performance_schema_digests_size"].default
@@ -146,8 +146,7 @@ class DigestSummary:
             row.sample_seen_s, row.sample_latency_s = slowest.started_s, slowest.latency_s
 
     def _find_row(self, record: StatementRecord) -> DigestStatistics:
-        shape = record.shape
-        digest = compute_digest(record.sql, backslash_escapes=shape.backslash_escapes, ansi_quotes=shape.ansi_quotes)
+        digest = record.digest
         key = (record.database, digest.hash)
         row = self._rows.get(key)
         if row is None and len(self._rows) < self._max_digests - 1:

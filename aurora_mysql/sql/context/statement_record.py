@@ -9,11 +9,12 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, Protocol
 
 from aurora_mysql.catalog.model import User
 from aurora_mysql.sql.context.required_privileges import Privilege
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.syntax.digest import Digest, compute_digest
 from aurora_mysql.sql.syntax.password_masking import mask_statement
 from aurora_mysql.sql.syntax.statement import to_literal
 
@@ -37,6 +38,15 @@ _PLACEHOLDER_OR_SKIPPED = {
 }
 
 
+class Dialect(Protocol):
+    """Reads statements that are not in MySQL's SQL."""
+
+    def format_text(self, sql: str, params: Sequence[Value], errno: int) -> str:
+        """Return the statement with the values of its parameters, and with passwords masked."""
+
+    def compute_digest(self, sql: str) -> Digest: ...
+
+
 @dataclass(slots=True, eq=False)
 class StatementShape:
     """The facts that do not depend on a statement's values. All executions of a cached statement share one shape, so
@@ -54,6 +64,7 @@ class StatementShape:
     ansi_quotes: bool = False
     fragments: Sequence[str] | None = None
     summary: Any = None
+    dialect: Dialect | None = None
 
 
 class StatementRecord(NamedTuple):
@@ -100,8 +111,17 @@ class StatementRecord(NamedTuple):
     @property
     def text(self) -> str:
         """The statement with values in place of its placeholders, and with passwords masked."""
+        if self.shape.dialect is not None:
+            return self.shape.dialect.format_text(self.sql, self.params, self.errno)
         text = _insert_values(self.sql, self.shape, self.params) if self.params else self.sql
         return mask_statement(text, self.errno, self.shape.backslash_escapes, self.shape.ansi_quotes)
+
+    @property
+    def digest(self) -> Digest:
+        shape = self.shape
+        if shape.dialect is not None:
+            return shape.dialect.compute_digest(self.sql)
+        return compute_digest(self.sql, backslash_escapes=shape.backslash_escapes, ansi_quotes=shape.ansi_quotes)
 
     @property
     def size_bytes(self) -> int:

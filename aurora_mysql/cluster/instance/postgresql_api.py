@@ -1,0 +1,30 @@
+"""The interface through which an instance uses the PostgreSQL endpoint without importing it."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Protocol
+
+import duckdb
+
+from aurora_mysql.cluster.instance.context import InstanceContext
+from aurora_mysql.session.mysql.packet_channel import ProxiedClient
+from aurora_mysql.sql.execution.executor import Executor
+
+#: The control request with which an instance passes a client's cancel key to the other instances.
+CANCEL_REQUEST = "cancel_postgresql"
+
+
+class PostgresqlEndpoint(Protocol):
+    def create_protocol(self, proxied: ProxiedClient | None = None) -> asyncio.Protocol: ...
+
+    def cancel(self, key: bytes) -> bool: ...
+
+    async def stop(self) -> None: ...
+
+
+class PostgresqlFactory(Protocol):
+    def bootstrap(self, connection: duckdb.DuckDBPyConnection) -> None:
+        """Register the endpoint's functions in DuckDB."""
+
+    def start(self, instance: InstanceContext, executor: Executor) -> PostgresqlEndpoint: ...

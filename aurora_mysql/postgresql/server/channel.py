@@ -1,0 +1,148 @@
+"""A client's socket: TLS, message framing and flow control in both directions."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import ssl
+from collections.abc import Callable
+from typing import cast
+
+from aurora_mysql.postgresql.errors import PgError, protocol_violation
+from aurora_mysql.postgresql.messages import HEADER
+from aurora_mysql.session.mysql.auth import MAX_CLEAR_PASSWORD_BYTES
+from aurora_mysql.session.mysql.server import SqlServer
+from aurora_mysql.session.tls import TlsChannel, TlsContext
+
+log = logging.getLogger(__name__)
+
+#: Other sessions get a turn after this many messages that were received in advance.
+_MESSAGES_PER_TURN = 32
+
+
+class Channel(asyncio.Protocol):
+    """Buffers the messages of one client. Reading and flushing raise ConnectionError once the client is gone."""
+
+    def __init__(self, server: SqlServer, on_connect: Callable[[Channel], None]) -> None:
+        self._server, self._on_connect = server, on_connect
+        self._input, self._output = bytearray(), bytearray()
+        self._wanted_bytes = self._message_count = 0
+        self._changed = asyncio.Event()
+        self.tls: TlsChannel | None = None
+        self.max_message_bytes = MAX_CLEAR_PASSWORD_BYTES
+        self.is_closed = False
+        self.on_close: Callable[[], None] | None = None
+        #: The times at which the current wait for the client's data, or for the client to read, began.
+        self.read_since_s: float | None = None
+        self.paused_since_s: float | None = None
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self.transport = cast(asyncio.Transport, transport)
+        self.transport.set_write_buffer_limits(self._server.settings.write_buffer_bytes)
+        self._on_connect(self)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.is_closed = True
+        self._changed.set()
+        on_close, self.on_close = self.on_close, None
+        if on_close is not None:
+            on_close()
+
+    def data_received(self, data: bytes) -> None:
+        if self.is_closed:
+            return
+        self._input += data if self.tls is None else self._decrypt(self.tls, data)
+        if len(self._input) >= self._wanted_bytes:
+            self._changed.set()
+            if len(self._input) > self._server.settings.pipeline_bytes:
+                self.transport.pause_reading()
+
+    def _decrypt(self, tls: TlsChannel, data: bytes) -> bytes:
+        if (not tls.established or tls.waiting) and self._server.handshakes.defer(tls, data, self.data_received):
+            return b""
+        try:
+            plaintext = tls.feed(data)
+        except ssl.SSLError as error:
+            log.debug("a TLS connection ended: %s", error)
+            self.transport.abort()
+            return b""
+        self.transport.write(tls.pending())
+        return plaintext
+
+    def pause_writing(self) -> None:
+        self.paused_since_s = self._server.loop.time()
+
+    def resume_writing(self) -> None:
+        self.paused_since_s = None
+        self._changed.set()
+
+    def start_tls(self, context: TlsContext) -> None:
+        if self._input:
+            raise protocol_violation("received unencrypted data after SSL request")
+        self.transport.write(b"S")
+        self.tls = TlsChannel(context)
+
+    def send(self, message: bytes) -> None:
+        self._output += message
+
+    async def flush(self) -> None:
+        self._write()
+        while self.paused_since_s is not None or self.is_closed:
+            await self._wait()
+
+    async def receive(self) -> tuple[bytes, bytes]:
+        self._message_count += 1
+        if len(self._output) > self._server.settings.write_buffer_bytes or self.is_closed:
+            await self.flush()
+        if self._input and not self._message_count % _MESSAGES_PER_TURN:
+            await asyncio.sleep(0)
+        kind, size = HEADER.unpack(await self._read(HEADER.size))
+        return kind, await self._read(self._check_size(size))
+
+    async def receive_startup(self) -> bytes:
+        return await self._read(self._check_size(int.from_bytes(await self._read(4))))
+
+    def close(self) -> None:
+        """Send what the socket accepts without waiting, and close it."""
+        if self.is_closed:
+            return
+        self._write()
+        if self.tls is not None and not self.transport.is_closing():
+            self.transport.write(self.tls.close_notify())
+        self.transport.close()
+        self._server.loop.call_later(1.0, self.transport.abort)
+        self.connection_lost(None)
+
+    def _check_size(self, size: int) -> int:
+        if size < 4:
+            raise protocol_violation("invalid message length").as_fatal()
+        if size > self.max_message_bytes:
+            raise PgError("54000", f"a message exceeds the limit of {self.max_message_bytes} bytes").as_fatal()
+        return size - 4
+
+    async def _read(self, size: int) -> bytes:
+        if len(self._input) < size:
+            self._wanted_bytes, self.read_since_s = size, self._server.loop.time()
+            if not self.transport.is_closing():
+                self.transport.resume_reading()
+            while len(self._input) < size:
+                await self._wait()
+            self._wanted_bytes, self.read_since_s = 0, None
+        data = bytes(self._input[:size])
+        del self._input[:size]
+        return data
+
+    async def _wait(self) -> None:
+        if self.is_closed:
+            raise ConnectionResetError("the client has disconnected")
+        self._changed.clear()
+        await self._changed.wait()
+
+    def _write(self) -> None:
+        data, self._output = self._output, bytearray()
+        if self.transport.is_closing() or not data:
+            return
+        if self.tls is None:
+            self.transport.write(data)
+        elif self.tls.established:
+            self.transport.write(self.tls.encrypt(data))

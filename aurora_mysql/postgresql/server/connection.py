@@ -1,0 +1,63 @@
+"""Connect an authenticated client to the instance's session registry: KILL, timeouts and shutdown."""
+
+from __future__ import annotations
+
+import secrets
+import time
+
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.postgresql import messages
+from aurora_mysql.postgresql.errors import translate_error
+from aurora_mysql.postgresql.server.channel import Channel
+from aurora_mysql.postgresql.session.protocol import MessageHandler
+from aurora_mysql.postgresql.session.session import ClientSession
+from aurora_mysql.session.mysql.server import SqlServer
+from aurora_mysql.sql.context.session import SessionContext
+
+
+class Connection:
+    """Implements the SQL server's `OtherSession`."""
+
+    def __init__(self, server: SqlServer, channel: Channel, ctx: SessionContext) -> None:
+        self._server, self._channel, self.ctx = server, channel, ctx
+        self._session: ClientSession | None = None
+        self.cancel_key = ctx.connection_id.to_bytes(4) + secrets.token_bytes(4)
+        self.is_idle = False
+        ctx.on_kill.append(self._handle_kill)
+        channel.on_close = lambda: ctx.interrupt(whole_connection=True)
+
+    async def serve(self, session: ClientSession) -> None:
+        """Handle messages until the client ends the session."""
+        server, channel, handler = self._server, self._channel, MessageHandler(session)
+        self._session = session
+        channel.max_message_bytes = server.executor.session_variable(self.ctx, "max_allowed_packet")
+        channel.send(messages.encode(b"K", self.cancel_key))
+        await handler.send_ready()
+        while True:
+            self.is_idle = handler.is_ready and not session.transaction.is_block
+            if self.is_idle and server.is_draining:
+                raise mysql_error(1053)
+            kind, body = await channel.receive()
+            self.is_idle = False
+            if kind == b"X":
+                return
+            if time.monotonic() > server.awake_until_s:
+                server.on_waking()
+            await handler.handle(kind, body)
+
+    def disconnect(self, error: MySQLError | None = None) -> None:
+        if error is not None:
+            self._channel.send(messages.encode_notice(b"E", translate_error(error).as_fatal().fields))
+        self._channel.close()
+
+    def check_timeouts(self, now_s: float) -> None:
+        channel = self._channel
+        for since_s, name in ((channel.read_since_s, "wait_timeout"), (channel.paused_since_s, "net_write_timeout")):
+            if since_s is not None and now_s - since_s > self._server.executor.session_variable(self.ctx, name):
+                self.disconnect(mysql_error(4031))
+
+    def _handle_kill(self) -> None:
+        if self._session is not None:
+            self._session.mirror.cancel()
+        if self.ctx.killed:
+            self.disconnect(mysql_error(1053))

@@ -1,0 +1,61 @@
+"""Keep one mirror running for an instance, and replace it after a crash."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import time
+
+from aurora_mysql.errors import ConfigError
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.mirror.databases import MirrorDatabases
+from aurora_mysql.postgresql.mirror.process import MirrorProcess
+from aurora_mysql.sql.execution.executor import Executor
+
+log = logging.getLogger(__name__)
+
+_RETRY_INTERVAL_S = 5.0
+
+
+class MirrorKeeper:
+    """Starts the mirror in the background, so that neither the instance's start nor a failover waits for it."""
+
+    def __init__(self, executor: Executor, *, in_memory: bool) -> None:
+        self._executor, self._in_memory = executor, in_memory
+        self._mirror: tuple[MirrorProcess, MirrorDatabases] | None = None
+        self._failure, self._retry_at_s = "", 0.0
+        self._starting = asyncio.create_task(self._replace())
+
+    async def get_databases(self) -> MirrorDatabases:
+        """Wait for a running mirror. Raises 57P03 if it can't be started."""
+        is_running = self._mirror is not None and self._mirror[0].is_running
+        if self._starting.done() and not is_running and time.monotonic() > self._retry_at_s:
+            log.warning("the PostgreSQL mirror is not running; starting a new one")
+            self._starting = asyncio.create_task(self._replace())
+        await asyncio.shield(self._starting)
+        if self._mirror is None:
+            raise PgError("57P03", f"the PostgreSQL endpoint is not available: {self._failure}")
+        return self._mirror[1]
+
+    async def stop(self) -> None:
+        await self._starting
+        self._failure, self._retry_at_s = "the instance is stopping", math.inf
+        await self._discard()
+
+    async def _replace(self) -> None:
+        await self._discard()
+        try:
+            process = await MirrorProcess.start(in_memory=self._in_memory)
+        except (ConfigError, OSError) as error:
+            self._failure, self._retry_at_s = str(error), time.monotonic() + _RETRY_INTERVAL_S
+            log.error("the PostgreSQL endpoint is not available: %s", self._failure)
+            return
+        self._mirror = process, MirrorDatabases(process, self._executor)
+        log.info("the mirror, PostgreSQL %d, runs in %s", process.version, process.directory)
+
+    async def _discard(self) -> None:
+        mirror, self._mirror = self._mirror, None
+        if mirror is not None:
+            mirror[1].close()
+            await mirror[0].stop()

@@ -1,0 +1,180 @@
+"""Accept PostgreSQL clients. They share the MySQL server's accounts, limits, certificate and security groups."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from contextlib import AsyncExitStack
+from functools import partial
+
+from aurora_mysql.catalog.model import User
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.postgresql import messages
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.mirror.process import MAX_SESSIONS
+from aurora_mysql.postgresql.server.authentication import authenticate
+from aurora_mysql.postgresql.server.channel import Channel
+from aurora_mysql.postgresql.server.connection import Connection
+from aurora_mysql.postgresql.server.mirror_keeper import MirrorKeeper
+from aurora_mysql.postgresql.server.startup import CancelRequest, LoginRequest, read_request
+from aurora_mysql.postgresql.session.cache import StatementCache
+from aurora_mysql.postgresql.session.recording import convert_exception
+from aurora_mysql.postgresql.session.session import ClientSession
+from aurora_mysql.session.mysql.connection import FIREWALL_REFUSALS
+from aurora_mysql.session.mysql.packet_channel import ProxiedClient
+from aurora_mysql.session.mysql.server import SqlServer
+from aurora_mysql.session.mysql.session_setup import display_host
+from aurora_mysql.sql.access.visibility import Visibility
+from aurora_mysql.sql.context import fd_limit
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.util.addresses import get_local_port, unmapped_host
+
+log = logging.getLogger(__name__)
+
+#: Clients connect to this database to list or create others. It is empty unless the cluster has one of that name.
+MAINTENANCE_DATABASE = "postgres"
+_MAX_LOGINS = 2 * MAX_SESSIONS
+
+
+class PostgresqlServer:
+    """Runs one task for each client. `forward_cancel` gets the cancel keys that belong to no session here."""
+
+    def __init__(
+        self,
+        server: SqlServer,
+        executor: Executor,
+        forward_cancel: Callable[[bytes], Awaitable[None]],
+        *,
+        is_encrypted: bool,
+    ) -> None:
+        self._server, self._executor, self._services = server, executor, server.services
+        self._forward_cancel = forward_cancel
+        self._mirror = MirrorKeeper(executor, in_memory=is_encrypted)
+        self._cache = StatementCache()
+        self._tasks: set[asyncio.Task[None]] = set()
+        #: The clients that have not logged in, oldest first.
+        self._logins: dict[Channel, None] = {}
+        self._by_cancel_key: dict[bytes, SessionContext] = {}
+
+    def create_protocol(self, proxied: ProxiedClient | None = None) -> asyncio.Protocol:
+        return Channel(self._server, partial(self._accept, proxied))
+
+    def cancel(self, key: bytes) -> bool:
+        """Interrupt the statement of the session with this key. Return False if there is no such session."""
+        ctx = self._by_cancel_key.get(key)
+        if ctx is not None:
+            ctx.interrupt(whole_connection=False)
+        return ctx is not None
+
+    async def stop(self) -> None:
+        """Stop the mirror. The SQL server has already ended the sessions."""
+        for channel in self._logins:
+            channel.close()
+        await self._mirror.stop()
+
+    def _accept(self, proxied: ProxiedClient | None, channel: Channel) -> None:
+        transport, firewall = channel.transport, self._server.firewall
+        if proxied is None:
+            address, port = (transport.get_extra_info("peername") or ("",))[0], get_local_port(transport)
+        else:
+            address, port = proxied.peer_host, proxied.dialled_port or 0
+        if not firewall.is_allowed(address, port):
+            self._services.status[FIREWALL_REFUSALS] += 1
+            firewall.log_refusal(address, port)
+            transport.abort()
+            return
+        self._services.status["Connections"] += 1
+        if len(self._logins) >= min(_MAX_LOGINS, fd_limit.get_max_logins()):
+            oldest = next(iter(self._logins))
+            del self._logins[oldest]
+            oldest.close()
+        self._logins[channel] = None
+        task = asyncio.create_task(self._serve(channel, unmapped_host(address)))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _serve(self, channel: Channel, address: str) -> None:
+        timer = self._server.loop.call_later(self._server.settings.connect_timeout_s, self._expire_login, channel)
+        try:
+            request = await read_request(channel, self._server.tls_context)
+            if not isinstance(request, CancelRequest):
+                await self._run_session(channel, address, request)
+            elif not self.cancel(request.key):
+                await self._forward_cancel(request.key)
+        except ConnectionError as error:
+            log.debug("the connection from %s ended: %s", address, error)
+        except Exception as error:
+            channel.send(messages.encode_notice(b"E", convert_exception(error).as_fatal().fields))
+        finally:
+            timer.cancel()
+            self._logins.pop(channel, None)
+            channel.close()
+
+    def _expire_login(self, channel: Channel) -> None:
+        if channel in self._logins:
+            channel.close()
+
+    async def _run_session(self, channel: Channel, address: str, request: LoginRequest) -> None:
+        events, host = self._services.connection_events, display_host(address)
+        connection_id = self._services.processes.next_id()
+        async with AsyncExitStack() as cleanup:
+            try:
+                user = await authenticate(self._server, channel, request.user, address)
+                self._logins.pop(channel, None)
+                self._check_limits(user, connection_id)
+                ctx = SessionContext(connection_id, user, request.user, host, found_rows_flag=True)
+                connection = self._register(channel, ctx, cleanup)
+                session = await self._open_session(channel, ctx, request, cleanup)
+            except (PgError, MySQLError) as error:
+                self._services.status["Aurora_login_failures"] += 1
+                self._services.status["Aborted_connects"] += 1
+                events.report_failed_login(connection_id, request.user, host, request.database, error.errno)
+                raise
+            events.report_login(ctx)
+            cleanup.callback(events.report_disconnect, ctx)
+            await connection.serve(session)
+
+    def _check_limits(self, user: User, connection_id: int) -> None:
+        if self._server.is_draining:
+            raise mysql_error(1053)
+        if not self._server.admits(user) or len(self._by_cancel_key) >= MAX_SESSIONS:
+            raise self._server.refuse_over_limit()
+        self._services.logins.admit(user, lambda: self._server.count_sessions(user, connection_id))
+
+    def _register(self, channel: Channel, ctx: SessionContext, cleanup: AsyncExitStack) -> Connection:
+        ctx.tls = channel.tls is not None
+        self._executor.begin_session(ctx)
+        self._services.processes.add(ctx)
+        cleanup.callback(self._server.end_session, ctx)
+        connection = self._server.other_sessions[ctx.connection_id] = Connection(self._server, channel, ctx)
+        cleanup.callback(self._server.other_sessions.pop, ctx.connection_id)
+        self._by_cancel_key[connection.cancel_key] = ctx
+        cleanup.callback(self._by_cancel_key.pop, connection.cancel_key)
+        return connection
+
+    async def _open_session(
+        self, channel: Channel, ctx: SessionContext, request: LoginRequest, cleanup: AsyncExitStack
+    ) -> ClientSession:
+        await self._select_database(ctx, request.database)
+        database = await (await self._mirror.get_databases()).acquire(ctx)
+        cleanup.callback(database.release)
+        read_only = {} if self._executor.engine.is_writer else {"default_transaction_read_only": "on"}
+        mirror = await database.connect({**request.settings, **read_only})
+        cleanup.callback(mirror.close)
+        session = ClientSession(self._executor, ctx, channel, mirror, database, self._cache)
+        cleanup.push_async_callback(session.portals.close_all)
+        await session.settings.reload()
+        return session
+
+    async def _select_database(self, ctx: SessionContext, name: str) -> None:
+        exists = name in self._executor.engine.catalog.databases
+        if name == MAINTENANCE_DATABASE and not exists:
+            return
+        # The privilege is checked first, so that the error doesn't reveal which databases exist.
+        if not Visibility(self._executor.engine.catalog, ctx).can_use(name):
+            raise PgError("42501", f'permission denied for database "{name}"')
+        if not exists:
+            raise PgError("3D000", f'database "{name}" does not exist')
+        await self._executor.change_database(ctx, name)

@@ -1,0 +1,106 @@
+"""Have the mirror analyse a statement, and replace literals by parameters so that one analysis serves many texts."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.lexer import read_keyword, tokenize
+from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Response
+from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.session.cache import ENTRY_OVERHEAD_BYTES, CachedStatement
+from aurora_mysql.postgresql.session.recording import make_shape
+from aurora_mysql.postgresql.statement import Statement
+from aurora_mysql.postgresql.tree import DELETE, FIRST_USER_OID, INSERT, SELECT, UPDATE, Node, parse_tree, walk
+
+MAX_TREE_CHARS = 64 << 20
+_THREAD_THRESHOLD_CHARS = 16 << 10
+#: A tree and its plan take about this many bytes for each character of the printed tree.
+_BYTES_PER_CHAR = 8
+_MAX_TEMPLATE_CHARS = 2048
+_MAX_INT4_DIGITS = 9
+_SET_CONFIG_OID = 2078
+_SHORT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE")
+_QUERY_KEYWORDS = (*_SHORT_KEYWORDS, "WITH", "VALUES", "TABLE", "(")
+#: The analysis turns these words in a date or time literal into the current time.
+_RELATIVE_TIME = re.compile(r"\b(?:now|today|tomorrow|yesterday)\b(?!\()", re.IGNORECASE)
+_PLAIN_STRING = re.compile(r"'[^']*(?:''[^']*)*'")
+
+
+class Template(NamedTuple):
+    sql: str
+    param_types: tuple[int, ...]
+    params: list[str]
+
+
+async def analyse(
+    mirror: MirrorConnection, schema: MirrorSchema, sql: str, param_types: Sequence[int]
+) -> CachedStatement:
+    response = await mirror.analyse(sql, param_types)
+    text = next((notice["D"] for notice in response.notices if notice["M"] == "parse tree:"), "")
+    if len(text) > _THREAD_THRESHOLD_CHARS:
+        return await asyncio.to_thread(_build_entry, schema, sql, response, text)
+    return _build_entry(schema, sql, response, text)
+
+
+def _build_entry(schema: MirrorSchema, sql: str, response: Response, tree_text: str) -> CachedStatement:
+    keyword = read_keyword(sql)
+    tree = _read_query(tree_text) if keyword in _QUERY_KEYWORDS else None
+    nodes = list(walk(tree))
+    relation_oids = frozenset(node["relid"] for node in nodes if "relid" in node)
+    return CachedStatement(
+        Statement(sql, keyword, tree, response.param_types, response.fields, schema),
+        make_shape(keyword, response.param_types),
+        ENTRY_OVERHEAD_BYTES + _BYTES_PER_CHAR * (len(sql) + len(tree_text)),
+        relation_oids,
+        reads_tables=any(oid in schema.relations for oid in relation_oids),
+        changes_settings=any(node.get("funcid") == _SET_CONFIG_OID for node in nodes),
+    )
+
+
+def _read_query(text: str) -> Node:
+    if not text:
+        raise PgError("XX000", "the mirror returned no query tree")
+    if len(text) > MAX_TREE_CHARS:
+        raise PgError("54001", "the statement is too large", hint="Pass large values as parameters, or use COPY.")
+    tree = parse_tree(text)
+    if tree["commandType"] not in (SELECT, INSERT, UPDATE, DELETE):
+        raise unsupported("SELECT INTO or MERGE", "Use CREATE TABLE, INSERT ... SELECT and ON CONFLICT.")
+    if tree["hasModifyingCTE"]:
+        raise unsupported("a write inside WITH", "Run the write as a statement of its own.")
+    if tree["commandType"] != SELECT and tree["rtable"][tree["resultRelation"] - 1]["relid"] < FIRST_USER_OID:
+        raise PgError("42501", "permission denied: the system catalogs are read-only")
+    return tree
+
+
+def is_cacheable(sql: str) -> bool:
+    return _RELATIVE_TIME.search(sql) is None
+
+
+def make_template(sql: str) -> Template | None:
+    """Replace the literals that get the same type as parameters: small integers and plain strings."""
+    if len(sql) > _MAX_TEMPLATE_CHARS or read_keyword(sql) not in _SHORT_KEYWORDS:
+        return None
+    parts, param_types, params, copied = [], [], [], 0
+    for kind, text, start in tokenize(sql):
+        if kind == "number" and text.isdigit() and len(text) <= _MAX_INT4_DIGITS:
+            param_types.append(types.INT4)
+            params.append(text)
+        elif kind == "string" and _PLAIN_STRING.fullmatch(text):
+            param_types.append(0)
+            params.append(text[1:-1].replace("''", "'"))
+        elif kind == "parameter":
+            return None
+        elif text.upper() in ("BY", "DISTINCT"):
+            break  # from here on, an integer may be the position of a column
+        else:
+            continue
+        parts += [sql[copied:start], f" ${len(params)} "]
+        copied = start + len(text)
+    if not params or "$" in sql[copied:]:
+        return None
+    return Template("".join(parts) + sql[copied:], tuple(param_types), params)

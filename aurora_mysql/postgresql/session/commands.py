@@ -1,0 +1,223 @@
+"""Run the utility statements that concern the session itself. The mirror has already checked their syntax."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from itertools import islice
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.lexer import Token, tokenize
+from aurora_mysql.postgresql.messages import HEADER, TEXT, Reader
+from aurora_mysql.postgresql.session.relay import relay
+from aurora_mysql.postgresql.session.state import SessionState
+from aurora_mysql.postgresql.statement import Outcome, RowBatch, Statement
+from aurora_mysql.sql.access import privileges
+from aurora_mysql.util.closing_stream import close
+
+_MAX_TOKENS = 50_000
+_USE_MYSQL = "Use the MySQL endpoint for this."
+_HINTS = {
+    "DECLARE": "Large results are streamed. Use your driver's fetch size or streaming mode.",
+    "MERGE": "Use INSERT ... ON CONFLICT.",
+    **dict.fromkeys(("GRANT", "REVOKE", "EXPLAIN", "CALL", "DO"), _USE_MYSQL),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class _Command:
+    session: SessionState
+    statement: Statement
+    formats: Sequence[int]
+    tokens: list[Token]
+    words: list[str]
+
+    def split_list(self, start: int, end: int | None = None) -> list[str]:
+        """Return the texts between the top-level commas in a range of tokens."""
+        items: list[list[Token]] = [[]]
+        depth = 0
+        for token in self.tokens[start:end]:
+            depth += (token.text in ("(", "[")) - (token.text in (")", "]"))
+            if token.text == "," and not depth:
+                items.append([])
+            else:
+                items[-1].append(token)
+        return [self.statement.sql[item[0].start : item[-1].end] for item in items if item]
+
+
+async def run_command(session: SessionState, statement: Statement, formats: Sequence[int]) -> Outcome:
+    keyword = statement.keyword
+    if not keyword:
+        return Outcome("")
+    if keyword not in _HANDLERS:
+        raise unsupported(keyword, _HINTS[keyword]) if keyword in _HINTS else unsupported(keyword)
+    tokens = [token for token in islice(tokenize(statement.sql), _MAX_TOKENS) if token.text != ";"]
+    if len(tokens) == _MAX_TOKENS:
+        raise PgError("54001", f"{keyword} may have {_MAX_TOKENS} tokens at most")
+    return await _HANDLERS[keyword](_Command(session, statement, formats, tokens, [token.keyword for token in tokens]))
+
+
+async def _begin(command: _Command) -> Outcome:
+    await command.session.transaction.begin()
+    if modes := [word for word in command.words[1:] if word not in ("WORK", "TRANSACTION")]:
+        await command.session.transaction.change_settings(f"SET TRANSACTION {' '.join(modes)}")
+    return Outcome("BEGIN" if command.words[0] == "BEGIN" else "START TRANSACTION")
+
+
+async def _end(command: _Command) -> Outcome:
+    transaction, settings, words = command.session.transaction, command.session.settings, command.words
+    if "TO" in words:
+        await transaction.roll_back_to(command.tokens[-1].name)
+        return Outcome("ROLLBACK")
+    if "PREPARED" in words:
+        raise unsupported("two-phase commit", _USE_MYSQL)
+    tag = "COMMIT" if words[0] in ("COMMIT", "END") and not transaction.is_failed else "ROLLBACK"
+    isolation, is_read_only = settings["transaction_isolation"], settings["transaction_read_only"] == "on"
+    if is_chained := words[-2:] == ["AND", "CHAIN"]:
+        transaction.require_block(f"{tag} AND CHAIN")
+    if not transaction.is_block:
+        transaction.warn("25P01", "there is no transaction in progress")
+    await (transaction.commit() if tag == "COMMIT" else transaction.roll_back())
+    if is_chained:
+        await transaction.begin()
+        access = "READ ONLY" if is_read_only else "READ WRITE"
+        await transaction.change_settings(f"SET TRANSACTION ISOLATION LEVEL {isolation}, {access}")
+    return Outcome(tag)
+
+
+async def _add_savepoint(command: _Command) -> Outcome:
+    await command.session.transaction.add_savepoint(command.tokens[-1].name)
+    return Outcome("SAVEPOINT")
+
+
+async def _release_savepoint(command: _Command) -> Outcome:
+    await command.session.transaction.release_savepoint(command.tokens[-1].name)
+    return Outcome("RELEASE")
+
+
+async def _set(command: _Command) -> Outcome:
+    transaction, words = command.session.transaction, command.words[1:]
+    while words[0] in ("SESSION", "LOCAL") and len(words) > 1:
+        del words[0]
+    if words[0] in ("ROLE", "AUTHORIZATION") and words[1:] not in ([], ["NONE"], ["DEFAULT"]):
+        raise unsupported("changing the role", "The account's default roles are active.")
+    if words[:2] == ["TRANSACTION", "SNAPSHOT"]:
+        raise unsupported("importing a snapshot", "Run pg_dump without --jobs.")
+    await transaction.change_settings(command.statement.sql)
+    return Outcome("SET CONSTRAINTS" if words[0] == "CONSTRAINTS" else command.words[0])
+
+
+async def _show(command: _Command) -> Outcome:
+    return await relay(command.session, command.statement, (), command.formats)
+
+
+async def _prepare(command: _Command) -> Outcome:
+    if "AS" not in command.words:
+        raise unsupported("two-phase commit", _USE_MYSQL)
+    session, body = command.session, command.words.index("AS") + 1
+    casts = ", ".join(f"NULL::{name}" for name in command.split_list(3, body - 2))
+    param_types = tuple(field.type_oid for field in (await session.analyse(f"SELECT {casts}")).fields or ())
+    await session.prepare(command.tokens[1].name, command.statement.sql[command.tokens[body].start :], param_types)
+    return Outcome("PREPARE")
+
+
+async def _execute(command: _Command) -> Outcome:
+    session, name, arguments = command.session, command.tokens[1].name, command.split_list(3, -1)
+    statement = (await session.revalidate(session.get_prepared(name))).statement
+    if len(arguments) != len(statement.param_types):
+        raise PgError("42601", f'wrong number of parameters for prepared statement "{name}"')
+    return await session.execute(statement, await _evaluate(session, arguments, statement.param_types), command.formats)
+
+
+async def _evaluate(session: SessionState, arguments: Sequence[str], type_oids: Sequence[int]) -> list[str | None]:
+    names = await session.mirror.query(f"SELECT {', '.join(f'format_type({oid}, -1)' for oid in type_oids)}")
+    casts = (f"({argument})::{name}" for argument, name in zip(arguments, names.decode_rows()[0], strict=True))
+    query = await session.analyse(f"SELECT {', '.join(casts)}")
+    rows = (await session.execute(query, (), [TEXT] * len(arguments))).rows
+    if not isinstance(rows, RowBatch) or rows.row_count != 1:
+        await close(rows)
+        raise unsupported("a query as a parameter of EXECUTE", "Pass a value.")
+    return [None if value is None else value.decode() for value in Reader(rows.data[HEADER.size :]).read_values()]
+
+
+async def _deallocate(command: _Command) -> Outcome:
+    session, name = command.session, command.tokens[-1].name
+    if command.words[-1] == "ALL":
+        session.prepared.clear()
+        return Outcome("DEALLOCATE ALL")
+    session.get_prepared(name)
+    del session.prepared[name]
+    return Outcome("DEALLOCATE")
+
+
+async def _discard(command: _Command) -> Outcome:
+    if command.words[1] == "ALL":
+        command.session.transaction.refuse_block("DISCARD ALL")
+        command.session.prepared.clear()
+        await command.session.transaction.change_settings("RESET ALL")
+    return Outcome(f"DISCARD {command.words[1].replace('TEMPORARY', 'TEMP')}")
+
+
+async def _close(command: _Command) -> Outcome:
+    portals, name = command.session.portals, command.tokens[1].name
+    if command.words[1] == "ALL":
+        await portals.close_all()
+        return Outcome("CLOSE CURSOR ALL")
+    portals.get(name)
+    await portals.close(name)
+    return Outcome("CLOSE CURSOR")
+
+
+async def _unlisten(command: _Command) -> Outcome:
+    """Succeed, because no session listens. Connection pools send this statement."""
+    return Outcome("UNLISTEN")
+
+
+async def _lock(command: _Command) -> Outcome:
+    """Keep the definitions of tables from changing, as pg_dump requests."""
+    session, words = command.session, command.words
+    session.transaction.require_block("LOCK TABLE")
+    if words[-4:] != ["IN", "ACCESS", "SHARE", "MODE"]:
+        raise unsupported("this form of LOCK", "Only ACCESS SHARE mode without NOWAIT is available.")
+    transaction = await session.transaction.enter_engine()
+    for name in command.split_list(2 if words[1] == "TABLE" else 1, -4):
+        entry = await session.look_up(f"TABLE {name}", ())
+        relations = entry.statement.schema.relations
+        for source in [relations[oid].source for oid in entry.relation_oids if oid in relations]:
+            privileges.check(session.executor.engine.catalog, session.ctx, [("SELECT", source.database, source.name)])
+            if isinstance(source, Table):
+                await transaction.use_table(source)
+    return Outcome("LOCK TABLE")
+
+
+async def _maintain(command: _Command) -> Outcome:
+    """Check the names in VACUUM or ANALYZE. The engine reclaims space and keeps its statistics by itself."""
+    words = command.words
+    if words[0] == "VACUUM":
+        command.session.transaction.refuse_block("VACUUM")
+    start = words.index(")") + 1 if words[1:2] == ["("] else 1
+    while start < len(words) and words[start] in ("FULL", "FREEZE", "VERBOSE", "ANALYZE", "ANALYSE"):
+        start += 1
+    for item in command.split_list(start):
+        end = next((token.start for token in tokenize(item) if token.text == "("), len(item))
+        await command.session.analyse(f"SELECT {item[end:]} FROM {item[:end]}")
+    return Outcome("VACUUM" if words[0] == "VACUUM" else "ANALYZE")
+
+
+_HANDLERS: dict[str, Callable[[_Command], Awaitable[Outcome]]] = {
+    **dict.fromkeys(("BEGIN", "START"), _begin),
+    **dict.fromkeys(("COMMIT", "END", "ROLLBACK", "ABORT"), _end),
+    **dict.fromkeys(("SET", "RESET"), _set),
+    **dict.fromkeys(("VACUUM", "ANALYZE", "ANALYSE"), _maintain),
+    "SAVEPOINT": _add_savepoint,
+    "RELEASE": _release_savepoint,
+    "SHOW": _show,
+    "PREPARE": _prepare,
+    "EXECUTE": _execute,
+    "DEALLOCATE": _deallocate,
+    "DISCARD": _discard,
+    "CLOSE": _close,
+    "UNLISTEN": _unlisten,
+    "LOCK": _lock,
+}

@@ -1,0 +1,132 @@
+"""Portals: statements with their parameters, and the rows that a client has not fetched yet."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass, field
+
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.messages import HEADER, Field
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.statement import Outcome, RowBatch
+from aurora_mysql.util.closing_stream import close
+
+MAX_PORTALS = 1000
+MAX_BUFFERED_BYTES = 256 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class PreparedStatement:
+    """A client's statement. Its tree and plan are in the statement cache."""
+
+    sql: str
+    declared_types: tuple[int, ...]
+    param_types: tuple[int, ...]
+    fields: tuple[Field, ...] | None
+
+    def has_result_of(self, other: PreparedStatement) -> bool:
+        own, others = ([(f.name, f.type_oid, f.typmod) for f in side.fields or ()] for side in (self, other))
+        return own == others
+
+
+@dataclass(eq=False, slots=True)
+class Portal:
+    """`tag` is None until the statement has run. `depth` is the number of savepoints when the portal was created."""
+
+    prepared: PreparedStatement
+    params: Parameters
+    formats: Sequence[int]
+    depth: int = 0
+    tag: str | None = None
+    stream: AsyncIterator[RowBatch] | None = None
+    batches: deque[RowBatch] = field(default_factory=deque)
+
+    @property
+    def size_bytes(self) -> int:
+        values = (self.prepared.sql, *self.params, *(batch.data for batch in self.batches))
+        return sum(len(value) for value in values if value)
+
+    def start(self, outcome: Outcome) -> None:
+        self.tag = outcome.tag
+        if isinstance(outcome.rows, RowBatch):
+            self.batches.append(outcome.rows)
+        else:
+            self.stream = outcome.rows
+
+    async def read_ahead(self) -> int:
+        """Buffer the stream's next batch and return its size."""
+        assert self.stream is not None
+        batch = await anext(self.stream, None)
+        if batch is None:
+            await self.close_stream()
+            return 0
+        self.batches.append(batch)
+        return len(batch.data)
+
+    async def fetch(self, max_rows: int) -> RowBatch | None:
+        """Return some rows, or None at the end. `max_rows` 0 means no limit."""
+        if not self.batches and self.stream is not None:
+            await self.read_ahead()
+        if not self.batches:
+            return None
+        batch = self.batches.popleft()
+        if not 0 < max_rows < batch.row_count:
+            return batch
+        end = 0
+        for _ in range(max_rows):
+            end += 1 + HEADER.unpack_from(batch.data, end)[1]
+        self.batches.appendleft(RowBatch(batch.data[end:], batch.row_count - max_rows))
+        return RowBatch(batch.data[:end], max_rows)
+
+    async def close_stream(self) -> None:
+        stream, self.stream = self.stream, None
+        await close(stream)
+
+
+class Portals:
+    """The portals of one session, which all end with its transaction."""
+
+    def __init__(self) -> None:
+        self._by_name: dict[str, Portal] = {}
+
+    def get(self, name: str) -> Portal:
+        if name not in self._by_name:
+            raise PgError("34000", f'portal "{name}" does not exist')
+        return self._by_name[name]
+
+    async def add(self, name: str, portal: Portal) -> None:
+        if not name:
+            await self.close(name)
+        elif name in self._by_name:
+            raise PgError("42P03", f'cursor "{name}" already exists')
+        elif len(self._by_name) >= MAX_PORTALS:
+            raise PgError("54000", f"a session may have {MAX_PORTALS} portals at most")
+        else:
+            _check_size(self._measure())
+        self._by_name[name] = portal
+
+    async def close(self, name: str) -> None:
+        if (portal := self._by_name.pop(name, None)) is not None:
+            await portal.close_stream()
+
+    async def close_all(self, min_depth: int = 0) -> None:
+        for name in [name for name, portal in self._by_name.items() if portal.depth >= min_depth]:
+            await self.close(name)
+
+    async def buffer_streams(self) -> None:
+        """Read the rest of any open stream, because a transaction of the engine runs one statement at a time."""
+        for portal in self._by_name.values():
+            size_bytes = 0 if portal.stream is None else self._measure()
+            while portal.stream is not None:
+                size_bytes += await portal.read_ahead()
+                _check_size(size_bytes)
+
+    def _measure(self) -> int:
+        return sum(portal.size_bytes for portal in self._by_name.values())
+
+
+def _check_size(size_bytes: int) -> None:
+    if size_bytes > MAX_BUFFERED_BYTES:
+        message = f"the unread rows of open cursors exceed {MAX_BUFFERED_BYTES >> 20} MiB"
+        raise PgError("54000", message, hint="Read or close a cursor before you run another statement.")

@@ -1,0 +1,98 @@
+"""Decide where a statement runs, and run it: in the engine, in the mirror, or in the session itself."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.postgresql.copy.planner import plan_copy
+from aurora_mysql.postgresql.ddl.planner import plan_ddl
+from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.planner import plan_query
+from aurora_mysql.postgresql.session.analysis import make_template
+from aurora_mysql.postgresql.session.cache import CachedStatement
+from aurora_mysql.postgresql.session.commands import run_command
+from aurora_mysql.postgresql.session.relay import relay
+from aurora_mysql.postgresql.session.state import ENDING_KEYWORDS, SessionState
+from aurora_mysql.postgresql.short.planner import plan_short
+from aurora_mysql.postgresql.statement import Outcome, Plan, RowBatch, Statement
+from aurora_mysql.postgresql.tree import SELECT
+from aurora_mysql.postgresql.write.planner import plan_write
+from aurora_mysql.postgresql.write.truncate import plan_truncate
+from aurora_mysql.sql.execution.planning import MAX_REPLANS
+from aurora_mysql.util.closing_stream import close
+
+_DDL_KEYWORDS = ("CREATE", "ALTER", "DROP", "COMMENT")
+_UTILITY_PLANNERS = {"COPY": plan_copy, "TRUNCATE": plan_truncate}
+
+
+class ClientSession(SessionState):
+    async def look_up_text(self, sql: str) -> tuple[CachedStatement, Parameters]:
+        """Return the statement of a simple query. Short statements that differ only in their literals share one."""
+        if (template := make_template(sql)) is not None:
+            try:
+                entry = await self.look_up(template.sql, template.param_types)
+                if entry.reads_tables and await self._try_plan_short(entry):
+                    return entry, template.params
+            except PgError as error:
+                # A parameter is not valid everywhere. The client's own text decides whether there is an error.
+                if error.is_fatal or self.ctx.kill_query:
+                    raise
+        entry = await self.look_up(sql, ())
+        if entry.statement.param_types:
+            raise PgError("42P02", "there is no parameter $1")
+        return entry, ()
+
+    async def execute(self, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
+        return await self.run(await self.revalidate(self.describe(statement, statement.param_types)), params, formats)
+
+    async def run(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
+        if entry.statement.keyword not in ENDING_KEYWORDS:
+            self.check_cancelled()
+            await self.portals.buffer_streams()
+        for _ in range(MAX_REPLANS):
+            try:
+                return await self._dispatch(entry, params, formats)
+            except StalePlanError:
+                entry = await self.revalidate(self.describe(entry.statement, entry.statement.param_types))
+        raise mysql_error(1412)
+
+    async def _dispatch(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
+        statement = entry.statement
+        if entry.reads_tables or statement.keyword in _UTILITY_PLANNERS:
+            await self.transaction.enter_engine()
+            entry.plan = entry.plan or await self._plan(entry)
+            return await entry.plan.run(self, params, formats)
+        if statement.tree is not None:
+            return await self._run_in_mirror(entry, params, formats)
+        if statement.keyword in _DDL_KEYWORDS:
+            await self.transaction.leave_engine(statement.keyword)
+            outcome = await (await plan_ddl(self, statement)).run(self, params, formats)
+            self.transaction.note_schema_change()
+            return outcome
+        return await run_command(self, statement, formats)
+
+    async def _plan(self, entry: CachedStatement) -> Plan:
+        statement = entry.statement
+        if statement.tree is None:
+            return await _UTILITY_PLANNERS[statement.keyword](self, statement)
+        planner = plan_query if statement.tree["commandType"] == SELECT else plan_write
+        return await self._try_plan_short(entry) or await planner(self, statement)
+
+    async def _try_plan_short(self, entry: CachedStatement) -> Plan | None:
+        if entry.is_short is None:
+            entry.plan = await plan_short(self, entry.statement)
+            entry.is_short = entry.plan is not None
+        return entry.plan if entry.is_short else None
+
+    async def _run_in_mirror(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
+        if self.transaction.keeps_snapshot:
+            await self.transaction.enter_engine()  # the first query fixes the snapshot, whatever it reads
+        outcome = await relay(self, entry.statement, params, formats)
+        if entry.changes_settings:
+            if not isinstance(outcome.rows, RowBatch):
+                await close(outcome.rows)
+                raise unsupported("set_config() in a query with many rows", "Use SET.")
+            await self.transaction.reload_settings()
+        return outcome

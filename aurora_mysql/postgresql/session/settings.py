@@ -1,0 +1,80 @@
+"""A session's settings. The mirror stores and validates them, and the session keeps a copy of those that it needs."""
+
+from __future__ import annotations
+
+import math
+import re
+
+from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.mirror.connection import MirrorConnection
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.variable_definitions import VARIABLES
+
+#: The settings of which only some values work, each with a pattern for those values and a hint.
+_RESTRICTED = {
+    "client_encoding": ("UTF8|UNICODE|SQL_ASCII", "Use UTF8."),
+    "DateStyle": ("ISO.*", "Use ISO, and format dates with to_char()."),
+    "extra_float_digits": ("[123]", "Use 1, 2 or 3."),
+    "bytea_output": ("hex", "Use hex, or call encode()."),
+    "standard_conforming_strings": ("on", "Write E'...' for a string with escapes."),
+    "array_nulls": ("on", "Put the string NULL in double quotes."),
+    # The mirror would apply these to its own connection, which is idle while the engine works.
+    "idle_in_transaction_session_timeout": ("0", "The cluster's wait_timeout ends idle sessions."),
+    "idle_session_timeout": ("0", "The cluster's wait_timeout ends idle sessions."),
+}
+#: The settings that change how a statement is analysed.
+_ANALYSIS = (
+    *("search_path", "TimeZone", "DateStyle", "IntervalStyle", "timezone_abbreviations", "transform_null_equals"),
+    *("lc_monetary", "xmloption", "backslash_quote"),
+)
+_NAMES = (
+    *_RESTRICTED,
+    *_ANALYSIS,
+    *("statement_timeout", "lock_timeout", "application_name", "transaction_isolation", "transaction_read_only"),
+)
+#: Unlike a SELECT, SHOW takes no snapshot, so SET TRANSACTION may follow.
+_SHOW_ALL = ";".join(f"SHOW {name}" for name in _NAMES)
+_UNITS_S = {"": 0.001, "ms": 0.001, "s": 1, "min": 60, "h": 3600, "d": 86_400}
+_LOCK_TIMEOUTS = ("innodb_lock_wait_timeout", "lock_wait_timeout")
+#: These MySQL variables would change the meaning of generated statements, so their global values don't apply.
+_PINNED_VARIABLES = {
+    "time_zone": "+00:00",
+    "sql_mode": f"{VARIABLES['sql_mode'].default},NO_AUTO_VALUE_ON_ZERO",
+    "transaction_isolation": "READ-COMMITTED",
+    **{name: VARIABLES[name].default for name in ("sql_select_limit", "sql_safe_updates", "sql_auto_is_null")},
+}
+
+
+class Settings(dict[str, str]):
+    """The values as SHOW returns them."""
+
+    def __init__(self, ctx: SessionContext, mirror: MirrorConnection) -> None:
+        self._ctx, self._mirror = ctx, mirror
+        self._lock_timeouts = {name: ctx.get_variable(name) for name in _LOCK_TIMEOUTS}
+        self.cache_key = ""
+        self.statement_timeout_s = 0.0
+        #: True if a value may change again when the current transaction ends.
+        self.is_provisional = False
+        ctx.autocommit = True
+        ctx.set_names("utf8mb4", "utf8mb4_0900_ai_ci")
+        ctx.set_variables(_PINNED_VARIABLES)
+
+    async def reload(self) -> None:
+        """Read the values from the mirror. Raises 0A000, after which the rollback restores a supported value."""
+        self.is_provisional = self._mirror.in_transaction
+        rows = (await self._mirror.run_script(_SHOW_ALL)).decode_values()
+        values = {name: (row[0] or b"").decode(errors="replace") for name, row in zip(_NAMES, rows, strict=True)}
+        for name, (pattern, hint) in _RESTRICTED.items():
+            if not re.fullmatch(pattern, values[name]):
+                raise unsupported(f"{name} = '{values[name]}'", hint)
+        self.update(values)
+        self.cache_key = "\0".join(values[name] for name in _ANALYSIS)
+        self.statement_timeout_s = _parse_duration_s(values["statement_timeout"])
+        lock_timeout_s = math.ceil(_parse_duration_s(values["lock_timeout"]))
+        self._ctx.set_variables({name: lock_timeout_s or usual for name, usual in self._lock_timeouts.items()})
+        self._ctx.program_name = values["application_name"]
+
+
+def _parse_duration_s(text: str) -> float:
+    unit = text.lstrip("0123456789")
+    return int(text.removesuffix(unit)) * _UNITS_S[unit]

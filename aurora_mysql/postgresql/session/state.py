@@ -1,0 +1,121 @@
+"""The state of a session, and the analysis and preparation of its statements."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from itertools import islice
+
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.lexer import read_keyword, tokenize
+from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
+from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
+from aurora_mysql.postgresql.session import analysis
+from aurora_mysql.postgresql.session.cache import CachedStatement, StatementCache
+from aurora_mysql.postgresql.session.portals import Portals, PreparedStatement
+from aurora_mysql.postgresql.session.settings import Settings
+from aurora_mysql.postgresql.session.transaction import SessionTransaction
+from aurora_mysql.postgresql.statement import Client, Outcome, Statement
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.execution.planning import MAX_REPLANS
+
+MAX_PREPARED_STATEMENTS, MAX_PREPARED_CHARS = 10_000, 128 << 20
+#: The statements that a failed transaction accepts.
+ENDING_KEYWORDS = ("COMMIT", "END", "ROLLBACK", "ABORT", "")
+
+
+class SessionState(ABC):
+    """Implements the planners' `Session`, except for running statements."""
+
+    def __init__(
+        self,
+        executor: Executor,
+        ctx: SessionContext,
+        client: Client,
+        mirror: MirrorConnection,
+        database: MirrorDatabase,
+        cache: StatementCache,
+    ) -> None:
+        self.executor, self.ctx, self.client, self.mirror, self.database = executor, ctx, client, mirror, database
+        self._cache = cache
+        mirror.is_guarded = True
+        self.settings, self.portals = Settings(ctx, mirror), Portals()
+        self.transaction = SessionTransaction(executor.services, ctx, client, mirror, self.settings, self.portals)
+        self.prepared: dict[str, PreparedStatement] = {}
+
+    @abstractmethod
+    async def execute(self, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome: ...
+
+    async def analyse(self, sql: str, param_types: Sequence[int] = ()) -> Statement:
+        return (await self.look_up(sql, tuple(param_types))).statement
+
+    async def look_up(self, sql: str, param_types: tuple[int, ...]) -> CachedStatement:
+        """Return the analysis of a statement for the current schema and settings."""
+        self.check_usable(sql)
+        for _ in range(MAX_REPLANS):
+            schema = await self.database.refresh(self.ctx)
+            key = schema, self.settings.cache_key, sql, param_types
+            if (entry := self._cache.get(key)) is not None:
+                return entry
+            entry = await analysis.analyse(self.mirror, schema, sql, param_types)
+            # Another session may have updated the mirror meanwhile, so that the tree refers to other tables.
+            latest = await self.database.refresh(self.ctx)
+            if all(schema.relations.get(oid) == latest.relations.get(oid) for oid in entry.relation_oids):
+                if latest is schema and analysis.is_cacheable(sql):
+                    self._cache.add(key, entry)
+                return entry
+        raise mysql_error(1412)
+
+    async def check_syntax(self, script: str) -> None:
+        """Raise any syntax error in several statements, which keeps all of them from running."""
+        try:
+            await self.mirror.analyse(script, ())
+        except PgError as error:
+            # This routine objects to the number of statements, after it has parsed them all.
+            if error.fields.get("R") != "exec_parse_message":
+                raise
+
+    def check_usable(self, sql: str) -> None:
+        if self.transaction.is_failed and read_keyword(sql) not in ENDING_KEYWORDS:
+            raise PgError("25P02", "current transaction is aborted, commands ignored until end of transaction block")
+
+    def check_cancelled(self) -> None:
+        if self.ctx.kill_query:
+            raise mysql_error(1317)
+
+    def describe(self, statement: Statement, declared_types: tuple[int, ...] = ()) -> PreparedStatement:
+        fields = statement.fields
+        if statement.keyword == "EXECUTE":
+            _, name = islice(tokenize(statement.sql), 2)
+            fields = self.get_prepared(name.name).fields
+        return PreparedStatement(statement.sql, declared_types, statement.param_types, fields)
+
+    async def prepare(self, name: str, sql: str, declared_types: tuple[int, ...]) -> None:
+        if not name:
+            self.prepared.pop(name, None)
+        elif name in self.prepared:
+            raise PgError("42P05", f'prepared statement "{name}" already exists')
+        elif len(self.prepared) >= MAX_PREPARED_STATEMENTS or self._count_prepared_chars() > MAX_PREPARED_CHARS:
+            raise PgError("54000", "the session has too many prepared statements", hint="Deallocate some of them.")
+        self.prepared[name] = self.describe(await self.analyse(sql, declared_types), declared_types)
+
+    def get_prepared(self, name: str) -> PreparedStatement:
+        if name not in self.prepared:
+            subject = f'prepared statement "{name}"' if name else "unnamed prepared statement"
+            raise PgError("26000", f"{subject} does not exist")
+        return self.prepared[name]
+
+    async def revalidate(self, prepared: PreparedStatement) -> CachedStatement:
+        """Return the current analysis of a statement whose parameters and columns the client already knows."""
+        entry = await self.look_up(prepared.sql, prepared.declared_types)
+        if entry.statement.param_types != prepared.param_types:
+            entry = await self.look_up(prepared.sql, prepared.param_types)
+        if entry.statement.fields is not prepared.fields and not prepared.has_result_of(self.describe(entry.statement)):
+            # Drivers recognize the routine's name, and prepare the statement again.
+            raise PgError("0A000", "cached plan must not change result type", fields={"R": "RevalidateCachedQuery"})
+        return entry
+
+    def _count_prepared_chars(self) -> int:
+        return sum(len(prepared.sql) for prepared in self.prepared.values())

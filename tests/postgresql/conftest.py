@@ -1,0 +1,51 @@
+"""One cluster and one real PostgreSQL for all tests of the endpoint, and a new database in each for every test."""
+
+import pytest
+
+from aurora_mysql.errors import ConfigError
+from aurora_mysql.util.postgresql_programs import find_postgresql
+from tests.support.postgresql import run_endpoint, run_reference
+
+
+@pytest.fixture(scope="session")
+def programs():
+    try:
+        return find_postgresql().directory
+    except ConfigError:
+        pytest.skip("not installed: postgresql")
+
+
+@pytest.fixture(scope="package")
+def endpoint(programs, tmp_path_factory):
+    with run_endpoint(tmp_path_factory.mktemp("postgresql")) as server:
+        yield server
+        server.cluster.assert_clean_logs()
+
+
+@pytest.fixture(scope="package")
+def reference(programs):
+    with run_reference() as server:
+        yield server
+
+
+@pytest.fixture
+def database(endpoint):
+    return endpoint.create_database()
+
+
+@pytest.fixture
+def pg(endpoint, database):
+    with endpoint.connect(database) as connection:
+        yield connection
+
+
+@pytest.fixture
+def mysql(endpoint, database):
+    with endpoint.connect_mysql(database) as connection:
+        yield connection
+
+
+@pytest.fixture
+def oracle(reference):
+    with reference.connect(reference.create_database()) as connection:
+        yield connection
