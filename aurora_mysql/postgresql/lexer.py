@@ -1,4 +1,4 @@
-"""Split PostgreSQL's SQL into tokens and statements. The mirror checks the syntax, so invalid text is only passed on."""
+"""Split PostgreSQL's SQL into tokens and statements. The mirror checks the syntax, so invalid text is passed on."""
 
 from __future__ import annotations
 

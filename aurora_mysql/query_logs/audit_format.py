@@ -48,7 +48,7 @@ def classify(record: StatementRecord) -> str:
     """Return QUERY_DML, QUERY_DDL or QUERY_DCL, or QUERY for any other statement."""
     if record.shape.type in _DML:
         return "QUERY_DML"
-    sql = record.sql
+    sql = record.sql if record.shape.dialect is None else record.digest.text
     words = (sql[start : min(end, start + 20)].upper() for kind, start, end in scan_tokens(sql) if kind != "comment")
     first, second, *_ = (*islice(words, 2), "", "")
     if (

@@ -21,7 +21,7 @@ from aurora_mysql.util.postgresql_programs import choose_account, find_postgresq
 
 log = logging.getLogger(__name__)
 
-SUPERUSER = "postgres"
+SUPERUSER = "rdsadmin"
 MAX_SESSIONS = 300
 _MAX_PROCESS_MEMORY_KIB = 2 << 20
 _START_TIMEOUT_S, _POLL_INTERVAL_S = 60.0, 0.05
@@ -35,6 +35,7 @@ _SETTINGS = {
     "port": 5432,
     "max_connections": MAX_SESSIONS + 20,
     "superuser_reserved_connections": 20,
+    "max_locks_per_transaction": 256,
     "shared_buffers": "16MB",
     "dynamic_shared_memory_type": "mmap",
     "temp_file_limit": "256MB",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import socket
 import ssl
 from collections.abc import Callable
 from typing import cast
@@ -39,6 +40,9 @@ class Channel(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
         self.transport.set_write_buffer_limits(self._server.settings.write_buffer_bytes)
+        if (connection := transport.get_extra_info("socket")) is not None:
+            # Keepalive detects a client whose machine has vanished, so that its locks are released.
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         self._on_connect(self)
 
     def connection_lost(self, exc: Exception | None) -> None:

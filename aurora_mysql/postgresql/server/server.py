@@ -12,6 +12,7 @@ from aurora_mysql.catalog.model import User
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.mirror.databases import MAINTENANCE_DATABASE
 from aurora_mysql.postgresql.mirror.process import MAX_SESSIONS
 from aurora_mysql.postgresql.server.authentication import authenticate
 from aurora_mysql.postgresql.server.channel import Channel
@@ -33,8 +34,6 @@ from aurora_mysql.util.addresses import get_local_port, unmapped_host
 
 log = logging.getLogger(__name__)
 
-#: Clients connect to this database to list or create others. It is empty unless the cluster has one of that name.
-MAINTENANCE_DATABASE = "postgres"
 _MAX_LOGINS = 2 * MAX_SESSIONS
 
 

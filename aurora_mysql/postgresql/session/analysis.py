@@ -11,11 +11,12 @@ from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import read_keyword, tokenize
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Response
+from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.session.cache import ENTRY_OVERHEAD_BYTES, CachedStatement
 from aurora_mysql.postgresql.session.recording import make_shape
 from aurora_mysql.postgresql.statement import Statement
-from aurora_mysql.postgresql.tree import DELETE, FIRST_USER_OID, INSERT, SELECT, UPDATE, Node, parse_tree, walk
+from aurora_mysql.postgresql.tree import DELETE, INSERT, SELECT, UPDATE, Node, parse_tree, walk
 
 MAX_TREE_CHARS = 64 << 20
 _THREAD_THRESHOLD_CHARS = 16 << 10
@@ -38,31 +39,35 @@ class Template(NamedTuple):
 
 
 async def analyse(
-    mirror: MirrorConnection, schema: MirrorSchema, sql: str, param_types: Sequence[int]
+    mirror: MirrorConnection, database: MirrorDatabase, schema: MirrorSchema, sql: str, param_types: Sequence[int]
 ) -> CachedStatement:
+    """Return the statement's entry. Raises StalePlanError if another session has updated the mirror meanwhile."""
+    sql = (
+        await asyncio.to_thread(database.rewrite, sql) if len(sql) > _THREAD_THRESHOLD_CHARS else database.rewrite(sql)
+    )
     response = await mirror.analyse(sql, param_types)
     text = next((notice["D"] for notice in response.notices if notice["M"] == "parse tree:"), "")
     if len(text) > _THREAD_THRESHOLD_CHARS:
-        return await asyncio.to_thread(_build_entry, schema, sql, response, text)
-    return _build_entry(schema, sql, response, text)
+        return await asyncio.to_thread(_build_entry, database, schema, sql, response, text)
+    return _build_entry(database, schema, sql, response, text)
 
 
-def _build_entry(schema: MirrorSchema, sql: str, response: Response, tree_text: str) -> CachedStatement:
+def _build_entry(
+    database: MirrorDatabase, schema: MirrorSchema, sql: str, response: Response, tree_text: str
+) -> CachedStatement:
     keyword = read_keyword(sql)
-    tree = _read_query(tree_text) if keyword in _QUERY_KEYWORDS else None
-    nodes = list(walk(tree))
-    relation_oids = frozenset(node["relid"] for node in nodes if "relid" in node)
+    tree = _read_query(tree_text, schema) if keyword in _QUERY_KEYWORDS else None
     return CachedStatement(
         Statement(sql, keyword, tree, response.param_types, response.fields, schema),
         make_shape(keyword, response.param_types),
         ENTRY_OVERHEAD_BYTES + _BYTES_PER_CHAR * (len(sql) + len(tree_text)),
-        relation_oids,
-        reads_tables=any(oid in schema.relations for oid in relation_oids),
-        changes_settings=any(node.get("funcid") == _SET_CONFIG_OID for node in nodes),
+        reads_tables=tree is not None and schema.has_user_tables(tree),
+        needs_facts=tree is not None and database.check_query(tree, schema),
+        changes_settings=any(node.get("funcid") == _SET_CONFIG_OID for node in walk(tree)),
     )
 
 
-def _read_query(text: str) -> Node:
+def _read_query(text: str, schema: MirrorSchema) -> Node:
     if not text:
         raise PgError("XX000", "the mirror returned no query tree")
     if len(text) > MAX_TREE_CHARS:
@@ -72,7 +77,7 @@ def _read_query(text: str) -> Node:
         raise unsupported("SELECT INTO or MERGE", "Use CREATE TABLE, INSERT ... SELECT and ON CONFLICT.")
     if tree["hasModifyingCTE"]:
         raise unsupported("a write inside WITH", "Run the write as a statement of its own.")
-    if tree["commandType"] != SELECT and tree["rtable"][tree["resultRelation"] - 1]["relid"] < FIRST_USER_OID:
+    if tree["commandType"] != SELECT and not schema.has_user_tables(tree["rtable"][tree["resultRelation"] - 1]):
         raise PgError("42501", "permission denied: the system catalogs are read-only")
     return tree
 

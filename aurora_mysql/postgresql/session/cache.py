@@ -23,8 +23,8 @@ class CachedStatement:
     statement: Statement
     shape: StatementShape
     size_bytes: int
-    relation_oids: frozenset[int]
     reads_tables: bool
+    needs_facts: bool
     changes_settings: bool
     plan: Plan | None = None
     #: None until the planner of short statements has been asked.

@@ -182,9 +182,10 @@ async def _lock(command: _Command) -> Outcome:
         raise unsupported("this form of LOCK", "Only ACCESS SHARE mode without NOWAIT is available.")
     transaction = await session.transaction.enter_engine()
     for name in command.split_list(2 if words[1] == "TABLE" else 1, -4):
-        entry = await session.look_up(f"TABLE {name}", ())
-        relations = entry.statement.schema.relations
-        for source in [relations[oid].source for oid in entry.relation_oids if oid in relations]:
+        query = await session.analyse(f"TABLE {name}")
+        assert query.tree is not None
+        if (relation := query.schema.relations.get(query.tree["rtable"][0]["relid"])) is not None:
+            source = relation.source
             privileges.check(session.executor.engine.catalog, session.ctx, [("SELECT", source.database, source.name)])
             if isinstance(source, Table):
                 await transaction.use_table(source)

@@ -60,6 +60,8 @@ class ClientSession(SessionState):
 
     async def _dispatch(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         statement = entry.statement
+        if entry.needs_facts:
+            await self.database.load_facts(self.ctx)
         if entry.reads_tables or statement.keyword in _UTILITY_PLANNERS:
             await self.transaction.enter_engine()
             entry.plan = entry.plan or await self._plan(entry)

@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from itertools import islice
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.lexer import read_keyword, tokenize
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
@@ -59,13 +59,13 @@ class SessionState(ABC):
             key = schema, self.settings.cache_key, sql, param_types
             if (entry := self._cache.get(key)) is not None:
                 return entry
-            entry = await analysis.analyse(self.mirror, schema, sql, param_types)
-            # Another session may have updated the mirror meanwhile, so that the tree refers to other tables.
-            latest = await self.database.refresh(self.ctx)
-            if all(schema.relations.get(oid) == latest.relations.get(oid) for oid in entry.relation_oids):
-                if latest is schema and analysis.is_cacheable(sql):
-                    self._cache.add(key, entry)
-                return entry
+            try:
+                entry = await analysis.analyse(self.mirror, self.database, schema, sql, param_types)
+            except StalePlanError:
+                continue
+            if self.database.is_current(schema) and analysis.is_cacheable(sql):
+                self._cache.add(key, entry)
+            return entry
         raise mysql_error(1412)
 
     async def check_syntax(self, script: str) -> None:
