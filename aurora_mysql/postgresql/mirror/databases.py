@@ -11,8 +11,8 @@ import itertools
 import re
 import zlib
 from collections import Counter
-from collections.abc import Hashable, Iterator, Mapping, Sequence
-from contextlib import closing
+from collections.abc import AsyncIterator, Hashable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, closing
 
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Column, Table, View
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name, tokenize
@@ -40,7 +40,7 @@ _ADMIN_SETTINGS = {"lock_timeout": LOCK_TIMEOUT, "client_min_messages": "error",
 
 
 class MirrorDatabase:
-    """One database of the mirror. Whoever changes it, even temporarily, holds `lock`."""
+    """One database of the mirror, which the sessions of one account share."""
 
     def __init__(
         self, process: MirrorProcess, services: InstanceServices, template: Template, name: str, ctx: SessionContext
@@ -53,7 +53,7 @@ class MirrorDatabase:
         self._access_script = ""
         self._loaded_facts: set[str] = set()
         self.name, self.role = name, _name_role(ctx.user.user)
-        self.lock = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self.session_count = 0
 
     def release(self) -> None:
@@ -64,16 +64,19 @@ class MirrorDatabase:
 
     async def refresh(self, ctx: SessionContext) -> MirrorSchema:
         """Update the database if the catalog has changed."""
-        engine = self._services.engine
-        if self._schema is None or self._schema.catalog is not engine.catalog:
-            async with self.lock:
-                if self._schema is None or self._schema.catalog is not engine.catalog:
-                    self._schema = await self._update(engine.catalog, ctx)
-        return self._schema
+        if self._schema is not None and self._schema.catalog is self._services.engine.catalog:
+            return self._schema
+        async with self.hold(ctx) as schema:
+            return schema
 
-    def is_current(self, schema: MirrorSchema) -> bool:
-        """Return True if no update has begun since `schema` was made."""
-        return schema is self._schema
+    @asynccontextmanager
+    async def hold(self, ctx: SessionContext) -> AsyncIterator[MirrorSchema]:
+        """Refresh the database, and keep other sessions from changing it during the block."""
+        async with self._lock:
+            catalog = self._services.engine.catalog
+            if self._schema is None or self._schema.catalog is not catalog:
+                self._schema = await self._update(catalog, ctx)
+            yield self._schema
 
     def rewrite(self, sql: str) -> str:
         """Replace CURRENT_CATALOG and remove the database from qualified names: both would mean the mirror's name."""
@@ -99,8 +102,7 @@ class MirrorDatabase:
 
     async def load_facts(self, ctx: SessionContext) -> None:
         """Copy the figures that change without DDL: sizes, AUTO_INCREMENT counters and the instance's role."""
-        schema = await self.refresh(ctx)
-        async with self.lock:
+        async with self.hold(ctx) as schema:
             facts = set(self._describe_facts(schema, Visibility(schema.catalog, ctx)))
             if changed := facts - self._loaded_facts:
                 self._loaded_facts = set()
@@ -112,7 +114,6 @@ class MirrorDatabase:
         return closing(await self._process.connect(self.name, SUPERUSER, _ADMIN_SETTINGS))
 
     async def _update(self, catalog: Catalog, ctx: SessionContext) -> MirrorSchema:
-        self._schema = None
         visibility = Visibility(catalog, ctx)
         sources: list[tuple[Table | View, Sequence[Column]]] = []
         for key, table in catalog.tables.items():

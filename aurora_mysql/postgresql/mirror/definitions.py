@@ -16,8 +16,10 @@ from aurora_mysql.postgresql.mirror.expressions import NUMBER, convert_to_postgr
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.syntax.lexer import tokenize
 
+_NOW = r"now\(\)|CURRENT_TIMESTAMP"
 #: The ways to write the transaction's start time as a default.
 CURRENT_TIME = re.compile(r"now\(\)|transaction_timestamp\(\)|(CURRENT_TIMESTAMP|LOCALTIMESTAMP)(\(6\))?")
+UTC_TIME = re.compile(rf"timezone\('(utc|UTC)'::text, ({_NOW})\)|\(({_NOW}) AT TIME ZONE '(utc|UTC)'::text\)")
 _MYSQL_CURRENT_TIME = re.compile(r"(?i)(CURRENT_TIMESTAMP|now)(\(\d?\))?")
 #: A MySQL expression that compares nothing, so that collations don't affect it.
 _CONCATENATION = re.compile(r"concat\((`[^`]*`|'[^']*'|_utf8mb4|[, ])*\)")
@@ -185,6 +187,8 @@ def _convert_default(column: Column, spelling: str) -> str | None:
         return None
     if _MYSQL_CURRENT_TIME.fullmatch(default):
         return spelling if CURRENT_TIME.fullmatch(spelling) else "CURRENT_TIMESTAMP"
+    if default.startswith("utc_timestamp(") and UTC_TIME.fullmatch(spelling):
+        return spelling
     if default == "curdate()":
         return "CURRENT_DATE"
     if NUMBER.fullmatch(default) and type_name != "boolean":

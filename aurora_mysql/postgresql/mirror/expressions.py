@@ -41,7 +41,7 @@ class _Term(NamedTuple):
     kind: str
 
 
-def convert_to_mysql(expression: str, columns: Mapping[str, Column]) -> str | None:
+def convert_to_mysql(expression: str, columns: Mapping[str, Column], type_name: str) -> str | None:
     """Convert the output of pg_get_expr(), or return None. `columns` are keyed by their PostgreSQL names."""
     terms = {}
     for name, column in columns.items():
@@ -52,9 +52,11 @@ def convert_to_mysql(expression: str, columns: Mapping[str, Column]) -> str | No
     # MySQL has two names for the function too, so the client's spelling can be kept.
     converter = _Converter(terms, True, "char_length" if "char_length(" in expression else "character_length")
     try:
-        return converter.convert(sqlglot.parse_one(expression, read="postgres")).sql
+        sql, kind = converter.convert(sqlglot.parse_one(expression, read="postgres"))
     except (_InexactError, sqlglot.errors.SqlglotError, RecursionError):
         return None
+    kinds = {kind, _classify(type_name)}  # the text omits the cast to the result's type
+    return sql if len(kinds) == 1 or kinds == {"integer", "numeric"} else None
 
 
 def convert_to_postgresql(expression: str, columns: Mapping[str, Column]) -> str | None:

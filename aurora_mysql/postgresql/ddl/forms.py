@@ -1,0 +1,101 @@
+"""Accept only those statements on tables and indexes whose whole effect the mirror's catalog shows."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.lexer import Token
+
+# The patterns match outlines, in which a space follows each token.
+_NAME = r"\S+ (?:\. \S+ )*"
+_ALTER_TABLE = re.compile(rf"ALTER TABLE (IF EXISTS )?(ONLY )?{_NAME}")
+_ALTER_COLUMN = re.compile(r"ALTER (COLUMN )?\S+ ")
+_ADD_COLUMN = re.compile(r"ADD (COLUMN )?(IF NOT EXISTS )?\S+ ")
+_COLUMN_ACTION = re.compile(
+    r"(SET|DROP) (DEFAULT|NOT NULL) |(SET DATA )?TYPE |(ADD|SET) GENERATED |DROP IDENTITY |RESTART "
+)
+_OTHER_STATEMENT = re.compile(
+    rf"CREATE (TABLE|(UNIQUE )?INDEX) |DROP (TABLE|INDEX) |COMMENT ON (TABLE|COLUMN|INDEX) "
+    rf"|ALTER INDEX (IF EXISTS )?{_NAME}RENAME |ALTER SEQUENCE (IF EXISTS )?{_NAME}(RENAME|RESTART|AS) "
+)
+_HINTS = {
+    "SEQUENCE": "Use a serial or identity column.",
+    "SCHEMA": "Every database has only the schema public. Create another database.",
+    **dict.fromkeys(("VIEW", "USER", "ROLE", "TRIGGER"), "Use the MySQL endpoint; the result applies here too."),
+}
+
+
+@dataclass
+class Form:
+    """A statement to try in the mirror. `cast_columns` change their type with an explicit cast, which truncates."""
+
+    sql: str
+    restarts_sequence: bool = False
+    cast_columns: set[str] = field(default_factory=set)
+
+
+def check_form(sql: str, tokens: Sequence[Token], role: str) -> Form:
+    """Raise 0A000 for an unsupported form of statement."""
+    outline, form = _outline(tokens), Form(sql)
+    if match := _ALTER_TABLE.match(outline):
+        _check_actions(form, _split(tokens[match[0].count(" ") :], ","), role)
+    elif not _OTHER_STATEMENT.match(outline):
+        words = outline.replace("OR REPLACE ", "").split()
+        size = 3 if words[1] in ("ON", "TEMP", "TEMPORARY", "UNLOGGED", "MATERIALIZED", "FOREIGN") else 2
+        raise unsupported(" ".join(words[:size]), _HINTS.get(words[1], "docs/postgresql.md lists the supported DDL."))
+    elif outline.startswith("CREATE TABLE ") and len(_split(tokens, "AS")) > 1:
+        raise unsupported("CREATE TABLE AS", "Create the table, then use INSERT ... SELECT.")
+    elif outline.startswith("ALTER SEQUENCE "):
+        form.restarts_sequence = " RESTART " in outline and " RENAME " not in outline
+    elif word := next((token for token in tokens[:4] if token.keyword == "CONCURRENTLY"), None):
+        form.sql = sql[: word.start] + " " * len(word.text) + sql[word.end :]  # the trial is a transaction
+    return form
+
+
+def _outline(tokens: Sequence[Token]) -> str:
+    return "".join(f"{token.keyword if token.kind in ('word', 'symbol') else token.kind} " for token in tokens)
+
+
+def _split(tokens: Sequence[Token], separator: str) -> list[list[Token]]:
+    """Split at each `separator` that is outside parentheses and brackets."""
+    parts: list[list[Token]] = [[]]
+    depth = 0
+    for token in tokens:
+        depth += (token.text in ("(", "[")) - (token.text in (")", "]"))
+        if token.keyword == separator and not depth:
+            parts.append([])
+        else:
+            parts[-1].append(token)
+    return parts
+
+
+def _check_actions(form: Form, actions: Sequence[Sequence[Token]], role: str) -> None:
+    added, altered = set(), set()
+    for action in actions:
+        outline = _outline(action)
+        if match := _ADD_COLUMN.match(outline):
+            added.add(action[match[0].count(" ") - 1].name)
+        elif (match := _ALTER_COLUMN.match(outline)) and _COLUMN_ACTION.match(outline, match.end()):
+            column, *rest = action[match[0].count(" ") - 1 :]
+            altered.add(column.name)
+            _check_column_action(form, column.name, rest)
+        elif outline.startswith("OWNER TO "):
+            if action[2].name not in (role, "current_user", "session_user", "current_role"):
+                raise unsupported("changing the owner of a table", "Tables have no owners. Use pg_dump --no-owner.")
+        elif not outline.startswith(("DROP ", "RENAME ", "VALIDATE ")):
+            raise unsupported(f"ALTER TABLE ... {form.sql[action[0].start : action[-1].end]}")
+    if added & altered:  # the existing rows would need a default that the catalog no longer shows
+        raise unsupported("adding and altering a column in one statement", "Use two statements.")
+
+
+def _check_column_action(form: Form, column: str, action: Sequence[Token]) -> None:
+    form.restarts_sequence |= len(_split(action, "RESTART")) > 1
+    declaration, *using = ([token.name for token in part] for part in _split(action, "USING"))
+    if using and using[0] != [column]:
+        type_name = declaration[declaration.index("type") + 1 :]
+        if using[0] not in ([column, ":", ":", *type_name], ["cast", "(", column, "as", *type_name, ")"]):
+            raise unsupported("USING with more than a cast to the new type", "Add a column and fill it with UPDATE.")
+        form.cast_columns.add(column)
