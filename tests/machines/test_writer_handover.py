@@ -7,10 +7,12 @@ import time
 from collections.abc import Iterator
 from contextlib import closing
 
+import psycopg
 import pytest
 
-from tests.support.cluster import wait_for
+from tests.support.cluster import PASSWORD, wait_for
 from tests.support.machines.fleet import Fleet
+from tests.support.machines.network import address
 
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
@@ -20,11 +22,24 @@ STALL_S = 2.5
 
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
-    with closing(Fleet(tmp_path_factory.mktemp("handover"), "[failover]\nhang_timeout_s = 4.0")) as fleet:
+    config = "postgresql_port = 5432\npostgresql_reader_port = 5433\n[failover]\nhang_timeout_s = 4.0"
+    with closing(Fleet(tmp_path_factory.mktemp("handover"), config)) as fleet:
         fleet.start()
         fleet.query(1, "CREATE DATABASE d")
         fleet.query(1, "CREATE TABLE d.t (i INT PRIMARY KEY AUTO_INCREMENT)")
         yield fleet
+
+
+def query_postgresql(fleet: Fleet, number: int, port: int, sql: str) -> list:
+    options = {"user": "admin", "password": PASSWORD, "dbname": "d", "sslmode": "require"}
+    with fleet.network.inside(), psycopg.connect(host=address(number), port=port, **options) as connection:
+        return connection.execute(sql).fetchall()
+
+
+def test_every_machine_has_both_postgresql_endpoints(fleet: Fleet) -> None:
+    for number in fleet.hosts:
+        assert query_postgresql(fleet, number, 5432, "INSERT INTO t DEFAULT VALUES RETURNING i") == [(number,)]
+        assert query_postgresql(fleet, number, 5433, "SELECT pg_is_in_recovery()") == [(True,)]
 
 
 @pytest.mark.parametrize("stalled", ["the writer's machine", "the other machines", "all storage services"])
@@ -59,6 +74,7 @@ def test_a_stop_hands_the_writer_over_first(fleet: Fleet, how: str) -> None:
     assert other.status()["volume"] is not None
     assert fleet.eventually(other.number, "SELECT * FROM d.t") == rows
     fleet.query(other.number, "INSERT INTO d.t VALUES ()")
+    assert query_postgresql(fleet, other.number, 5432, "SELECT count(*) FROM t") == [(len(rows) + 1,)]
     if how != "SIGTERM":
         writer.begin()
         writer.wait_ready()

@@ -51,6 +51,8 @@ class Connection:
         self._channel.close()
 
     def check_timeouts(self, now_s: float) -> None:
+        if self.ctx.kill_query and self.ctx.running is not None:
+            self._handle_kill()  # the mirror ignores a cancel request that overtakes its statement
         channel = self._channel
         for since_s, name in ((channel.read_since_s, "wait_timeout"), (channel.paused_since_s, "net_write_timeout")):
             if since_s is not None and now_s - since_s > self._server.executor.session_variable(self.ctx, name):

@@ -1,0 +1,82 @@
+"""Test the endpoint on readers, and through a failover and a crash of the mirror."""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from aurora_mysql.util.postgresql_programs import DIRECTORY_VARIABLE
+from tests.support.cluster import wait_for
+from tests.support.postgresql import Endpoint, run_endpoint
+
+pytestmark = pytest.mark.cluster
+
+
+def read_eventually(endpoint, database):
+    def read():
+        try:
+            with endpoint.connect(database, target_session_attrs="read-write") as connection:
+                return connection.execute("SELECT id FROM t ORDER BY id").fetchall()
+        except psycopg.OperationalError:
+            return None
+
+    return wait_for(read, 30, "the endpoint", every_s=0.1)
+
+
+def list_mirrors(log):
+    return [Path(name) for name in re.findall(r"the mirror, .* runs in (\S+)", log)]
+
+
+def check_reader(reader, database):
+    with reader.connect(database, target_session_attrs="standby") as connection, ThreadPoolExecutor(1) as pool:
+        assert connection.execute("SELECT id, pg_is_in_recovery() FROM t").fetchall() == [(1, True)]
+        with pytest.raises(psycopg.errors.ReadOnlySqlTransaction):
+            connection.execute("DELETE FROM t")
+        sleeping = "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'SELECT pg_sleep%'"
+        for _ in range(5):  # each cancel request reaches either reader
+            running = pool.submit(connection.execute, "SELECT pg_sleep(20)")
+            wait_for(lambda: reader.cluster.query(sleeping, "reader"), 10, "the statement")
+            connection.cancel_safe()
+            assert isinstance(running.exception(), psycopg.errors.QueryCanceled)
+
+
+def test_readers_failover_and_a_lost_mirror(programs, tmp_path):
+    config = f'[encryption]\nkey = "file:{tmp_path}/key"\n[failover]\nhang_timeout_s = 5\n'
+    with run_endpoint(tmp_path, readers=2, config=config) as endpoint:
+        cluster, database = endpoint.cluster, endpoint.create_database()
+        assert cluster.status()["endpoints"]["postgresql"] == f"127.0.0.1:{endpoint.port}"
+        with endpoint.connect(database) as connection:
+            connection.execute("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
+        cluster.wait_caught_up()
+        check_reader(Endpoint(cluster, "postgresql reader"), database)
+
+        cluster.kill(cluster.writer())
+        assert read_eventually(endpoint, database) == [(1,)]
+
+        mirror = list_mirrors((cluster.data_dir / "log" / f"{cluster.writer()}.log").read_text())[-1]
+        assert mirror.parent == Path("/dev/shm")
+        with endpoint.connect_mysql(database) as mysql:
+            os.kill(int((mirror / "data" / "postmaster.pid").read_text().split()[0]), signal.SIGKILL)
+            mysql.query("INSERT INTO t VALUES (2)")
+        assert read_eventually(endpoint, database) == [(1,), (2,)]
+
+        with endpoint.connect(database) as connection:
+            assert cluster.stop() == 0
+            with pytest.raises(psycopg.errors.AdminShutdown):
+                connection.execute("SELECT 1")
+        assert not [path for path in list_mirrors(cluster.logs()) if path.exists()]
+        assert "Traceback" not in cluster.logs()
+
+
+def test_start_says_what_to_install(tmp_path):
+    command = [sys.executable, "-m", "aurora_mysql.cluster.cli", "start", "--postgresql-port=0", "--port=0"]
+    environment = {**os.environ, DIRECTORY_VARIABLE: str(tmp_path)}
+    done = subprocess.run([*command, f"--data-dir={tmp_path}/data"], env=environment, capture_output=True, text=True)
+    assert done.returncode and "apt-get install postgresql" in done.stderr
+    assert not (tmp_path / "data").exists()
