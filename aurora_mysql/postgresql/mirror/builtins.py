@@ -7,13 +7,14 @@ import json
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 
 _QUERY = """
 SELECT (SELECT json_agg(json_build_array(oid::int8, format('%s."%s"', typnamespace::regnamespace, typname),
-            format_type(oid, NULL), CASE WHEN typlen < 0 THEN typelem::int8 ELSE 0 END, typcollation <> 0))
+            format_type(oid, NULL), CASE WHEN typlen < 0 THEN typelem::int8 ELSE 0 END, typarray::int8, typcollation <> 0))
         FROM pg_catalog.pg_type WHERE oid < 16384),
-       (SELECT json_agg(json_build_array(oid::int8, proname, provolatile = 'v', proisstrict))
+       (SELECT json_agg(json_build_array(oid::int8, proname, provolatile = 'v'))
         FROM pg_catalog.pg_proc WHERE pronamespace = 'pg_catalog'::regnamespace),
        (SELECT json_agg(json_build_array(oid::int8, oprname)) FROM pg_catalog.pg_operator)
 """
@@ -25,19 +26,33 @@ class Type(NamedTuple):
     sql: str
     name: str
     element_oid: int
+    array_oid: int
     is_collatable: bool
 
 
 class Function(NamedTuple):
     name: str
     is_volatile: bool
-    is_strict: bool
+
+    @property
+    def sql(self) -> str:
+        return f'pg_catalog."{self.name}"'
 
 
 class Builtins(NamedTuple):
     types: Mapping[int, Type]
     functions: Mapping[int, Function]
     operators: Mapping[int, str]
+
+    def get_type(self, oid: int) -> Type:
+        if oid not in self.types:
+            raise unsupported("a whole-row value", "List the columns that you need.")
+        return self.types[oid]
+
+    def get_function(self, oid: int) -> Function:
+        if oid not in self.functions:
+            raise unsupported("this function over rows", "Call it in a query without tables.")
+        return self.functions[oid]
 
 
 _BY_VERSION: dict[str, Builtins] = {}

@@ -1,0 +1,172 @@
+"""Translate a query and run it in the session's transaction."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import AsyncExitStack, contextmanager
+from functools import partial
+from typing import Any, TypeVar
+
+import duckdb
+
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.messages import BINARY
+from aurora_mysql.postgresql.mirror.builtins import load_builtins
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.encoding import encode_rows, format_binary, format_text
+from aurora_mysql.postgresql.query.failures import convert_error, needs_more_digits
+from aurora_mysql.postgresql.query.udf import RUNNING
+from aurora_mysql.postgresql.query.views import bind_views, find_views
+from aurora_mysql.postgresql.statement import RowBatch, Session, Statement
+from aurora_mysql.postgresql.translate.context import Precision, Translation
+from aurora_mysql.postgresql.translate.scope import Select
+from aurora_mysql.postgresql.translate.select import make_root_scope, translate_query
+from aurora_mysql.postgresql.translate.values import Value
+from aurora_mysql.postgresql.tree import Node, walk
+from aurora_mysql.util.closing_stream import ClosingStream, close
+
+_Batch = TypeVar("_Batch")
+
+#: PostgreSQL allows 1,664 columns in a result.
+MAX_MIRROR_COLUMNS = 1600
+_BATCH_ROWS = 4096
+
+
+class Query:
+    """A QUERY node of a statement. `stored` lists range table indexes with positions in `Table.columns`."""
+
+    def __init__(self, statement: Statement, node: Node, stored: Sequence[tuple[int, int]] = ()) -> None:
+        extra = [{"expr": {"node": "STORED", "varno": index, "position": position}} for index, position in stored]
+        self._statement, self._stored_count = statement, len(stored)
+        self._node = {**node, "targetList": [*(node.get("targetList") or ()), *extra]}
+        self._views = find_views(statement)
+        # An overflow must come before the first row, but one side of a union may return rows before the other starts.
+        has_union = any(part.get("setOperations") for part in walk(node))
+        self._precision = Precision.WIDE if has_union else Precision.NARROW
+
+    async def fetch(
+        self, session: Session, params: Parameters, latest: bool = False
+    ) -> ClosingStream[list[tuple[Any, ...]]]:
+        """Return batches of rows: the targets as text, with timestamptz in UTC, and then the stored values."""
+
+        def format_rows(translation: Translation, select: Select) -> str:
+            count = len(select.columns) - self._stored_count
+            texts = [format_text(translation, column, in_utc=True) for column in select.columns[:count]]
+            return select.to_sql(texts + [column.sql for column in select.columns[count:]])
+
+        async def start(tx: Transaction, sql: str, values: list[Any], **sources: Any) -> AsyncIterator[list[Any]]:
+            return aiter(await tx.query_stream(sql, values, latest=latest, **sources))
+
+        return await self._run(session, params, format_rows, start)
+
+    async def encode(self, session: Session, params: Parameters, formats: Sequence[int]) -> ClosingStream[RowBatch]:
+        """Return the rows as messages for the client."""
+
+        def format_rows(translation: Translation, select: Select) -> str:
+            fields = [
+                f"c{at} := {(format_binary if formats[at] == BINARY else format_text)(translation, column)}"
+                for at, column in enumerate(select.columns)
+            ]
+            return select.to_sql([f"struct_pack({', '.join(fields) or 'c0 := 1'})"])
+
+        return await self._run(session, params, format_rows, partial(_start_encoding, len(formats)))
+
+    def _translate(self, translation: Translation) -> Select:
+        return translate_query(make_root_scope(translation), self._node)
+
+    async def _run(
+        self,
+        session: Session,
+        params: Parameters,
+        format_rows: Callable[[Translation, Select], str],
+        start: Callable[..., Awaitable[AsyncIterator[_Batch]]],
+    ) -> ClosingStream[_Batch]:
+        tx = session.ctx.transaction
+        assert tx is not None
+        views = await bind_views(session, self._statement, self._views)
+        # An overflow ends the DuckDB transaction that holds a read view.
+        precision = max(self._precision, Precision.WIDE) if tx.keeps_view else self._precision
+        translation = Translation(session, self._statement, await load_builtins(session.mirror), precision)
+        translation.views = views.selects
+
+        def generate() -> tuple[str, list[Any]]:
+            translation.params = _read_parameters(translation, params)
+            return views.bind(format_rows(translation, self._translate(translation)))
+
+        async with AsyncExitStack() as cleanup:
+            cleanup.enter_context(use_mirror(session))
+            sql, values = await asyncio.to_thread(generate)
+            RUNNING[translation.id] = translation
+            cleanup.callback(RUNNING.pop, translation.id)
+            try:
+                tables = list(translation.tables.values())
+                batches = await start(tx, sql, values, tables=tables, relations=translation.relations)
+            except duckdb.Error as error:
+                if not needs_more_digits(error) or precision == Precision.EXACT:
+                    raise convert_error(translation, error) from error
+                self._precision = Precision(precision + 1)
+            else:
+                cleanup.push_async_callback(close, batches)
+                views.check_current(session)
+                return ClosingStream(self._convert_errors(translation, batches), cleanup.pop_all().aclose)
+        return await self._run(session, params, format_rows, start)
+
+    async def _convert_errors(self, translation: Translation, batches: AsyncIterator[_Batch]) -> AsyncIterator[_Batch]:
+        try:
+            async for batch in batches:
+                yield batch
+        except duckdb.Error as error:
+            if needs_more_digits(error):
+                self._precision = Precision.EXACT
+            raise convert_error(translation, error) from error
+
+
+@contextmanager
+def use_mirror(session: Session) -> Iterator[None]:
+    """Let KILL interrupt the mirror, and remove from its errors the positions in SQL that the client never saw."""
+    session.ctx.on_kill.append(session.mirror.cancel)
+    try:
+        yield
+    except PgError as error:
+        error.fields.pop("P", None)
+        raise
+    except RecursionError:
+        raise PgError("54001", "stack depth limit exceeded") from None
+    finally:
+        if session.mirror.cancel in session.ctx.on_kill:
+            session.ctx.on_kill.remove(session.mirror.cancel)
+
+
+async def _start_encoding(
+    column_count: int, tx: Transaction, sql: str, values: list[Any], **sources: Any
+) -> AsyncIterator[RowBatch]:
+    stream = await tx.query_projected(
+        sql,
+        values,
+        project=lambda _: (),
+        sql_cache={tuple(map(type, values)): sql},  # the SQL is final, so DuckDB need not be asked for its types
+        finish=lambda rows: encode_rows(rows, column_count),
+        batch_rows=_BATCH_ROWS,
+        **sources,
+    )
+    assert stream is not None
+
+    async def yield_only_batch() -> AsyncIterator[RowBatch]:
+        if stream.first is not None:
+            yield stream.first
+
+    return yield_only_batch() if stream.is_complete else aiter(stream)
+
+
+def _read_parameters(translation: Translation, params: Parameters) -> list[Value]:
+    """Have the mirror check the client's values and print them in their normal form."""
+    values: list[Value] = []
+    for start in range(0, len(params), MAX_MIRROR_COLUMNS):
+        part = slice(start, start + MAX_MIRROR_COLUMNS)
+        oids = translation.statement.param_types[part]
+        sql = "SELECT " + ", ".join(f"${at + 1}" for at in range(len(oids)))
+        (texts,) = translation.mirror.query_blocking(sql, params[part], oids).decode_rows()
+        values += map(translation.make_constant, oids, texts)
+    return values

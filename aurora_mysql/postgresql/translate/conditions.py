@@ -1,0 +1,151 @@
+"""Translate logical operators, tests and conditional expressions.
+
+As in PostgreSQL, whatever follows a constant that decides the result is not evaluated, so it can't fail.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.translate.comparisons import make_comparable
+from aurora_mysql.postgresql.translate.expressions import apply_operator
+from aurora_mysql.postgresql.translate.scope import Handler, Scope
+from aurora_mysql.postgresql.translate.values import MAX_REPEATED_CHARS, Value, compose, separate
+from aurora_mysql.postgresql.tree import Node
+
+#: By BoolTestType.
+_BOOLEAN_TESTS = ("TRUE", "NOT TRUE", "FALSE", "NOT FALSE", "NULL", "NOT NULL")
+
+
+def _fold(scope: Scope, node: Node) -> Value:
+    value = scope.translate(node)
+    return scope.translation.fold(value) if scope.translation.uses_duckdb else value
+
+
+def _translate_until(scope: Scope, nodes: Sequence[Node], is_decisive: Callable[[str | None], bool]) -> list[Value]:
+    values = []
+    for node in nodes:
+        values.append(_fold(scope, node))
+        if is_decisive(values[-1].text):
+            break
+    return values
+
+
+def _combine(scope: Scope, *items: str | Value) -> Value:
+    """Return a condition whose syntax is the same in both dialects."""
+    translation = scope.translation
+    if not translation.can_run_natively([item for item in items if isinstance(item, Value)]):
+        return compose(types.BOOL, *items)
+    return Value(types.BOOL, f"({''.join(i if isinstance(i, str) else translation.to_sql(i) for i in items)})")
+
+
+def _can_repeat(scope: Scope, args: Sequence[Value]) -> bool:
+    is_cheap = all(not arg.needs_mirror and len(arg.sql) < MAX_REPEATED_CHARS for arg in args)
+    return is_cheap and scope.translation.can_run_natively(args)
+
+
+def _translate_logic(scope: Scope, node: Node) -> Value:
+    if node["boolop"] == "not":
+        return _combine(scope, "NOT ", scope.translate(node["args"][0]))
+    word, decisive = (" AND ", "f") if node["boolop"] == "and" else (" OR ", "t")
+    args = _translate_until(scope, node["args"], lambda text: text == decisive)
+    return args[-1] if args[-1].text == decisive else _combine(scope, *separate(args, word))
+
+
+def _translate_null_test(scope: Scope, node: Node) -> Value:
+    items = scope.translate(node["arg"]), " IS NOT NULL" if node["nulltesttype"] else " IS NULL"
+    return compose(types.BOOL, *items) if node["argisrow"] else _combine(scope, *items)
+
+
+def _translate_boolean_test(scope: Scope, node: Node) -> Value:
+    return _combine(scope, scope.translate(node["arg"]), f" IS {_BOOLEAN_TESTS[node['booltesttype']]}")
+
+
+def _translate_distinct(scope: Scope, node: Node) -> Value:
+    args = scope.translate_all(node["args"])
+    if scope.translation.can_run_natively(args) and (keys := make_comparable(scope.translation, *args)):
+        return Value(types.BOOL, f"({keys[0]} IS DISTINCT FROM {keys[1]})")
+    return compose(types.BOOL, *separate(args, " IS DISTINCT FROM "))
+
+
+def _translate_row_comparison(scope: Scope, node: Node) -> Value:
+    translation = scope.translation
+    left, right = scope.translate_all(node["largs"]), scope.translate_all(node["rargs"])
+    operator = translation.builtins.operators[node["opnos"][0]]
+    if _can_repeat(scope, left + right):
+        pairs = [keys for pair in zip(left, right, strict=True) if (keys := make_comparable(translation, *pair))]
+        if len(pairs) == len(left):
+            branches = " ".join(f"WHEN ({a} = {b}) IS NOT TRUE THEN {a} {operator} {b}" for a, b in pairs)
+            return Value(types.BOOL, f"(CASE {branches} ELSE {'=' in operator} END)")
+    return compose(types.BOOL, "ROW(", *separate(left), f") {operator} ROW(", *separate(right), ")")
+
+
+def _translate_nullif(scope: Scope, node: Node) -> Value:
+    args = scope.translate_all(node["args"])
+    if not _can_repeat(scope, args):
+        return compose(node["opresulttype"], "NULLIF(", *separate(args), ")")
+    value, is_equal = scope.translation.to_duckdb(args[0]), apply_operator(scope, node, args, types.BOOL)
+    return value.with_sql(f"(CASE WHEN {scope.translation.to_sql(is_equal)} THEN NULL ELSE {value.sql} END)")
+
+
+def _translate_coalesce(scope: Scope, node: Node) -> Value:
+    args = _translate_until(scope, node["args"], lambda text: text is not None)
+    if args[0].needs_mirror or not scope.translation.can_run_natively(args):
+        return compose(node["coalescetype"], "COALESCE(", *separate(args), ")")
+    args = scope.translation.unify(args)
+    return args[0].with_sql(f"coalesce({', '.join(arg.sql for arg in args)})")
+
+
+def _translate_extreme(scope: Scope, node: Node) -> Value:
+    args, name = scope.translate_all(node["args"]), "least" if node["op"] else "greatest"
+    if scope.translation.can_run_natively(args) and not (unified := scope.translation.unify(args))[0].is_carried:
+        return unified[0].with_sql(f"{name}({', '.join(arg.sql for arg in unified)})")
+    return compose(node["minmaxtype"], f"{name}(", *separate(args), ")")
+
+
+def _translate_case(scope: Scope, node: Node) -> Value:
+    translation = scope.translation
+    operands = scope.translate_all([node["arg"]] if node["arg"] else [])
+    if operands and not (operands[0].is_constant and translation.uses_duckdb) and not _can_repeat(scope, operands):
+        tests = scope.translate_all([branch["expr"]["args"][1] for branch in node["args"]])
+        results = scope.translate_all([*(branch["result"] for branch in node["args"]), node["defresult"]])
+        return compose(node["casetype"], "CASE ", *operands, *_list_branches(tests, results))
+    tests, results, default = [], [], node["defresult"]
+    for branch in node["args"]:
+        test = _fold(replace(scope, operands=operands) if operands else scope, branch["expr"])
+        if test.text == "t":
+            default = branch["result"]
+            break
+        if test.text != "f" and not test.is_null:
+            tests.append(test)
+            results.append(scope.translate(branch["result"]))
+    results.append(scope.translate(default))
+    if not tests:
+        return results[0]
+    if not translation.can_run_natively(tests + results):
+        return compose(node["casetype"], "CASE", *_list_branches(tests, results))
+    results = translation.unify(results)
+    return results[0].with_sql(_combine(scope, "CASE", *_list_branches(tests, results)).sql)
+
+
+def _list_branches(tests: Sequence[Value], results: Sequence[Value]) -> list[str | Value]:
+    items: list[str | Value] = []
+    for test, result in zip(tests, results, strict=False):
+        items += [" WHEN ", test, " THEN ", result]
+    return [*items, " ELSE ", results[-1], " END"]
+
+
+HANDLERS: dict[str, Handler] = {
+    "BOOLEXPR": _translate_logic,
+    "NULLTEST": _translate_null_test,
+    "BOOLEANTEST": _translate_boolean_test,
+    "DISTINCTEXPR": _translate_distinct,
+    "ROWCOMPAREEXPR": _translate_row_comparison,
+    "NULLIFEXPR": _translate_nullif,
+    "COALESCEEXPR": _translate_coalesce,
+    "MINMAXEXPR": _translate_extreme,
+    "CASEEXPR": _translate_case,
+    "CASETESTEXPR": lambda scope, _: scope.operands[0],
+}

@@ -1,0 +1,163 @@
+"""Translate columns, constants, calls, casts and constructors."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.lexer import quote_name
+from aurora_mysql.postgresql.translate.comparisons import translate_membership
+from aurora_mysql.postgresql.translate.constants import DECODED_TYPES, decode_constant, find_literal
+from aurora_mysql.postgresql.translate.native import Operation, cast_value, translate_natively
+from aurora_mysql.postgresql.translate.scope import Handler, Scope
+from aurora_mysql.postgresql.translate.values import Value, compose, separate
+from aurora_mysql.postgresql.tree import SELECT, Node
+
+_DEFAULT_COLLATION, _C_COLLATIONS = 100, (950, 951)
+#: The volatile functions without side effects, which a write may call for each row.
+_GENERATORS = ("random", "random_normal", "gen_random_uuid", "uuidv4", "uuidv7", "clock_timestamp")
+#: By SQLValueFunctionOp.
+_KEYWORD_FUNCTIONS = (
+    "current_date", "current_time", "current_time({})", "current_timestamp", "current_timestamp({})", "localtime",
+    "localtime({})", "localtimestamp", "localtimestamp({})", "current_role", "current_user", "user", "session_user",
+    "current_catalog", "current_schema",
+)  # fmt: skip
+
+
+def check_column(node: Node) -> None:
+    if node["varattno"] <= 0 or node.get("varreturningtype"):
+        raise unsupported("a whole-row value, a system column, OLD or NEW", "List the columns that you need.")
+
+
+def _translate_column(scope: Scope, node: Node) -> Value:
+    if node["varlevelsup"]:
+        return scope.get_ancestor(node["varlevelsup"]).translate({**node, "varlevelsup": 0})
+    index, number = node["varno"], node["varattno"]
+    check_column(node)
+    if (index, number) not in scope.columns:
+        entry = scope.query["rtable"][index - 1]
+        return scope.translate((entry.get("joinaliasvars") or entry["groupexprs"])[number - 1])
+    value = scope.columns[index, number]
+    if scope.grouping is None:
+        return value
+    if scope.query["groupingSets"] and not scope.query["constraintDeps"]:
+        raise unsupported("this reference to a key of grouping sets", "Write it exactly as in GROUP BY.")
+    value = scope.grouping.inputs.add(value)  # the keys determine it
+    return scope.grouping.outputs.add(value.with_sql(f"first({value.sql})"))
+
+
+def _translate_constant(scope: Scope, node: Node) -> Value:
+    translation, type_oid = scope.translation, node["consttype"]
+    if node["constisnull"] or type_oid in DECODED_TYPES:
+        return translation.make_constant(type_oid, decode_constant(node))
+    return compose(type_oid, find_literal(node, translation.source), f"::{translation.name_type(type_oid)}")
+
+
+def apply_collation(scope: Scope, node: Node, args: Sequence[Value]) -> Sequence[Value]:
+    """Return a call's arguments for the mirror. "C" sorts as the default collation, but knows only ASCII letters."""
+    if node.get("inputcollid") not in _C_COLLATIONS:
+        return args
+    get_type = scope.translation.builtins.get_type
+    return [compose(a.type_oid, a, ' COLLATE "C"') if get_type(a.type_oid).is_collatable else a for a in args]
+
+
+def format_call(scope: Scope, node: Node) -> tuple[list[Value], list[str | Value]]:
+    """Return the arguments of a FUNCEXPR, and the call for the mirror."""
+    function, nodes = scope.translation.builtins.get_function(node["funcid"]), node["args"] or []
+    if function.is_volatile:
+        is_query = (scope.translation.statement.tree or {}).get("commandType") == SELECT
+        if is_query or function.name not in _GENERATORS:
+            raise unsupported(
+                f"the volatile function {function.name}() over rows", "Call it in a query without tables."
+            )
+    args = scope.translate_all(nodes)
+    items: list[str | Value] = []
+    for at, (argument, value) in enumerate(zip(nodes, apply_collation(scope, node, args), strict=True)):
+        variadic = "VARIADIC " if node["funcvariadic"] and at == len(nodes) - 1 else ""
+        name = f"{quote_name(argument['name'])} => " if argument["node"] == "NAMEDARGEXPR" else ""
+        items += [", ", variadic + name, value]
+    return args, [f"{function.sql}(", *items[1:], ")"]
+
+
+def translate_function(scope: Scope, node: Node) -> Value:
+    translation, type_oid = scope.translation, node["funcresulttype"]
+    function = translation.builtins.get_function(node["funcid"])
+    args, call = format_call(scope, node)
+    if function.is_volatile and translation.uses_duckdb:
+        # An input that differs in every row keeps both DuckDB and us from reusing a result.
+        unique = Value(types.TEXT, f"concat(uuid(), '{translation.make_name()}')", is_volatile=True)
+        return compose(type_oid, "CASE WHEN ", unique, " IS NOT NULL THEN ", *call, " END")
+    operation = Operation(translation, function.name, args, type_oid, scope.is_narrow)
+    return translate_natively(operation, compose(type_oid, *call))
+
+
+def apply_operator(scope: Scope, node: Node, args: Sequence[Value], type_oid: int) -> Value:
+    name = scope.translation.builtins.operators[node["opno"]]
+    *left, right = apply_collation(scope, node, args)
+    in_mirror = compose(type_oid, *left, f" OPERATOR(pg_catalog.{name}) ", right)
+    return translate_natively(Operation(scope.translation, name, args, type_oid, scope.is_narrow), in_mirror)
+
+
+def _translate_array_comparison(scope: Scope, node: Node) -> Value:
+    translation, args = scope.translation, scope.translate_all(node["args"])
+    operator, quantifier = translation.builtins.operators[node["opno"]], "ANY" if node["useOr"] else "ALL"
+    is_membership = (operator, quantifier) in (("=", "ANY"), ("<>", "ALL")) and args[1].is_constant
+    if is_membership and translation.can_run_natively(args) and (sql := translate_membership(translation, *args)):
+        return Value(types.BOOL, sql if node["useOr"] else f"(NOT {sql})")
+    value, array = apply_collation(scope, node, args)
+    cast = f"::{translation.name_type(array.type_oid)}"  # without it, ANY would take an aggregate for a subquery
+    return compose(types.BOOL, value, f" OPERATOR(pg_catalog.{operator}) {quantifier} (", array, cast, ")")
+
+
+def _translate_cast(scope: Scope, node: Node) -> Value:
+    return cast_value(scope.translation, scope.translate(node["arg"]), node["resulttype"])
+
+
+def _translate_array_cast(scope: Scope, node: Node) -> Value:
+    name = scope.translation.name_type(node["resulttype"], node["resulttypmod"])
+    return compose(node["resulttype"], scope.translate(node["arg"]), f"::{name}")
+
+
+def _translate_collate(scope: Scope, node: Node) -> Value:
+    if node.get("collOid", node.get("collation")) not in (_DEFAULT_COLLATION, *_C_COLLATIONS):
+        raise unsupported("this collation", 'Text compares by code point, as with COLLATE "C".')
+    return scope.translate(node["arg"])
+
+
+def _translate_array(scope: Scope, node: Node) -> Value:
+    elements, type_oid = scope.translate_all(node["elements"]), node["array_typeid"]
+    return compose(type_oid, "ARRAY[", *separate(elements), f"]::{scope.translation.name_type(type_oid)}")
+
+
+def _translate_row(scope: Scope, node: Node) -> Value:
+    if node["row_typeid"] != types.RECORD:
+        raise unsupported("a whole-row value", "List the columns that you need.")
+    return compose(types.RECORD, "ROW(", *separate(scope.translate_all(node["args"])), ")::record")
+
+
+def _translate_subscripts(scope: Scope, node: Node) -> Value:
+    if node["refassgnexpr"]:
+        raise unsupported("assigning to a subscript", "Use jsonb_set().")
+    items: list[str | Value] = [scope.translate(node["refexpr"])]
+    for at, upper in enumerate(node["refupperindexpr"]):
+        bounds = [node["reflowerindexpr"][at], upper] if node["reflowerindexpr"] else [upper]
+        items += ["[", *separate([scope.translate(bound) if bound else "" for bound in bounds], ":"), "]"]
+    return compose(node["refrestype"], *items)
+
+
+HANDLERS: dict[str, Handler] = {
+    "VAR": _translate_column,
+    "CONST": _translate_constant,
+    "OPEXPR": lambda scope, node: apply_operator(scope, node, scope.translate_all(node["args"]), node["opresulttype"]),
+    "NAMEDARGEXPR": lambda scope, node: scope.translate(node["arg"]),
+    "SQLVALUEFUNCTION": lambda _, node: compose(node["type"], _KEYWORD_FUNCTIONS[node["op"]].format(node["typmod"])),
+    "SCALARARRAYOPEXPR": _translate_array_comparison,
+    "RELABELTYPE": _translate_cast,
+    "COERCEVIAIO": _translate_cast,
+    "ARRAYCOERCEEXPR": _translate_array_cast,
+    "COLLATEEXPR": _translate_collate,
+    "ARRAYEXPR": _translate_array,
+    "ROWEXPR": _translate_row,
+    "SUBSCRIPTINGREF": _translate_subscripts,
+}

@@ -1,0 +1,175 @@
+"""What the expressions of one query level can refer to, and the nested SELECTs that the level becomes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple
+
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.translate.context import Translation
+from aurora_mysql.postgresql.translate.values import Value
+from aurora_mysql.postgresql.tree import Node
+
+#: The fields in which two uses of one expression may differ.
+_SPELLING_FIELDS = frozenset(
+    ("location", "list_start", "list_end", "stmt_location", "stmt_len", "varnosyn", "varattnosyn", "varnullingrels",
+     "funcformat", "relabelformat", "coerceformat", "row_format")
+)  # fmt: skip
+_FEATURES = {
+    "FIELDSELECT": "selecting a field of a row value",
+    "XMLEXPR": "an XML expression over rows",
+    "CURRENTOFEXPR": "WHERE CURRENT OF",
+}
+
+
+class Projection:
+    """The select list of a subquery. It grows while the enclosing SELECT is translated."""
+
+    def __init__(self, translation: Translation) -> None:
+        self._translation = translation
+        self._alias = translation.make_name()
+        self._items: dict[str, int] = {}
+
+    def add_sql(self, sql: str) -> str:
+        """Select an expression, and return the reference to it from outside."""
+        return f"{self._alias}.c{self._items.setdefault(sql, len(self._items))}"
+
+    def add(self, value: Value) -> Value:
+        value = self._translation.to_duckdb(value)
+        return value.with_sql(self.add_sql(value.sql))
+
+    def add_inputs(self, value: Value) -> Value:
+        """Select only the inputs of a value that the mirror computes, so that it computes it for fewer rows."""
+        if not value.needs_mirror or value.is_volatile:
+            return value if value.is_constant else self.add(value)
+        return replace(value, parts=tuple(part if isinstance(part, str) else self.add(part) for part in value.parts))
+
+    def to_source(self, clauses: str, prefix: str = "", quantifier: str = "") -> str:
+        """Return the subquery as an item of FROM."""
+        return f"({prefix}SELECT {quantifier}{format_items(list(self._items))}{clauses}) {self._alias}"
+
+
+class Select(NamedTuple):
+    """A translated query: an item of FROM, and over it the result columns and the keys by which it is sorted."""
+
+    source: str
+    columns: Sequence[Value]
+    order: Sequence[tuple[str, str]] = ()
+
+    def to_sql(self, items: Sequence[str]) -> str:
+        return f"SELECT {format_items(items)} FROM {self.source}"
+
+
+class Subquery(NamedTuple):
+    """A relation that can be given any alias. It has the `columns` c0, c1, ..., and then one for each sort key."""
+
+    sql: str
+    columns: Sequence[Value]
+    directions: Sequence[str] = ()
+
+    def bind(self, translation: Translation) -> Select:
+        alias = translation.make_name()
+        columns = [column.with_sql(f"{alias}.c{at}") for at, column in enumerate(self.columns)]
+        order = [(f"{alias}.c{at}", direction) for at, direction in enumerate(self.directions, len(columns))]
+        return Select(f"{self.sql} {alias}", columns, order)
+
+
+@dataclass
+class Grouping:
+    """The two SELECTs of an aggregation: `inputs` has the keys and arguments, `outputs` aggregates them.
+
+    `keys` and `values` are by reference number, and are columns of `inputs` and of `outputs`.
+    """
+
+    inputs: Projection
+    outputs: Projection
+    keys: dict[int, str] = field(default_factory=dict)
+    values: dict[int, Value] = field(default_factory=dict)
+    #: The `values` by the type and the identity of their nodes.
+    expressions: dict[str, dict[Hashable, Value]] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Scope:
+    """One query level.
+
+    Attributes:
+        handlers: the function that translates each type of expression node.
+        columns: by range table index and attribute number.
+        input_order: the order of a sorted subquery in FROM, in which aggregates receive its rows.
+        grouping: set for the expressions that are evaluated after aggregation.
+        operands: the operand of the enclosing CASE, or the columns that a subquery's comparison refers to.
+    """
+
+    translation: Translation
+    handlers: Mapping[str, Handler]
+    translate_query: Callable[[Scope, Node], Select]
+    query: Node = field(default_factory=dict)
+    parent: Scope | None = None
+    columns: dict[tuple[int, int], Value] = field(default_factory=dict)
+    table_aliases: dict[int, str] = field(default_factory=dict)
+    ctes: dict[str, Subquery] = field(default_factory=dict)
+    input_order: list[tuple[str, str]] = field(default_factory=list)
+    grouping: Grouping | None = None
+    operands: Sequence[Value] = ()
+    is_narrow: bool = False
+
+    def enter(self, query: Node) -> Scope:
+        return Scope(self.translation, self.handlers, self.translate_query, query, self)
+
+    def get_ancestor(self, levels: int) -> Scope:
+        return self.parent.get_ancestor(levels - 1) if levels and self.parent else self
+
+    def before_grouping(self, levels: int) -> Scope:
+        """Return the scope of the arguments of an aggregate that belongs to the query `levels` further out."""
+        if levels and self.parent:
+            return replace(self, parent=self.parent.before_grouping(levels - 1))
+        return replace(self, grouping=None)
+
+    def translate(self, node: Node) -> Value:
+        if self.translation.ctx.kill_query:
+            raise mysql_error(1317)
+        kind = node["node"]
+        if self.grouping and (keys := self.grouping.expressions.get(kind)) and (key := keys.get(identify(node))):
+            return key
+        if kind not in self.handlers:
+            raise unsupported(_FEATURES.get(kind, f"an expression of the kind {kind} over rows"))
+        return self.handlers[kind](self, node)
+
+    def translate_all(self, nodes: Sequence[Node] | None) -> list[Value]:
+        return [self.translate(node) for node in nodes or ()]
+
+    def translate_sql(self, node: Node) -> str:
+        return self.translation.to_sql(self.translate(node))
+
+    def translate_target(self, target: Node) -> Value:
+        grouped = self.grouping.values.get(target.get("ressortgroupref", 0)) if self.grouping else None
+        return grouped or self.translate(target["expr"])
+
+    def find_targets(self, clauses: Sequence[Node] | None) -> dict[int, Node]:
+        """Return the target entries that SORTGROUPCLAUSEs refer to, by their reference numbers."""
+        targets = {target.get("ressortgroupref"): target for target in self.query["targetList"] or ()}
+        return {clause["tleSortGroupRef"]: targets[clause["tleSortGroupRef"]] for clause in clauses or ()}
+
+
+Handler = Callable[[Scope, Node], Value]
+
+
+def format_items(items: Sequence[str]) -> str:
+    return ", ".join(f"{sql} AS c{at}" for at, sql in enumerate(items or ["1"]))
+
+
+def materialize(translation: Translation, select: Select) -> Subquery:
+    """Return a query as a relation whose columns are computed inside it, as an outer join requires."""
+    columns = [translation.to_duckdb(column) for column in select.columns]
+    sql = select.to_sql([column.sql for column in columns] + [key for key, _ in select.order])
+    return Subquery(f"({sql})", columns, [direction for _, direction in select.order])
+
+
+def identify(item: Any) -> Hashable:
+    """Return a key that is the same for expressions that PostgreSQL takes as equal."""
+    if isinstance(item, dict):
+        return tuple([identify(value) for name, value in item.items() if name not in _SPELLING_FIELDS])
+    return tuple(map(identify, item)) if isinstance(item, list) else (item,)

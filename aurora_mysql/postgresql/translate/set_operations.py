@@ -1,0 +1,116 @@
+"""Translate UNION, INTERSECT and EXCEPT, and common table expressions, of which the recursive ones are unions."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.translate.comparisons import is_own_equality_key, make_equality_key
+from aurora_mysql.postgresql.translate.context import convert_representation
+from aurora_mysql.postgresql.translate.native import cast_value
+from aurora_mysql.postgresql.translate.scope import Scope, Select, Subquery, materialize
+from aurora_mysql.postgresql.translate.values import MAX_DIGITS, Value
+from aurora_mysql.postgresql.tree import Node
+
+#: By SetOperation.
+_OPERATORS = {1: "UNION", 2: "INTERSECT", 3: "EXCEPT"}
+_ALWAYS_MATERIALIZE = 1
+#: Which rows an operation keeps among equal ones. They are numbered from 1, those of the right side first.
+_KEPT_ROWS = {
+    "UNION": "{number} = 1",
+    "INTERSECT": "{number} = {right} + 1 AND {right} > 0",
+    "INTERSECT ALL": "{number} > {right} AND {number} <= 2 * {right}",
+    "EXCEPT": "{number} = 1 AND {right} = 0",
+    "EXCEPT ALL": "{number} > 2 * {right}",
+}
+
+
+def translate_set_operation(scope: Scope, node: Node) -> Select:
+    translation, operator = scope.translation, _name_operator(node)
+    sides = [_translate_side(scope, side, node) for side in _list_sides(node)]
+    unified = [translation.unify(values) for values in zip(*(side.columns for side in sides), strict=True)]
+    columns = [values[0] for values in unified]
+    items = [[values[at].sql for values in unified] for at in range(len(sides))]
+    if operator == "UNION ALL" or all(is_own_equality_key(translation, column) for column in columns):
+        sql = f" {operator} ".join(map(Select.to_sql, sides, items))
+        return Subquery(f"({sql})", columns).bind(translation)
+    both = " UNION ALL ".join(side.to_sql([*items[at], str(at)]) for at, side in enumerate(sides))
+    keys = ", ".join(make_equality_key(translation, column.with_sql(f"c{at}")) for at, column in enumerate(columns))
+    side = f"c{len(columns)}"
+    condition = _KEPT_ROWS[operator].format(
+        number=f"row_number() OVER (PARTITION BY {keys} ORDER BY {side}{'' if operator == 'UNION' else ' DESC'})",
+        right=f"sum({side}) OVER (PARTITION BY {keys})",
+    )
+    return Subquery(f"(SELECT * FROM ({both}) QUALIFY {condition})", columns).bind(translation)
+
+
+def _name_operator(node: Node) -> str:
+    return _OPERATORS[node["op"]] + (" ALL" if node["all"] else "")
+
+
+def _list_sides(node: Node) -> list[Node]:
+    """Return the operands. A chain of unions is flattened, because DuckDB limits the depth of a query."""
+    left, sides = node["larg"], [node["rarg"]]
+    while _OPERATORS[node["op"]] == "UNION" and all(left.get(name) == node[name] for name in ("op", "all", "colTypes")):
+        sides.append(left["rarg"])
+        left = left["larg"]
+    return [left, *reversed(sides)]
+
+
+def _translate_side(scope: Scope, side: Node, operation: Node) -> Select:
+    if side["node"] == "RANGETBLREF":
+        select = scope.translate_query(scope, scope.query["rtable"][side["rtindex"] - 1]["subquery"])
+    else:
+        select = translate_set_operation(scope, side)
+    pairs = zip(select.columns, operation["colTypes"] or (), strict=True)
+    return Select(select.source, [scope.translation.to_duckdb(cast_value(scope.translation, *pair)) for pair in pairs])
+
+
+def get_cte_name(node: Node) -> str:
+    return "".join(str(node["ctename"]).split())  # the tree's white space is unreliable
+
+
+def translate_ctes(scope: Scope) -> str:
+    """Add the query's common table expressions to its scope, and return its WITH clause."""
+    definitions = []
+    for cte in scope.query.get("cteList") or ():
+        if cte["search_clause"] or cte["cycle_clause"]:
+            raise unsupported("SEARCH or CYCLE", "Keep the path in an array column.")
+        if get_cte_name(cte) in scope.ctes:
+            raise unsupported("a WITH clause with names that differ only in white space", "Rename one of them.")
+        name = scope.translation.make_name()
+        if cte["cterecursive"]:
+            body = _translate_recursion(scope, cte, name)
+        else:
+            body = materialize(scope.translation, scope.translate_query(scope, cte["ctequery"]))
+        scope.ctes[get_cte_name(cte)] = body._replace(sql=name)
+        is_materialized = cte["ctematerialized"] == _ALWAYS_MATERIALIZE and not cte["cterecursive"]
+        definitions.append(f"{name} AS {'MATERIALIZED ' * is_materialized}{body.sql}")
+    return f"WITH RECURSIVE {', '.join(definitions)} " if definitions else ""
+
+
+def _translate_recursion(outer: Scope, cte: Node, name: str) -> Subquery:
+    scope, translation = outer.enter(cte["ctequery"]), outer.translation
+    prefix, union = translate_ctes(scope), scope.query["setOperations"]
+    first = _translate_side(scope, union["larg"], union)
+    columns: Sequence[Value] = ()
+    wanted = [_widen(scope, column) for column in first.columns]
+    while columns != wanted:  # a column is carried if the recursive term changes its scale or length
+        columns = wanted
+        outer.ctes[get_cte_name(cte)] = Subquery(name, columns)
+        step = _translate_side(scope, union["rarg"], union)
+        pairs = zip(columns, step.columns, strict=True)
+        wanted = [old if old == _widen(scope, new) else Value(old.type_oid) for old, new in pairs]
+    if not union["all"] and not all(is_own_equality_key(translation, column) for column in columns):
+        raise unsupported("a recursive UNION over columns of these types", "Use UNION ALL, or cast them to text.")
+    sides = [
+        side.to_sql([value.sql for value in map(convert_representation, side.columns, columns)])
+        for side in (first, step)
+    ]
+    return Subquery(f"({prefix}{f' {_name_operator(union)} '.join(sides)})", columns)
+
+
+def _widen(scope: Scope, column: Value) -> Value:
+    if column.digits and column.is_decimal:
+        return Value(column.type_oid, digits=scope.translation.fit_digits(MAX_DIGITS + 1, column.digits.scale))
+    return Value(column.type_oid, width=column.width)

@@ -1,0 +1,96 @@
+"""Translate subqueries in expressions, and the parameters that stand for their columns or for a client's values."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.statement import Statement
+from aurora_mysql.postgresql.translate.aggregates import Aggregate
+from aurora_mysql.postgresql.translate.comparisons import COMPARISONS, make_comparable
+from aurora_mysql.postgresql.translate.scope import Handler, Projection, Scope, Select
+from aurora_mysql.postgresql.translate.values import Value, compose
+from aurora_mysql.postgresql.tree import Node, walk
+
+#: SubLinkType.
+_EXISTS, _ALL, _ANY, _ROW_COMPARISON, _SCALAR, _MULTIPLE_ASSIGNMENT, _ARRAY = range(7)
+#: ParamKind.
+_CLIENT_PARAM, _COLUMN_PARAM, ASSIGNMENT_PARAM = 0, 2, 3
+
+
+def _translate_sublink(scope: Scope, node: Node) -> Value:
+    select, kind = scope.translate_query(scope, node["subselect"]), node["subLinkType"]
+    if kind == _EXISTS:
+        return Value(types.BOOL, f"(EXISTS ({select.to_sql([])}))")
+    if kind == _SCALAR:
+        return _select_value(scope, select, select.columns[0])
+    if kind == _ARRAY:
+        return _collect_array(scope, select)
+    scope = replace(scope, operands=select.columns)
+    if kind != _ROW_COMPARISON and (sql := _compare_keys(scope, node, select)):
+        return Value(types.BOOL, sql)
+    if any(part["node"] == "WINDOWFUNC" or part.get("funcretset") for part in walk(node["testexpr"])):
+        raise unsupported("this comparison of a function with a subquery", "Call the function in a subquery in FROM.")
+    if kind == _ROW_COMPARISON:
+        return _select_value(scope, select, scope.translate(node["testexpr"]))
+    # With false < NULL < true, ANY is the greatest result and ALL the least.
+    ranks = select.to_sql([f"coalesce(2 * CAST({scope.translate_sql(node['testexpr'])} AS INTEGER), 1)"])
+    rank = "coalesce(max(c0), 0)" if kind == _ANY else "coalesce(min(c0), 2)"
+    return Value(types.BOOL, f"(SELECT nullif({rank}, 1) = 2 FROM ({ranks}))")
+
+
+def _select_value(scope: Scope, select: Select, value: Value) -> Value:
+    value = scope.translation.to_duckdb(value)
+    return value.with_sql(f"({select.to_sql([value.sql])})")
+
+
+def _compare_keys(scope: Scope, node: Node, select: Select) -> str | None:
+    """Return ANY or ALL in a form that DuckDB runs as a join, if the comparison has one."""
+    test, is_any = node["testexpr"], node["subLinkType"] == _ANY
+    tests = test["args"] if test.get("boolop") == "and" and is_any else [test]
+    pairs = []
+    for test in tests:
+        operator = scope.translation.builtins.operators[test["opno"]] if test["node"] == "OPEXPR" else ""
+        keys = operator in COMPARISONS and make_comparable(scope.translation, *scope.translate_all(test["args"]))
+        if not keys:
+            return None
+        pairs.append(keys)
+    left, right = zip(*pairs, strict=True)
+    return f"(({', '.join(left)}) {operator} {'ANY' if is_any else 'ALL'} ({select.to_sql(right)}))"
+
+
+def _collect_array(scope: Scope, select: Select) -> Value:
+    translation, element_oid = scope.translation, select.columns[0].type_oid
+    type_oid = translation.builtins.get_type(element_oid).array_oid or element_oid
+    rows = Projection(translation)
+    array = Aggregate(
+        translation,
+        "array_agg",
+        type_oid,
+        select.columns,
+        read=rows.add_sql,
+        finish=lambda call: f"(SELECT {call} FROM {rows.to_source(f' FROM {select.source}')})",
+        input_order=select.order,
+    ).translate()
+    return compose(type_oid, "COALESCE(", array, ", '{}')")
+
+
+def _translate_parameter(scope: Scope, node: Node) -> Value:
+    number: int = node["paramid"]
+    if node["paramkind"] == _CLIENT_PARAM:
+        return scope.translation.params[number - 1]
+    if node["paramkind"] == _COLUMN_PARAM:
+        return scope.operands[number - 1]
+    query, position = find_assigned_subquery(scope.translation.statement, node)
+    select = scope.translate_query(scope, query)
+    return _select_value(scope, select, select.columns[position])
+
+
+def find_assigned_subquery(statement: Statement, param: Node) -> tuple[Node, int]:
+    """Return the query and the position of the column that a parameter stands for in SET (a, b) = (SELECT ...)."""
+    sublink_id, number = divmod(param["paramid"], 1 << 16)
+    return next(node["subselect"] for node in walk(statement.tree) if node.get("subLinkId") == sublink_id), number - 1
+
+
+HANDLERS: dict[str, Handler] = {"SUBLINK": _translate_sublink, "PARAM": _translate_parameter}
