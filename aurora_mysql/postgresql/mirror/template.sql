@@ -57,7 +57,7 @@ DECLARE
 BEGIN
     ALTER TABLE pg_authid RENAME TO mirror_pg_authid;
     CREATE VIEW pg_authid WITH (security_barrier) AS
-    SELECT * FROM mirror_pg_authid WHERE oid < 16384 OR rolname = session_user;
+    SELECT *, tableoid FROM mirror_pg_authid WHERE oid < 16384 OR rolname = session_user;
 
     ALTER TABLE pg_database RENAME TO mirror_pg_database;
     REVOKE ALL ON mirror_pg_database, pg_shdepend FROM PUBLIC;
