@@ -110,7 +110,7 @@ SELECT oid, proname || '()' AS name FROM pg_proc
 WHERE (provolatile = 'v' AND prorettype <> 'trigger'::regtype AND 'internal'::regtype <> ALL (proargtypes)
        AND proname !~ '^(random|setseed$|gen_random_uuid|uuidv|array_s|clock_timestamp|timeofday|pg_sleep|set_config)'
        AND proname !~ '^(current_query|pg_partition_|pg_sequence_last|pg_get_sequence_data|pg_jit_|plpgsql_)'
-       AND proname !~ 'collation_actual_version$')
+       AND proname !~ 'collation_actual_version$|^pg_advisory_unlock_all$')  -- pools call the latter to reset a session
     OR proname ~ '_to_xml|^txid_current|^pg_current_(xact|snapshot)|^pg_(identify|describe)_object|^pg_get_object_add'
     OR proname ~ '^pg_stat_get_(backend|db|progress|wal|io|slru|bgwriter|checkpoint|archiver)|^pg_relation_filepath'
     OR proname ~ '^(makeaclitem|pg_get_acl|regrole(in|out)|to_regrole|inet_(client|server)_.*)$'
