@@ -152,17 +152,25 @@ async def truncate_table(run: DdlRun, name: Name) -> Result:
     temporary = find_temporary_table(run, name)
     if temporary is not None:
         return await truncate_temporary(run, temporary)
-    table = run.get_table(*name)
-    async with run.engine.with_table_exclusive(run.ctx, [table]):
+    return await truncate_together(run, [run.get_table(*name)])
+
+
+async def truncate_together(run: DdlRun, tables: Sequence[Table]) -> Result:
+    """Empty the tables, which may reference each other, in one schema change."""
+    async with run.engine.with_table_exclusive(run.ctx, tables):
         catalog = run.engine.catalog
-        refuse_referenced(run, catalog, [table], 1701)
-        empty = dataclasses.replace(
-            with_current_keys(table.with_new_storage(catalog.next_table_id)),
-            auto_increment=1,
-            create_time_us=time.time_ns() // 1000,
-        )
-        delta = CatalogDelta(tables={(table.database, table.name): empty}, next_table_id=empty.id + 1)
-        await run.commit(delta, [*build_create_statements(empty), *drop_table_statements([table])], [table])
+        refuse_referenced(run, catalog, tables, 1701)
+        empty = {
+            (table.database, table.name): dataclasses.replace(
+                with_current_keys(table.with_new_storage(table_id)),
+                auto_increment=1,
+                create_time_us=time.time_ns() // 1000,
+            )
+            for table_id, table in enumerate(tables, catalog.next_table_id)
+        }
+        delta = CatalogDelta(tables=empty, next_table_id=catalog.next_table_id + len(tables))
+        creates = [statement for table in empty.values() for statement in build_create_statements(table)]
+        await run.commit(delta, [*creates, *drop_table_statements(tables)], tables)
     return Ok()
 
 

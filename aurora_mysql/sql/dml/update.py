@@ -195,7 +195,7 @@ class UpdatePlan:
                         if not row[at]:
                             raise mysql_error(1369, view)
                     if new != old or target.writer.triggers:
-                        changed += await replace_row(
+                        changed += old != await replace_row(
                             plan_ctx, target.writer, ctx, tx, old, new, lenient=lenient, ignore=self.ignore
                         )
                 except MySQLError as error:

@@ -29,6 +29,14 @@ from aurora_mysql.sql.syntax.ddl.printer import format_foreign_key
 MAX_CASCADE_DEPTH = 15
 
 
+class ForeignKeyError(MySQLError):
+    """Error 1451 or 1452, with the `key` of the table `child` and the `values` that violate it."""
+
+    child: Table
+    key: ForeignKey
+    values: tuple[Value, ...]
+
+
 def _get_values(table: Table, columns: Sequence[str], row: Row) -> tuple[Value, ...]:
     return tuple(row[table.position[c.lower()]] for c in columns)
 
@@ -81,19 +89,28 @@ async def require_parents(
         is_own_parent = parent is not None and parent.id == table.id and _has_values(table, fk.ref_columns, row, values)
         if not is_own_parent and (parent is None or await _lock_parent(tx, parent, fk, values) is None):
             parents = [(key.ref_database, key.ref_table) for key in table.foreign_keys]
-            raise _build_violation_error(plan_ctx, ctx, 1452, format_foreign_key(table, fk), parents)
+            raise _build_violation_error(plan_ctx, ctx, 1452, table, fk, values, parents)
         if known is not None and not is_own_parent:
             known.add((fk.name, values))
 
 
 def _build_violation_error(
-    plan_ctx: PlanContext, ctx: SessionContext, errno: int, text: str, others: Iterable[tuple[str, str]]
+    plan_ctx: PlanContext,
+    ctx: SessionContext,
+    errno: int,
+    child: Table,
+    fk: ForeignKey,
+    values: tuple[Value, ...],
+    others: Iterable[tuple[str, str]],
 ) -> MySQLError:
     """Build error 1451 or 1452, or the detail-free 1217 or 1216 if the user has no privilege on one of `others`."""
     catalog = plan_ctx.engine.catalog
     accounts = accounts_of(catalog, ctx)
     if all(has_privilege(catalog, accounts, ANY_TABLE_PRIVILEGE, *table) for table in others):
-        return mysql_error(errno, text)
+        plain = mysql_error(errno, format_foreign_key(child, fk))
+        error = ForeignKeyError(errno, plain.sqlstate, plain.message)
+        error.child, error.key, error.values = child, fk, values
+        return error
     return mysql_error(1217) if errno == 1451 else mysql_error(1216)
 
 
@@ -175,7 +192,7 @@ async def cascade_to_children(
                 continue  # this row is already being deleted
             if action not in ("CASCADE", "SET NULL") or len(ancestors) >= MAX_CASCADE_DEPTH:
                 others = [(other.database, other.name) for other, _ in children]
-                raise _build_violation_error(plan_ctx, ctx, 1451, format_foreign_key(child, fk), others)
+                raise _build_violation_error(plan_ctx, ctx, 1451, child, fk, values, others)
             if action == "CASCADE" and new is None:
                 await cascade_to_children(plan_ctx, ctx, tx, child, row, None, path)
                 tx.delete(child, row)

@@ -65,8 +65,8 @@ async def replace_row(
     *,
     lenient: bool,
     ignore: bool = False,
-) -> bool:
-    """Update the locked row `old` to `new`, enforcing constraints. Return False if nothing changed.
+) -> Row:
+    """Update the locked row `old` to `new`, enforcing constraints. Return the row as it is stored.
 
     With `lenient`, a NULL that a trigger assigns to a NOT NULL column becomes the implicit default. `ignore` is as
     for `delete_row`.
@@ -80,13 +80,12 @@ async def replace_row(
         new = await triggers.fire("BEFORE", "UPDATE", old, new, ctx, tx)
         new = writer.enforce_not_null(new, ctx, lenient=lenient)
     new = await writer.generate(new, ctx, tx)
-    changed = new != old
-    if changed:
+    if new != old:
         with _undo_on_error(tx) if ignore else _NO_UNDO:
             await _check_and_update(plan_ctx, writer, ctx, tx, old, new)
     if triggers.has("AFTER", "UPDATE"):
         await triggers.fire("AFTER", "UPDATE", old, new, ctx, tx)
-    return changed
+    return new
 
 
 async def _check_and_update(

@@ -477,7 +477,7 @@ class RowInserter:
                 new[position] = self.converters[position](value, self.number, ctx.warn)
         changed = writer.apply_on_update(old, tuple(new), {position for position, _ in assignments}, ctx)
         self.duplicates += 1
-        if (changed != old or writer.triggers) and await replace_row(
+        if (changed != old or writer.triggers) and old != await replace_row(
             self.plan_ctx, writer, ctx, tx, old, changed, lenient=self.nulls_lenient
         ):
             self.affected += 2

@@ -1,0 +1,1 @@
+"""COPY FROM STDIN and COPY TO STDOUT."""

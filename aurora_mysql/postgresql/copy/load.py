@@ -1,0 +1,137 @@
+"""COPY FROM STDIN."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Sequence
+from functools import partial
+from typing import Any
+
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.postgresql import messages, types
+from aurora_mysql.postgresql.copy.formats import BinaryReader, LineReader, encode_response
+from aurora_mysql.postgresql.copy.syntax import Copy
+from aurora_mysql.postgresql.errors import PgError, protocol_violation
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.privileges import collect_privileges
+from aurora_mysql.postgresql.rows import wire
+from aurora_mysql.postgresql.rows.expressions import map_rows
+from aurora_mysql.postgresql.rows.storage import ColumnCodec
+from aurora_mysql.postgresql.statement import Outcome, Session
+from aurora_mysql.postgresql.write.execution import check_write, run_write
+from aurora_mysql.postgresql.write.inserter import Inserter
+from aurora_mysql.postgresql.write.target import Target
+
+_CHUNK_BYTES = 256 << 10
+_MAX_ROW_BYTES = 64 << 20
+_MIRROR_VALUES = 1_000
+_SAFE_DIGITS = {types.INT2: 4, types.INT4: 9, types.INT8: 18}
+
+
+class LoadPlan:
+    """Converts the client's rows a chunk and a column at a time, and passes them to the engine's bulk insert."""
+
+    def __init__(self, copy: Copy, target: Target) -> None:
+        self._copy, self._target, self._scope = copy, target, target.scope
+        self._codecs = [self._scope.codecs[entry["resno"]] for entry in self._scope.tree["targetList"]]
+        self._needs = collect_privileges(self._scope.statement)
+
+    async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
+        check_write(session, "COPY FROM", self._needs)
+        return Outcome(f"COPY {await run_write(session, self._scope.statement.schema, partial(self._load, session))}")
+
+    async def _load(self, session: Session, tx: Transaction) -> int:
+        await tx.lock_table(self._target.table, "IX")  # a stale plan must be noticed before the client sends data
+        session.client.send(encode_response(b"G", self._copy))
+        await session.client.flush()
+        reader = BinaryReader(self._copy) if self._copy.format == "binary" else LineReader(self._copy)
+        inserter = Inserter(session, tx, self._target, self._codecs)
+        data, is_last, line = b"", False, 1 + self._copy.has_header
+        while not is_last:
+            data, is_last = await _receive_chunk(session, data)
+            try:
+                rows, data = await asyncio.to_thread(reader.read, data, is_last)
+            except PgError as error:
+                error.fields["W"] = f"COPY {self._scope.relation.name}, line {reader.line_number}"
+                raise
+            columns = [await self._read_column(session, rows, at, line) for at in range(len(self._codecs))]
+            await inserter.add(columns, len(rows))
+            line += len(rows)
+        await inserter.finish()
+        return inserter.affected
+
+    async def _read_column(self, session: Session, rows: list[Parameters], at: int, line: int) -> Sequence[Any]:
+        """Convert one column of the rows that start at `line`. After an error, bisect them to report its line."""
+        codec = self._codecs[at]
+        try:
+            return await self._convert(session, codec, [row[at] for row in rows])
+        except PgError as error:
+            if (half := len(rows) // 2) and error.sqlstate.startswith(("22", "0A")):
+                await self._read_column(session, rows[:half], at, line)
+                await self._read_column(session, rows[half:], at, line + half)
+            error.fields["W"] = f"COPY {self._scope.relation.name}, line {line}, column {codec.attribute.name}"
+            raise
+
+    async def _convert(self, session: Session, codec: ColumnCodec, values: Parameters) -> Sequence[Any]:
+        if self._copy.format != "binary" and await asyncio.to_thread(_are_plain, codec, values):
+            return values
+        converted, unusual = await asyncio.to_thread(_convert_usual, codec, values)
+        type_oid, typmod = codec.attribute.type_oid, codec.attribute.typmod
+        if unusual:
+            ((name,),) = (await session.mirror.query(f"SELECT format_type({type_oid}, {typmod})")).decode_rows()
+        for start in range(0, len(unusual), _MIRROR_VALUES):
+            batch = unusual[start : start + _MIRROR_VALUES]
+            sql = "SELECT " + ",".join(f"${number + 1}::{name}" for number in range(len(batch)))
+            (texts,) = (await session.mirror.query(sql, batch, [type_oid] * len(batch))).decode_rows()
+            converted.update(zip(batch, await map_rows(session, codec.parse, texts), strict=True))
+        return [converted[value] for value in values]
+
+
+async def _receive_chunk(session: Session, incomplete: bytes) -> tuple[bytes, bool]:
+    """Append the next data to an incomplete row, and tell whether it was the last."""
+    if len(incomplete) > _MAX_ROW_BYTES:
+        raise PgError("54000", f"a row of COPY exceeds {_MAX_ROW_BYTES >> 20} MiB")
+    data = bytearray(incomplete)
+    while len(data) < max(_CHUNK_BYTES, 2 * len(incomplete)):  # doubling reads a long row in linear time
+        kind, body = await session.client.receive()
+        if session.ctx.kill_query:
+            raise mysql_error(1317)
+        if kind == b"d":
+            data += body
+        elif kind == b"c":
+            return bytes(data), True
+        elif kind == b"f":
+            raise PgError("57014", f"COPY from stdin failed: {messages.Reader(body).read_string()}")
+        elif kind not in (b"H", b"S"):  # the protocol says to ignore Flush and Sync
+            raise protocol_violation(f"unexpected message type 0x{kind[0]:02X} during COPY from stdin")
+    return bytes(data), False
+
+
+def _are_plain(codec: ColumnCodec, values: Sequence[Any]) -> bool:
+    """Return True if all texts are strings or numbers that fit the column, which the engine converts much faster."""
+    type_oid, typmod = codec.attribute.type_oid, codec.attribute.typmod
+    texts = [value for value in values if value is not None]
+    if not codec.accepts_text:
+        return False
+    if type_oid in wire.TEXT_TYPES:
+        length = types.decode_length(typmod)
+        return length is None or max(map(len, texts), default=0) <= length
+    limits = types.decode_precision(typmod) if type_oid == types.NUMERIC else None
+    precision, scale = limits or (_SAFE_DIGITS.get(type_oid, 0), 0)
+    form = rf"-?[0-9]{{1,{precision - scale}}}" + (rf"(?:\.[0-9]{{1,{scale}}})?" if scale else "")
+    return precision > scale and all(map(re.compile(form).fullmatch, texts))
+
+
+def _convert_usual(codec: ColumnCodec, values: Parameters) -> tuple[dict[Any, Any], Parameters]:
+    """Return the engine's inputs for the distinct values, and the values that the mirror must read."""
+    type_oid, typmod = codec.attribute.type_oid, codec.attribute.typmod
+    converted, unusual = {}, []
+    for value in dict.fromkeys(values):
+        try:
+            text = wire.read_value(type_oid, value)
+            converted[value] = None if text is None else codec.parse(wire.apply_modifier(type_oid, typmod, text))
+        except wire.UnusualValueError:
+            unusual.append(value)
+    return converted, unusual

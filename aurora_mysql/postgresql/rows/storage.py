@@ -1,0 +1,159 @@
+"""Convert between the engine's stored values and PostgreSQL's text. A value that would change is refused."""
+
+from __future__ import annotations
+
+import datetime as dt
+import math
+import re
+from collections.abc import Callable
+from decimal import Decimal
+from typing import Any
+
+import numpy as np
+
+from aurora_mysql.catalog.model import Column
+from aurora_mysql.catalog.values.converters import converter, to_text
+from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
+from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.mirror.schema import Attribute
+from aurora_mysql.postgresql.rows.wire import format_numeric, format_timestamp
+
+_MAX_TIMESTAMP_S = 2**31
+_JSON_TOKEN = re.compile(r'"(?:[^"\\]++|\\.)*+"|-?\d[-+.\deE]*')
+#: A document without one of these has the same text in both systems.
+_JSON_SPECIAL = re.compile(r"\d[.e]|\d{19}|\\u0000")
+_JSON_DECIMAL = re.compile(r"-?\d{1,65}(\.\d{1,30})?")
+_TIME = re.compile(r"(-?)(\d+):(\d\d):([\d.]+)")
+#: MySQL pads, rounds or reinterprets values of these types without an error.
+_ADJUSTING_TYPES = frozenset(("enum", "set", "year", "binary", "tinytext", "text", "mediumtext"))
+
+
+class ColumnCodec:
+    """Converts the values of one column. NULL stays NULL."""
+
+    def __init__(self, column: Column, attribute: Attribute) -> None:
+        self.column, self.attribute = column, attribute
+        self._format, self._parse = _CONVERSIONS.get(attribute.type_oid, (_format_string, str))
+        if column.type.name == "bit":
+            self._parse = int
+        self._padded_length = (column.type.length or 0) if attribute.type_oid == types.BPCHAR else 0
+        is_rounded = attribute.type_oid in types.FLOATS and column.type.scale is not None
+        self._adjust = converter(column, strict=True) if is_rounded or column.type.name in _ADJUSTING_TYPES else None
+
+    @property
+    def accepts_text(self) -> bool:
+        """True if the engine reads a string or a plain number for this column exactly as PostgreSQL does."""
+        return self._adjust is None and self.column.type.name != "bit"
+
+    def format(self, value: Any) -> str | None:
+        try:
+            return None if value is None else self._format(value).ljust(self._padded_length)
+        except ValueError as error:
+            feature = f'reading {error} from column "{self.attribute.name}"'
+            raise unsupported(feature, "Read or correct the value through the MySQL endpoint.") from error
+
+    def parse(self, text: str | None) -> Any:
+        """Return the input for the engine's converter of the column."""
+        if text is None:
+            return None
+        try:
+            value = self._parse(text)
+        except (ValueError, OverflowError) as error:
+            raise self._refuse(text) from error
+        if self._adjust is not None and self._adjust(value, 1, lambda *_: None) != value:
+            raise self._refuse(text)
+        return value
+
+    def _refuse(self, text: str) -> PgError:
+        hint = f"The column is stored as MySQL's {self.column.type.name.upper()}, which cannot hold this value exactly."
+        return unsupported(f'storing "{text[:64]}" in column "{self.attribute.name}"', hint)
+
+
+def _format_string(value: str) -> str:
+    if "\0" in value:
+        raise ValueError("a NUL character")
+    return value
+
+
+def _format_boolean(value: int) -> str:
+    if value not in (0, 1):
+        raise ValueError("a boolean other than 0 and 1")
+    return "t" if value else "f"
+
+
+def _format_date(value: Any) -> str:
+    if not isinstance(value, dt.date):
+        raise ValueError("a zero or invalid date")
+    return format_timestamp(value) if isinstance(value, dt.datetime) else str(value)
+
+
+def _parse_timestamp(text: str) -> dt.datetime:
+    if text.endswith("BC"):
+        raise ValueError(text)
+    value = dt.datetime.fromisoformat(text)
+    if value.tzinfo is None:
+        return value
+    if not 1 <= value.timestamp() < _MAX_TIMESTAMP_S:
+        raise ValueError(text)
+    return value.astimezone(dt.UTC).replace(tzinfo=None)
+
+
+def _parse_time(text: str) -> dt.timedelta:
+    """Parse an interval that has neither months nor days."""
+    match = _TIME.fullmatch(text)
+    if match is None:
+        raise ValueError(text)
+    time = dt.timedelta(hours=int(match[2]), minutes=int(match[3]), seconds=float(match[4]))
+    return -time if match[1] else time
+
+
+def _check_finite(text: str) -> str:
+    if not math.isfinite(float(text)):
+        raise ValueError(text)
+    return text
+
+
+def _format_json_token(token: str) -> str:
+    if token[0] != '"':
+        number = Decimal(token)
+        return format(number if number else number.copy_abs(), "f")
+    if "\\u0000" in token.replace("\\\\", ""):
+        raise ValueError("a NUL character")
+    return token
+
+
+def _tag_json_token(token: str) -> str:
+    """Tag a number as DECIMAL if MySQL would otherwise store a double that loses digits, as for 2.50."""
+    if token[0] == '"' or ("." not in token and -(2**63) <= int(token) < 2**64):
+        return token
+    if _format_json_token(repr(float(token))) == token and not 1e15 <= abs(float(token)) < 1e16:
+        return token
+    if not _JSON_DECIMAL.fullmatch(token):
+        raise ValueError(token)
+    return JsonTag.DECIMAL.text + token
+
+
+def _map_json(change: Callable[[str], str], text: str) -> str:
+    return _JSON_TOKEN.sub(lambda match: change(match[0]), text) if _JSON_SPECIAL.search(text) else text
+
+
+_CONVERSIONS: dict[int, tuple[Callable[[Any], str], Callable[[str], Any]]] = {
+    **dict.fromkeys(types.INTEGERS, (str, int)),
+    types.BOOL: (_format_boolean, lambda text: int(text == "t")),
+    types.NUMERIC: (lambda value: format_numeric(Decimal(value)), lambda text: Decimal(_check_finite(text))),
+    types.FLOAT4: (
+        lambda value: str(np.float32(value)).removesuffix(".0"),
+        lambda text: float(np.float32(_check_finite(text))),
+    ),
+    types.FLOAT8: (lambda value: str(value).removesuffix(".0"), lambda text: float(_check_finite(text))),
+    types.BYTEA: (lambda value: "\\x" + value.hex(), lambda text: bytes.fromhex(text[2:])),
+    types.DATE: (_format_date, dt.date.fromisoformat),
+    types.TIMESTAMP: (_format_date, _parse_timestamp),
+    types.TIMESTAMPTZ: (lambda value: _format_date(value) + "+00", _parse_timestamp),
+    types.INTERVAL: (to_text, _parse_time),
+    types.JSONB: (
+        lambda value: _map_json(_format_json_token, strip_tags(value)),
+        lambda text: _map_json(_tag_json_token, text),
+    ),
+}

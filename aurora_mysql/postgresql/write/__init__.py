@@ -1,0 +1,1 @@
+"""The plans of INSERT, UPDATE, DELETE and TRUNCATE."""

@@ -1,0 +1,105 @@
+"""The plan of UPDATE and DELETE."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from operator import itemgetter
+from typing import Any
+
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.privileges import collect_privileges
+from aurora_mysql.postgresql.rows.compiler import is_row_independent
+from aurora_mysql.postgresql.rows.expressions import Expressions, map_rows
+from aurora_mysql.postgresql.statement import Outcome, Session
+from aurora_mysql.postgresql.tree import UPDATE, Node
+from aurora_mysql.postgresql.write.execution import check_write, run_write
+from aurora_mysql.postgresql.write.matches import MatchFinder
+from aurora_mysql.postgresql.write.target import Assignments, Target
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.context.plan import make_runtime_context
+from aurora_mysql.sql.dml.rows.foreign_keys import cascade_to_children
+from aurora_mysql.sql.dml.rows.row_changes import delete_row
+
+
+class ChangePlan:
+    """Changes the matching rows. With a join or subquery, the query that finds them also computes the new values."""
+
+    def __init__(self, target: Target) -> None:
+        scope, tree = target.scope, target.scope.tree
+        self._target, self._statement, self._needs = target, scope.statement, collect_privileges(scope.statement)
+        self._command = "UPDATE" if tree["commandType"] == UPDATE else "DELETE"
+        self._assignments = Assignments(target, tree["targetList"] or ())
+        nodes, self._width = self._assignments.nodes, len(target.table.columns)
+        reads_other_rows = tree["hasSubLinks"] or len(tree["rtable"]) > 1
+        self._values = None if reads_other_rows else Expressions(scope, nodes)
+        self._constants = Expressions(scope, list(filter(is_row_independent, nodes)))
+        returned = [entry["expr"] for entry in tree["returningList"] or ()]
+        joined = {(n["varno"], n["varattno"]): n for n in _find_columns(returned) if n["varno"] != scope.index}
+        readers = {column: itemgetter(at) for at, column in enumerate(joined, self._width)}
+        self._returning = Expressions(scope, returned, other_readers=readers)
+        self._values_start = self._width + len(joined)
+        self._finder = MatchFinder(target, [*joined.values(), *(nodes if reads_other_rows else ())])
+
+    async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
+        check_write(session, self._command, self._needs)
+        change = self._update if self._command == "UPDATE" else self._delete
+        rows = await run_write(session, self._statement.schema, partial(change, session, params))
+        outcome = Outcome(f"{self._command} {len(rows)}")
+        if self._statement.fields is not None:
+            outcome.rows = await self._returning.encode(session, params, rows, formats)
+        return outcome
+
+    async def _update(self, session: Session, params: Parameters, tx: Transaction) -> list[Row]:
+        target, matches = self._target, await self._finder.find_and_lock(session, tx, params)
+        if not matches:
+            await self._constants.evaluate(session, params, [()])  # PostgreSQL reports their errors while it plans
+        if self._values is None:
+            values = await map_rows(session, lambda match: list(match[self._values_start :]), matches)
+        else:
+            values = await self._values.evaluate(session, params, matches)
+        plan_ctx, time_slice = make_runtime_context(session.executor.services, session.ctx), TimeSlice(session.ctx)
+        # The cascades or triggers of one row may change a later one.
+        may_change = len(matches) > 1 and (target.is_referenced or target.triggers)
+        rows = []
+        for match, texts in zip(matches, values, strict=True):
+            if time_slice.is_over():
+                await time_slice.yield_now()
+            if old := self._get_current(tx, match) if may_change else match[: self._width]:
+                rows.append(await self._assignments.apply(session, plan_ctx, tx, old, texts) + match[self._width :])
+        return rows
+
+    async def _delete(self, session: Session, params: Parameters, tx: Transaction) -> list[Row]:
+        target, ctx, matches = self._target, session.ctx, await self._finder.find_and_lock(session, tx, params)
+        plan_ctx, time_slice = make_runtime_context(session.executor.services, ctx), TimeSlice(ctx)
+        has_triggers = target.triggers.has("BEFORE", "DELETE") or target.triggers.has("AFTER", "DELETE")
+        if not has_triggers:
+            # Foreign keys are checked afterwards, so that a row can be deleted together with its children.
+            await tx.find_duplicated_keys(target.table)
+            await map_rows(session, lambda match: tx.delete(target.table, match[: self._width]), matches)
+        for match in matches if has_triggers or target.is_referenced else ():
+            if time_slice.is_over():
+                await time_slice.yield_now()
+            if not has_triggers:
+                await cascade_to_children(plan_ctx, ctx, tx, target.table, match[: self._width], None)
+            elif old := self._get_current(tx, match):
+                await delete_row(plan_ctx, target.table, target.triggers, ctx, tx, old)
+        return matches
+
+    def _get_current(self, tx: Transaction, match: Row) -> Row | None:
+        table = self._target.table
+        is_written, row = tx.own_row(table, tx.engine.keys_of(table).row_key(match))
+        return row if is_written else match[: self._width]
+
+
+def _find_columns(item: Any, depth: int = 0) -> Iterator[Node]:
+    """Yield the columns of the statement's own range table that expressions read, also inside their subqueries."""
+    if isinstance(item, list):
+        for member in item:
+            yield from _find_columns(member, depth)
+    elif isinstance(item, dict):
+        if item["node"] == "VAR" and item["varlevelsup"] == depth:
+            yield {**item, "varlevelsup": 0}
+        yield from _find_columns(list(item.values()), depth + (item["node"] == "QUERY"))

@@ -1,0 +1,61 @@
+"""Run a write as one statement of the engine, and report its errors as PostgreSQL does."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Generic, TypeVar
+
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.query.privileges import check_privileges
+from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.postgresql.write.violations import RowViolation, describe_foreign_key, describe_violation
+from aurora_mysql.sql.context.required_privileges import ContextPrivileges
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.dml.rows.foreign_keys import ForeignKeyError
+from aurora_mysql.sql.execution.autocommit import run_plan
+from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+
+_T = TypeVar("_T")
+
+
+def check_write(session: Session, command: str, needs: Sequence[ContextPrivileges]) -> None:
+    """Raise an error unless the instance, the transaction and the account may run the write."""
+    tx = session.ctx.transaction
+    if not session.executor.engine.is_writer or (tx is not None and tx.read_only):
+        raise PgError("25006", f"cannot execute {command} in a read-only transaction")
+    check_privileges(session, needs)
+    if tx is not None and tx.isolation != "READ-COMMITTED":
+        raise unsupported(f"writing at isolation level {tx.isolation.replace('-', ' ')}", "Use READ COMMITTED.")
+
+
+async def run_write(session: Session, schema: MirrorSchema, work: Callable[[Transaction], Awaitable[_T]]) -> _T:
+    plan = _EnginePlan(work)
+    try:
+        await run_plan(session.executor.services, session.ctx, plan, ())
+    except RowViolation as error:
+        raise describe_violation(session.ctx, schema, error) from error
+    except ForeignKeyError as error:
+        raise describe_foreign_key(session.ctx, schema, error) from error
+    return plan.result
+
+
+class _EnginePlan(Generic[_T]):
+    columns: list[ResultColumn] | None = None
+    writes = needs_transaction = True
+    is_ddl = cacheable = False
+    result: _T
+
+    def __init__(self, work: Callable[[Transaction], Awaitable[_T]]) -> None:
+        self._work = work
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        assert tx is not None
+        mark = tx.statement_mark()
+        try:
+            self.result = await self._work(tx)
+        except (PgError, RowViolation):
+            await tx.go_back_to(mark)  # run_plan would undo these errors' rows without yielding to other sessions
+            raise
+        return Ok()

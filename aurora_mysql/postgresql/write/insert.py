@@ -1,0 +1,133 @@
+"""The plans of INSERT with a VALUES list and with a query."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from operator import itemgetter
+from typing import Any
+
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.lexer import Token, tokenize
+from aurora_mysql.postgresql.messages import TEXT
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.privileges import collect_privileges
+from aurora_mysql.postgresql.rows.expressions import Expressions, Texts, map_rows
+from aurora_mysql.postgresql.rows.results import open_batches, split_rows, split_values
+from aurora_mysql.postgresql.rows.wire import read_value
+from aurora_mysql.postgresql.statement import Outcome, Session
+from aurora_mysql.postgresql.tree import Node, walk
+from aurora_mysql.postgresql.write.conflict import OnConflict
+from aurora_mysql.postgresql.write.execution import check_write, run_write
+from aurora_mysql.postgresql.write.inserter import Inserter
+from aurora_mysql.postgresql.write.target import Target, is_default, refuse_generated
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.dml.rows.row_inserter import DEFAULT
+
+_OVERRIDING_USER_VALUE = 1
+_QUERY_KEYWORDS = ("SELECT", "VALUES", "TABLE", "WITH")
+
+
+class InsertPlan:
+    """Inserts rows that have one expression for each column. A query's rows all have the same expressions."""
+
+    def __init__(self, target: Target) -> None:
+        scope, tree = target.scope, target.scope.tree
+        self._target, self._statement, self._needs = target, scope.statement, collect_privileges(scope.statement)
+        entries = tree["targetList"] or ()
+        self._codecs = [scope.codecs[entry["resno"]] for entry in entries]
+        sources = tree["jointree"]["fromlist"]
+        source = tree["rtable"][sources[0]["rtindex"] - 1] if sources else {}
+        rows = source.get("values_lists") or [[entry["expr"] for entry in entries]]
+        #: For each row and column, whether an expression gives the value.
+        self._masks = [[self._is_given(at, node) for at, node in enumerate(row)] for row in rows]
+        nodes = [node for row, mask in zip(rows, self._masks, strict=True) for at, node in enumerate(row) if mask[at]]
+        self._query = _extract_query(scope.statement.sql) if "subquery" in source else None
+        columns = {(n["varno"], n["varattno"]): n for n in walk(nodes if self._query else None) if n["node"] == "VAR"}
+        readers = {key: partial(_read_result, node["vartype"], key[1] - 1) for key, node in columns.items()}
+        self._values = Expressions(scope, nodes, readers, {key: itemgetter(key[1] - 1) for key in columns})
+        self._on_conflict = OnConflict(target, tree["onConflict"]) if tree["onConflict"] else None
+        self._returning = Expressions(scope, [entry["expr"] for entry in tree["returningList"] or ()])
+
+    def _is_given(self, at: int, node: Node) -> bool:
+        codec, override = self._codecs[at], self._target.scope.tree["override"]
+        if is_default(node):
+            return False
+        if override == _OVERRIDING_USER_VALUE:
+            raise unsupported("OVERRIDING USER VALUE", "Leave the identity column out.")
+        refuse_generated(codec, 'cannot insert a non-DEFAULT value into column "{}"', allows_identity=bool(override))
+        return True
+
+    async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
+        check_write(session, "INSERT", self._needs)
+        batches = [] if self._query is None else await self._run_query(session, params, self._query)
+
+        async def insert(tx: Transaction) -> Inserter:
+            inserter = Inserter(session, tx, self._target, self._codecs, params, self._on_conflict)
+            if self._query is None:
+                (texts,) = await self._values.evaluate(session, params, [()])
+                rows = await map_rows(session, partial(self._fill_row, iter(texts)), self._masks)
+                await inserter.add(list(zip(*rows, strict=True)), len(rows))
+            for data in batches:
+                for messages in split_rows(data):
+                    inputs = await map_rows(session, _decode_row, messages)
+                    rows = await map_rows(
+                        session, self._parse_row, await self._values.evaluate(session, params, inputs)
+                    )
+                    await inserter.add(list(zip(*rows, strict=True)), len(rows))
+            await inserter.finish()
+            return inserter
+
+        inserter = await run_write(session, self._statement.schema, insert)
+        outcome = Outcome(f"INSERT 0 {inserter.affected}")
+        if self._statement.fields is not None:
+            outcome.rows = await self._returning.encode(session, params, inserter.written, formats)
+        return outcome
+
+    async def _run_query(self, session: Session, params: Parameters, sql: str) -> list[bytes]:
+        """Read the whole result first, since the transaction cannot write while it has an open query."""
+        query = await session.analyse(sql, self._statement.param_types)
+        outcome = await session.execute(query, params, [TEXT] * len(query.fields or ()))
+        async with open_batches(outcome) as batches:
+            return [batch.data async for batch in batches]
+
+    def _fill_row(self, texts: Iterator[str | None], mask: list[bool]) -> list[Any]:
+        return [codec.parse(next(texts)) if mask[at] else DEFAULT for at, codec in enumerate(self._codecs)]
+
+    def _parse_row(self, texts: Texts) -> list[Any]:
+        return self._fill_row(iter(texts), self._masks[0])
+
+
+def _decode_row(message: bytes) -> Row:
+    return tuple([None if value is None else value.decode() for value in split_values(message)])
+
+
+def _read_result(type_oid: int, position: int, row: Row) -> str | None:
+    return read_value(type_oid, row[position])
+
+
+def _extract_query(sql: str) -> str:
+    """Return the query of INSERT as a statement of its own, so that the mirror can run it if it reads no table."""
+    tokens = [*tokenize(sql), *[Token("symbol", ";", len(sql))] * 3]
+    words = [token.keyword for token in tokens]
+    outer, depth = [], 0
+    for at, word in enumerate(words):
+        if not depth and words[at - 1] not in (".", "AS", "INTO"):  # a name follows these, even if it is a keyword
+            outer.append(at)
+        depth += (word == "(") - (word == ")")
+    insert = next(at for at in outer if words[at : at + 2] == ["INSERT", "INTO"])
+    start = next(at for at in outer if at > insert and _starts_query(words[at : at + 3]))
+    end = next(at for at in outer if at > start and _ends_query(words[at : at + 3]))
+    prefix, query = sql[: tokens[insert].start], sql[tokens[start].start : tokens[end - 1].end]
+    return f"{prefix} SELECT * FROM ({query}) q" if insert and words[start] in ("WITH", "(") else prefix + query
+
+
+def _starts_query(words: list[str]) -> bool:
+    return words[0] in _QUERY_KEYWORDS or (
+        words[0] == "(" and words[1] in (*_QUERY_KEYWORDS, "(") and words[2] not in (",", ")")
+    )
+
+
+def _ends_query(words: list[str]) -> bool:
+    return words[0] in (";", "RETURNING") or (words[:2] == ["ON", "CONFLICT"] and words[2] in ("(", "DO", "ON"))

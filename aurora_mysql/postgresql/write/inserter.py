@@ -1,0 +1,121 @@
+"""Insert the rows of one execution of INSERT or COPY."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.rows.storage import ColumnCodec
+from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.postgresql.write.conflict import OnConflict
+from aurora_mysql.postgresql.write.target import Target
+from aurora_mysql.postgresql.write.violations import RowViolation
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.context.plan import make_runtime_context
+from aurora_mysql.sql.dml.bulk.insert import BULK_ROW_THRESHOLDS, ColumnInserter
+from aurora_mysql.sql.dml.rows.row_inserter import DEFAULT, InsertRules
+from aurora_mysql.sql.result import Value
+
+#: Rows are collected up to this number, because each vectorized insert checks its keys against all earlier ones.
+_BULK_ROWS = 100_000
+_MIN_BULK_ROWS = max(BULK_ROW_THRESHOLDS)
+_BATCH_ROWS = 500
+
+
+class Inserter(ColumnInserter):
+    """Takes values for the columns `codecs`, which may be DEFAULT. `written` has the rows if RETURNING needs them."""
+
+    def __init__(
+        self,
+        session: Session,
+        tx: Transaction,
+        target: Target,
+        codecs: Sequence[ColumnCodec],
+        params: Parameters = (),
+        on_conflict: OnConflict | None = None,
+    ) -> None:
+        self._session, self._target, self._client_params, self._on_conflict = session, target, params, on_conflict
+        self._codecs = [*codecs, *(codec for codec in target.generating_codecs if codec not in codecs)]
+        plan_ctx = make_runtime_context(session.executor.services, session.ctx)
+        rules = InsertRules([codec.column for codec in self._codecs])
+        super().__init__(plan_ctx, target, rules, session.ctx, tx, (), several=True)
+        self._pending: list[list[Any]] = [[] for _ in self._codecs]
+        self._pending_count = 0
+        self._needs_rows = bool(on_conflict or target.scope.tree["returningList"] or target.references_itself)
+        self.written: list[Row] = []
+        #: The rows in `written` without their hidden keys, which an inserted row does not have yet.
+        self._affected_rows: set[Row] = set()
+
+    async def add(self, columns: Sequence[Sequence[Any]], count: int) -> None:
+        """Add `count` rows, given as one sequence for each column."""
+        for at, pending in enumerate(self._pending):
+            pending += columns[at] if at < len(columns) else [DEFAULT] * count
+        self._pending_count += count
+        if self._pending_count > _BULK_ROWS:
+            await self._flush(self._pending_count - _MIN_BULK_ROWS)  # the rest keeps the last batch vectorized
+
+    async def finish(self) -> None:
+        await self._flush(self._pending_count)
+        for row in self.written if self._target.references_itself else ():
+            if self._turn.is_over():
+                await self._turn.yield_now()
+            await super()._require_parents(row)
+
+    async def _flush(self, count: int) -> None:
+        await self.tx.lock_table(self._target.table, "IX")
+        columns = [pending[:count] for pending in self._pending]
+        self._pending, self._pending_count = [pending[count:] for pending in self._pending], self._pending_count - count
+        for codec in self._target.generating_codecs:
+            values = columns[self._codecs.index(codec)]
+            if places := [at for at, value in enumerate(values) if value is DEFAULT]:
+                defaults = await self._target.generate_defaults(self._session, self.tx, codec, len(places))
+                for at, default in zip(places, defaults, strict=True):
+                    values[at] = default
+            # Rows are built singly to report the NULL, which the engine would take as a request for an id.
+            self._needs_rows |= codec.column.auto_increment and None in values
+        if not self._needs_rows and await self.try_insert_columns(columns):
+            return
+        for start in range(0, count, _BATCH_ROWS):
+            rows = list(zip(*[values[start : start + _BATCH_ROWS] for values in columns], strict=True))
+            if self._needs_rows or len(rows) <= 1:
+                for row in rows or [()] * min(count - start, _BATCH_ROWS):
+                    await self.insert_row(row)
+            else:
+                await self._turn.yield_now()
+                await self.insert_rows(rows)
+
+    async def _build_row(self, inputs: Sequence[Value]) -> tuple[Row, bool]:
+        row, is_generated = await super()._build_row(inputs)
+        auto, table = self._target.auto_position, self._target.table
+        if is_generated and auto is not None and auto in self.positions:
+            raise RowViolation("23502", table.columns[auto].name, table, (*row[:auto], None, *row[auto + 1 :]))
+        return row, is_generated
+
+    async def _require_parents(self, row: Row) -> None:
+        """Check the parents now, unless a later row of the statement may be one of them."""
+        if not self._target.references_itself:
+            await super()._require_parents(row)
+
+    async def _write_row(self, row: Row, new_id: bool, extras: Sequence[Value]) -> None:
+        clause = self._on_conflict
+        if clause is None or (existing := await clause.find(self.tx, row)) is None:
+            await super()._write_row(row, new_id, extras)
+            self._record(row)
+        elif clause.updates:
+            if existing[: len(row)] in self._affected_rows:
+                hint = "Ensure that no rows proposed for insertion have duplicate constrained values."
+                raise PgError("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time", hint=hint)
+            if updated := await clause.update(
+                self._session, self._client_params, self.plan_ctx, self.tx, existing, row
+            ):
+                self.affected += 1
+                self._record(updated[: len(row)])
+
+    def _record(self, row: Row) -> None:
+        if self._needs_rows:
+            self.written.append(row)
+        if self._on_conflict is not None:
+            self._affected_rows.add(row)

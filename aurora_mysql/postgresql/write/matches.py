@@ -1,0 +1,87 @@
+"""Find and lock the rows of UPDATE or DELETE.
+
+As in PostgreSQL, a row that another transaction changed after it was read is evaluated again in its new version. If a
+row has disappeared, the search is repeated, because the row may now have another key.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import aclosing
+from functools import cached_property
+
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.runner import Query
+from aurora_mysql.postgresql.rows.expressions import map_rows
+from aurora_mysql.postgresql.rows.lookup import plan_lookup
+from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.write.target import Target
+from aurora_mysql.redo.record import KeyValues, Row
+
+_MAX_SEARCHES = 1_000
+
+
+class MatchFinder:
+    """Finds matches: stored rows, each followed by the texts of `extras`, which may read other tables."""
+
+    def __init__(self, target: Target, extras: Sequence[Node]) -> None:
+        self._target, self._extras, self._lookup = target, extras, plan_lookup(target.scope)
+
+    @cached_property
+    def _query(self) -> Query:
+        scope = self._target.scope
+        node = {**scope.tree, "targetList": [{"node": "TARGETENTRY", "expr": extra} for extra in self._extras]}
+        return Query(scope.statement, node, stored=[(scope.index, at) for at in range(len(scope.table.columns))])
+
+    async def find_and_lock(self, session: Session, tx: Transaction, params: Parameters) -> list[Row]:
+        table = self._target.table
+        for _ in range(_MAX_SEARCHES):
+            seen_lsn = tx.last_lsn(table)
+            matches = await self._find(session, params)
+            if len(matches) <= ESCALATION_LOCKS or not tx.lock_table_now(table):
+                await tx.lock_keys(table, list(matches))
+            if tx.last_lsn(table) == seen_lsn or await self._recheck(session, tx, params, matches):
+                return list(matches.values())
+        raise PgError("40001", "could not serialize access due to concurrent delete")
+
+    async def _find(self, session: Session, params: Parameters) -> dict[KeyValues, Row]:
+        """Return one match for each row, even if a join finds it several times."""
+        get_key, count = self._target.get_key, len(self._extras)
+        if self._lookup is not None and (rows := await self._lookup.find(session, params)) is not None:
+            return {get_key(row): row for row in rows}
+        matches: dict[KeyValues, Row] = {}
+        async with aclosing(await self._query.fetch(session, params, latest=True)) as batches:
+            async for batch in batches:
+                rows = await map_rows(session, lambda row: row[count:] + row[:count], batch)
+                await map_rows(session, lambda row: matches.setdefault(get_key(row), row), rows)
+        return matches
+
+    async def _recheck(
+        self, session: Session, tx: Transaction, params: Parameters, matches: dict[KeyValues, Row]
+    ) -> bool:
+        """Bring the locked matches up to date. Return False if one of the rows has disappeared."""
+        changed, time_slice = {}, TimeSlice(session.ctx)
+        for key, match in matches.items():
+            if time_slice.is_over():
+                await time_slice.yield_now()
+            current = await tx.get_for_update(self._target.table, key)
+            if current is None or self._target.get_key(current) != key:
+                return False
+            if current != match[: len(current)]:
+                changed[key] = current
+        if self._lookup is not None:
+            rows = await self._lookup.condition.filter(session, params, list(changed.values()))
+            latest = {self._target.get_key(row): row for row in rows}
+        else:
+            latest = await self._find(session, params) if changed else {}
+        for key in changed:
+            if key in latest:
+                matches[key] = latest[key]
+            else:
+                del matches[key]
+        return True

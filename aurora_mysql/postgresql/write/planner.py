@@ -1,0 +1,50 @@
+"""Plan INSERT, UPDATE and DELETE."""
+
+from __future__ import annotations
+
+import asyncio
+
+from aurora_mysql.catalog.model import View
+from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.mirror.builtins import load_builtins
+from aurora_mysql.postgresql.rows.expressions import MAX_INLINE_CHARS, Scope
+from aurora_mysql.postgresql.statement import Plan, Session, Statement
+from aurora_mysql.postgresql.tree import DELETE, INSERT, UPDATE, walk
+from aurora_mysql.postgresql.write.change import ChangePlan
+from aurora_mysql.postgresql.write.insert import InsertPlan
+from aurora_mysql.postgresql.write.target import Target
+
+
+async def plan_write(session: Session, statement: Statement) -> Plan:
+    target = await plan_target(session, statement)
+    _check_supported(target.scope)
+    make_plan = InsertPlan if target.scope.tree["commandType"] == INSERT else ChangePlan
+    if len(statement.sql) > MAX_INLINE_CHARS:
+        return await asyncio.to_thread(lambda: make_plan(target))
+    return make_plan(target)
+
+
+async def plan_target(session: Session, statement: Statement) -> Target:
+    assert statement.tree is not None
+    return Target(session, Scope(statement, await load_builtins(session.mirror), statement.tree["resultRelation"]))
+
+
+def _check_supported(scope: Scope) -> None:
+    tree = scope.tree
+    if tree["commandType"] not in (INSERT, UPDATE, DELETE) or tree["hasModifyingCTE"]:
+        raise unsupported("MERGE or a write inside WITH", "Use separate statements in one transaction.")
+    if tree["hasTargetSRFs"]:
+        raise unsupported("a set-returning function in VALUES", "Use INSERT ... SELECT.")
+    if any(entry["expr"].get("refassgnexpr") for entry in tree["targetList"] or ()):
+        raise unsupported("assigning to a subscript", "Use jsonb_set.")
+    nodes = list(walk([tree["returningList"], tree["onConflict"]]))
+    if any(node.get("varreturningtype") for node in nodes):
+        raise unsupported("OLD or NEW in RETURNING", "Name the table's columns.")
+    if any("ctelevelsup" in node for node in nodes):
+        nodes += walk(tree["cteList"])
+    for node in nodes:
+        relation = scope.statement.schema.relations.get(node.get("relid", 0))
+        # These clauses are evaluated after rows were written, which PostgreSQL's subqueries would not see.
+        if relation is not None and (relation is scope.relation or isinstance(relation.source, View)):
+            feature = "a subquery of the written table or of a view in RETURNING or ON CONFLICT"
+            raise unsupported(feature, "Run the query as a separate statement.")

@@ -1,0 +1,111 @@
+"""TRUNCATE. It deletes the rows inside the transaction, unless it must also restart a counter."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+from itertools import groupby
+
+from aurora_mysql.catalog.duckdb_schema import quote
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import StalePlanError
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.lexer import tokenize
+from aurora_mysql.postgresql.messages import encode_notice
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.mirror.schema import Relation
+from aurora_mysql.postgresql.rows.expressions import map_rows
+from aurora_mysql.postgresql.statement import Outcome, Session, Statement
+from aurora_mysql.postgresql.write.execution import check_write, run_write
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.sql.context.plan import make_runtime_context
+from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
+from aurora_mysql.sql.ddl.plan import DdlPlan
+from aurora_mysql.sql.ddl.tables import truncate_together
+from aurora_mysql.sql.dml.bulk.conversion import to_storage_rows
+from aurora_mysql.sql.dml.rows.locked_rows import COLUMNAR_THRESHOLD
+from aurora_mysql.sql.execution.autocommit import run_plan
+
+
+async def plan_truncate(session: Session, statement: Statement) -> TruncatePlan:
+    tokens = [token for token in tokenize(statement.sql) if token.keyword not in (";", "TABLE")][1:]
+    options = []
+    if len(tokens) > 1 and tokens[-1].keyword in ("CASCADE", "RESTRICT") and tokens[-2].text not in (",", "."):
+        options.append(tokens.pop().keyword)
+    if len(tokens) > 2 and tokens[-1].keyword == "IDENTITY" and tokens[-2].keyword in ("RESTART", "CONTINUE"):
+        options += [tokens.pop().keyword, tokens.pop().keyword]
+    tables = {}
+    for is_comma, group in groupby(tokens, lambda token: token.text == ","):
+        if not is_comma:
+            name = " ".join(token.text for token in group)
+            relation = await find_relation(session, name)
+            if relation is None or not isinstance(relation.source, Table):
+                raise PgError("42809", f'"{name}" is not a table')
+            tables[relation.source.id] = relation.source
+    return TruncatePlan(statement, list(tables.values()), options)
+
+
+async def find_relation(session: Session, name: str) -> Relation | None:
+    """Resolve a name as the client wrote it. Return None for a system catalog."""
+    try:
+        query = await session.analyse(f"SELECT FROM {name}")
+    except PgError as error:
+        error.fields.pop("P", None)  # the position is not one in the client's statement
+        raise
+    assert query.tree is not None
+    return query.schema.relations.get(query.tree["rtable"][0]["relid"])
+
+
+class TruncatePlan:
+    """Empties tables without firing triggers. If it `is_ddl`, it runs outside a transaction and cannot be undone."""
+
+    def __init__(self, statement: Statement, tables: list[Table], options: Sequence[str]) -> None:
+        self._schema, self._tables, self._named_count = statement.schema, tables, len(tables)
+        needs = RequiredPrivileges()
+        for table in tables:  # the list grows with CASCADE
+            needs.add("DROP", table.database, table.name)
+            for child, _ in self._schema.catalog.referencing.get((table.database, table.name), ()):
+                if child not in tables:
+                    if "CASCADE" not in options:
+                        raise self._refuse_referenced(table, child)
+                    tables.append(child)
+        self._needs = needs.collect()
+        self.is_ddl = "RESTART" in options and any(table.auto_increment_column for table in tables)
+
+    def _refuse_referenced(self, table: Table, child: Table) -> PgError:
+        message = "cannot truncate a table referenced in a foreign key constraint"
+        if not any(relation.source is child for relation in self._schema.relations.values()):
+            return PgError("0A000", message, hint="Use DELETE.")
+        hint = f'Truncate table "{child.name}" at the same time, or use TRUNCATE ... CASCADE.'
+        return PgError("0A000", message, hint=hint, fields={"D": f'Table "{child.name}" references "{table.name}".'})
+
+    async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
+        check_write(session, "TRUNCATE TABLE", self._needs)
+        for table in self._tables[self._named_count :]:
+            notice = {"S": "NOTICE", "V": "NOTICE", "C": "00000", "M": f'truncate cascades to table "{table.name}"'}
+            session.client.send(encode_notice(b"N", notice))
+        if self.is_ddl:
+            services, ctx = session.executor.services, session.ctx
+            plan = DdlPlan(make_runtime_context(services, ctx), partial(truncate_together, tables=self._tables))
+            await run_plan(services, ctx, plan, ())
+        else:
+            await run_write(session, self._schema, partial(self._delete_all, session))
+        return Outcome("TRUNCATE TABLE")
+
+    async def _delete_all(self, session: Session, tx: Transaction) -> None:
+        for table in self._tables:
+            await tx.lock_table(table, "X")
+        if tx.engine.catalog is not self._schema.catalog:
+            raise StalePlanError  # another table may now reference one of these
+        for table in self._tables:
+            sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM {table.physical_name}"
+            result = await tx.query_columns(sql, tables=[table], latest=True)
+            if isinstance(result, ColumnRows) and len(result) >= COLUMNAR_THRESHOLD and tx.can_bulk_change(table):
+                columns = await asyncio.to_thread(to_storage_rows, table, result)
+                if columns is not None:
+                    tx.delete_columns(table, columns)
+                    continue
+            rows = await tx.rows_of(result) if isinstance(result, ColumnRows) else result.rows
+            await map_rows(session, partial(tx.delete, table), rows)
