@@ -19,7 +19,7 @@ from aurora_mysql.postgresql.short.planner import plan_short
 from aurora_mysql.postgresql.statement import Outcome, Plan, RowBatch, Statement
 from aurora_mysql.postgresql.tree import SELECT
 from aurora_mysql.postgresql.write.planner import plan_write
-from aurora_mysql.postgresql.write.truncate import plan_truncate
+from aurora_mysql.postgresql.write.truncate import TruncatePlan, plan_truncate
 from aurora_mysql.sql.execution.planning import MAX_REPLANS
 from aurora_mysql.util.closing_stream import close
 
@@ -65,15 +65,20 @@ class ClientSession(SessionState):
         if entry.reads_tables or statement.keyword in _UTILITY_PLANNERS:
             await self.transaction.enter_engine()
             entry.plan = entry.plan or await self._plan(entry)
+            if isinstance(entry.plan, TruncatePlan) and entry.plan.is_ddl:
+                return await self._change_schema(statement, entry.plan)
             return await entry.plan.run(self, params, formats)
         if statement.tree is not None:
             return await self._run_in_mirror(entry, params, formats)
         if statement.keyword in _DDL_KEYWORDS:
-            await self.transaction.leave_engine(statement.keyword)
-            outcome = await (await plan_ddl(self, statement)).run(self, params, formats)
-            self.transaction.note_schema_change()
-            return outcome
+            return await self._change_schema(statement, await plan_ddl(self, statement))
         return await run_command(self, statement, formats)
+
+    async def _change_schema(self, statement: Statement, plan: Plan) -> Outcome:
+        await self.transaction.leave_engine(statement.keyword)
+        outcome = await plan.run(self, (), ())
+        self.transaction.note_schema_change()
+        return outcome
 
     async def _plan(self, entry: CachedStatement) -> Plan:
         statement = entry.statement

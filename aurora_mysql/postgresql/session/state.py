@@ -63,7 +63,7 @@ class SessionState(ABC):
                 entry = await analysis.analyse(self.mirror, self.database, schema, sql, param_types)
             except StalePlanError:
                 continue
-            if self.database.is_current(schema) and analysis.is_cacheable(sql):
+            if schema.catalog is self.executor.engine.catalog and analysis.is_cacheable(sql):
                 self._cache.add(key, entry)
             return entry
         raise mysql_error(1412)
