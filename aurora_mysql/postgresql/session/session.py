@@ -8,6 +8,7 @@ from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.postgresql.copy.planner import plan_copy
 from aurora_mysql.postgresql.ddl.planner import plan_ddl
 from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.lexer import tokenize
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.planner import plan_query
 from aurora_mysql.postgresql.session.analysis import make_template
@@ -41,7 +42,8 @@ class ClientSession(SessionState):
                     raise
         entry = await self.look_up(sql, ())
         if entry.statement.param_types:
-            raise PgError("42P02", "there is no parameter $1")
+            first = next(token for token in tokenize(sql) if token.kind == "parameter")
+            raise PgError("42P02", f"there is no parameter {first.text}", fields={"P": str(first.start + 1)})
         return entry, ()
 
     async def execute(self, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
