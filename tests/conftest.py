@@ -110,6 +110,8 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
 
     class Scheduling(LoadFileScheduling):  # type: ignore[misc]
         def _split_scope(self, nodeid: str) -> str:
+            if nodeid.startswith("tests/postgresql/"):
+                return "postgresql"  # these files share their servers
             return "timing-sensitive" if is_timing_sensitive(nodeid) else str(super()._split_scope(nodeid))
 
     return Scheduling(config, log)

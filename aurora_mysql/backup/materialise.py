@@ -36,6 +36,7 @@ from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.redaction import redact, redacted_traceback
+from aurora_mysql.util.unused_packages import hide_pandas
 
 _BATCH_COMMITS = 2000
 _BATCH_ROWS = 50_000
@@ -168,5 +169,6 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    hide_pandas()
     keep_files_private()
     sys.exit(main())

@@ -31,6 +31,7 @@ from setproctitle import setproctitle
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.util import recursion_limit, subprocesses
 from aurora_mysql.util.private_files import keep_files_private
+from aurora_mysql.util.unused_packages import hide_pandas
 
 _MESSAGE_BYTES = 64 << 10
 
@@ -223,5 +224,6 @@ def _run_instance(run: Any, arguments: list[str], descriptors: Sequence[int]) ->
 
 
 if __name__ == "__main__":
+    hide_pandas()
     keep_files_private()
     serve(socket.socket(fileno=os.dup(0)), sys.argv[1])

@@ -17,6 +17,8 @@ from tests.support.postgresql import Endpoint, run_endpoint
 
 pytestmark = pytest.mark.cluster
 
+CLI = (sys.executable, "-m", "aurora_mysql.cluster.cli")
+
 
 def read_eventually(endpoint, database):
     def read():
@@ -47,7 +49,8 @@ def check_reader(reader, database):
 
 
 def test_readers_failover_and_a_lost_mirror(programs, tmp_path):
-    config = f'[encryption]\nkey = "file:{tmp_path}/key"\n[failover]\nhang_timeout_s = 5\n'
+    subprocess.run([*CLI, "key", "create", tmp_path / "key"], check=True)
+    config = f'[encryption]\nkey = "local:{tmp_path}/key"\n[failover]\nhang_timeout_s = 5\n'
     with run_endpoint(tmp_path, readers=2, config=config) as endpoint:
         cluster, database = endpoint.cluster, endpoint.create_database()
         assert cluster.status()["endpoints"]["postgresql"] == f"127.0.0.1:{endpoint.port}"
@@ -75,8 +78,13 @@ def test_readers_failover_and_a_lost_mirror(programs, tmp_path):
 
 
 def test_start_says_what_to_install(tmp_path):
-    command = [sys.executable, "-m", "aurora_mysql.cluster.cli", "start", "--postgresql-port=0", "--port=0"]
+    command = [*CLI, "start", "--postgresql-port=0", "--port=0"]
     environment = {**os.environ, DIRECTORY_VARIABLE: str(tmp_path)}
     done = subprocess.run([*command, f"--data-dir={tmp_path}/data"], env=environment, capture_output=True, text=True)
     assert done.returncode and "apt-get install postgresql" in done.stderr
     assert not (tmp_path / "data").exists()
+
+
+def test_an_instance_does_not_load_pandas(endpoint, pg):
+    pg.execute("CREATE TABLE t (id int); INSERT INTO t SELECT generate_series(1, 5000); SELECT md5(id::text) FROM t")
+    assert "/pandas/" not in Path(f"/proc/{endpoint.cluster.pids()['instance-1']}/maps").read_text()
