@@ -4,6 +4,12 @@ SET allow_system_table_mods = on;
 SET search_path = pg_catalog;
 SET check_function_bodies = off;
 
+-- These become pg_authid and pg_database. A relation's id can change only after the transaction that created it.
+BEGIN;
+CREATE OR REPLACE VIEW new_pg_authid AS SELECT;
+CREATE OR REPLACE VIEW new_pg_database AS SELECT;
+COMMIT;
+
 -- Views refer to objects by id, so they are defined again once the replacements exist.
 CREATE TEMPORARY TABLE saved_views AS
 SELECT oid::regclass::text AS name, rtrim(pg_get_viewdef(oid), ';') AS body FROM pg_class WHERE relkind = 'v';
@@ -50,19 +56,30 @@ BEGIN
         HINT = 'Use ALTER TABLE ... ALTER COLUMN ... RESTART WITH. Explicit ids also advance the counter.';
 END $$;
 
+-- Puts a view without columns in the place of a catalog. pg_dump reads only views whose ids are below 16384.
+CREATE PROCEDURE pg_temp.replace_catalog(catalog text, system_id oid) LANGUAGE plpgsql AS $$
+DECLARE id oid := ('new_' || catalog)::regclass;
+BEGIN
+    EXECUTE format('ALTER TABLE %s RENAME TO mirror_%1$s', catalog);
+    WITH types AS (UPDATE pg_type SET typrelid = system_id WHERE typrelid = id),
+        rules AS (UPDATE pg_rewrite SET ev_class = system_id WHERE ev_class = id),
+        dependencies AS (UPDATE pg_depend SET refobjid = system_id WHERE refobjid = id)
+    UPDATE pg_class SET oid = system_id, relname = catalog WHERE oid = id;
+END $$;
+
 DO $$
 DECLARE
     original record;
     database_id oid := 'pg_database'::regclass;
 BEGIN
-    ALTER TABLE pg_authid RENAME TO mirror_pg_authid;
-    CREATE VIEW pg_authid WITH (security_barrier) AS
+    CALL pg_temp.replace_catalog('pg_authid', 16382);
+    CREATE OR REPLACE VIEW pg_authid WITH (security_barrier) AS
     SELECT *, tableoid FROM mirror_pg_authid WHERE oid < 16384 OR rolname = session_user;
 
-    ALTER TABLE pg_database RENAME TO mirror_pg_database;
+    CALL pg_temp.replace_catalog('pg_database', 16383);
     REVOKE ALL ON mirror_pg_database, pg_shdepend FROM PUBLIC;
     EXECUTE format(
-        'CREATE VIEW pg_database WITH (security_barrier) AS SELECT id AS oid, name AS datname, %s, d.tableoid
+        'CREATE OR REPLACE VIEW pg_database WITH (security_barrier) AS SELECT id AS oid, name AS datname, %s, d.tableoid
          FROM mirror_databases, mirror_pg_database d WHERE d.datname = current_database()',
         (SELECT string_agg(attname, ', ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = database_id AND attnum > 2));
     GRANT SELECT ON pg_database TO PUBLIC;
@@ -104,6 +121,8 @@ BEGIN
     END LOOP;
 END $$;
 
+DISCARD TEMP;
+
 -- These functions have effects, run SQL, or report on the mirror.
 CREATE TABLE mirror_refused AS
 SELECT oid, proname || '()' AS name FROM pg_proc
@@ -132,4 +151,3 @@ DELETE FROM pg_init_privs WHERE classoid IN ('pg_proc'::regclass, 'pg_class'::re
 INSERT INTO pg_init_privs
 SELECT oid, tableoid, 0, 'i'::"char", proacl FROM pg_proc WHERE proacl IS NOT NULL
 UNION ALL SELECT oid, tableoid, 0, 'i', relacl FROM pg_class WHERE relacl IS NOT NULL;
-DROP TABLE saved_views;
