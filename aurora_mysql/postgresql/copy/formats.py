@@ -37,11 +37,12 @@ class LineReader:
         self._special = copy.quote if self._is_csv else "\\"
         quote, escape, special, delimiter = map(re.escape, (copy.quote, copy.escape, self._special, copy.delimiter))
         escaped = f"{escape}[{quote}{escape}]"
-        inside = f"(?:[^{quote}{escape}]++|{escaped}|[^{quote}])*+"
+        # Before Python 3.11.5, a possessive repeat keeps a part of a group that failed. An atomic group does not.
+        inside = f"(?>(?:[^{quote}{escape}]++|{escaped}|[^{quote}])*)"
         self._quoted, self._escaped = re.compile(f"{quote}({inside}){quote}"), re.compile(escaped)
         protected = f"{quote}{inside}{quote}" if self._is_csv else r"\\.?"
-        self._line = re.compile(rf"((?:[^{special}\r\n]++|{protected})*+)(\r\n|\n|\r|\Z)", re.DOTALL)
-        self._field = re.compile(f"{delimiter}((?:[^{special}{delimiter}]++|{protected})*+)", re.DOTALL)
+        self._line = re.compile(rf"((?>(?:[^{special}\r\n]++|{protected})*))(\r\n|\n|\r|\Z)", re.DOTALL)
+        self._field = re.compile(f"{delimiter}((?:[^{special}{delimiter}]++|{protected})*)", re.DOTALL)
         self._line_end, self._has_ended, self.line_number = "", False, 0
 
     def read(self, data: bytes, is_last: bool) -> tuple[list[Parameters], bytes]:

@@ -26,7 +26,7 @@ _JSON_SPECIAL = re.compile(r"\d[.e]|\d{19}|\\u0000")
 _JSON_DECIMAL = re.compile(r"-?\d{1,65}(\.\d{1,30})?")
 _TIME = re.compile(r"(-?)(\d+):(\d\d):([\d.]+)")
 #: MySQL pads, rounds or reinterprets values of these types without an error.
-_ADJUSTING_TYPES = frozenset(("enum", "set", "year", "binary", "tinytext", "text", "mediumtext"))
+_ADJUSTING_TYPES = frozenset(("enum", "set", "year", "bit", "binary", "tinytext", "text", "mediumtext"))
 
 
 class ColumnCodec:
@@ -44,7 +44,7 @@ class ColumnCodec:
     @property
     def accepts_text(self) -> bool:
         """True if the engine reads a string or a plain number for this column exactly as PostgreSQL does."""
-        return self._adjust is None and self.column.type.name != "bit"
+        return self._adjust is None
 
     def format(self, value: Any) -> str | None:
         try:

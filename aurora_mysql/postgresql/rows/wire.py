@@ -102,7 +102,7 @@ _TEXT_FORMS: dict[int, tuple[str, Callable[[str], str]]] = {
     # A longer real could be rounded twice on its way through a double.
     types.FLOAT4: (r"-?[\d.]{1,8}", partial(format_float, types.FLOAT4)),
     types.FLOAT8: (r"-?[\d.]{1,30}", partial(format_float, types.FLOAT8)),
-    types.BYTEA: (r"\\x(?:[\da-f]{2}){0,50000}+", str),
+    types.BYTEA: (r"\\x[\da-f]*+", lambda text: "\\x" + bytes.fromhex(text[2:]).hex()),
     types.DATE: (r"\d{4}-\d\d-\d\d", lambda text: str(dt.date.fromisoformat(text))),
     types.TIMESTAMP: (_DATETIME, _read_timestamp),
     types.TIMESTAMPTZ: (_DATETIME + r"(Z|[-+](0\d|1[0-5])(:[0-5]\d)?)", _read_timestamp),

@@ -88,11 +88,11 @@ class Inserter(ColumnInserter):
                 await self.insert_rows(rows)
 
     async def _build_row(self, inputs: Sequence[Value]) -> tuple[Row, bool]:
-        row, is_generated = await super()._build_row(inputs)
         auto, table = self._target.auto_position, self._target.table
-        if is_generated and auto is not None and auto in self.positions:
+        if auto is not None and auto in self.positions and inputs[at := self.positions.index(auto)] is None:
+            row, _ = await super()._build_row((*inputs[:at], 0, *inputs[at + 1 :]))
             raise RowViolation("23502", table.columns[auto].name, table, (*row[:auto], None, *row[auto + 1 :]))
-        return row, is_generated
+        return await super()._build_row(inputs)
 
     async def _require_parents(self, row: Row) -> None:
         """Check the parents now, unless a later row of the statement may be one of them."""
