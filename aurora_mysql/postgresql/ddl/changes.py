@@ -151,7 +151,7 @@ class TableChange:
         original, column = self._original_columns.get(new.number), self._columns[new.number]
         if new.type_name != map_type(column.type):
             self._annotations[f"type:{column.name}"] = new.type_name
-        if new.expression and column.type.name in ("decimal", "float", "double", "datetime", "timestamp"):
+        if new.expression and column.default not in (None, quote_string(new.expression)) and not column.type.charset:
             self._annotations[f"default:{column.name}"] = new.expression
         if original is None:
             if new.is_generated:

@@ -8,6 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
 
+import numpy as np
+
 from aurora_mysql.catalog.model import Column, Index, Table, View
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name
 from aurora_mysql.postgresql.mirror import names
@@ -23,6 +25,7 @@ UTC_TIME = re.compile(rf"timezone\('(utc|UTC)'::text, ({_NOW})\)|\(({_NOW}) AT T
 _MYSQL_CURRENT_TIME = re.compile(r"(?i)(CURRENT_TIMESTAMP|now)(\(\d?\))?")
 #: A MySQL expression that compares nothing, so that collations don't affect it.
 _CONCATENATION = re.compile(r"concat\((`[^`]*`|'[^']*'|_utf8mb4|[, ])*\)")
+_SPELLED_NUMBER = re.compile(rf"('?)(?P<digits>{NUMBER.pattern})\1(::(smallint|bigint|numeric|real|double precision))?")
 _SYSTEM_COLUMNS = ("tableoid", "xmin", "cmin", "xmax", "cmax", "ctid")
 _PRIVILEGES = {
     "SELECT": "SELECT", "INSERT": "INSERT", "UPDATE": "UPDATE", "DELETE": "DELETE", "DROP": "TRUNCATE",
@@ -192,7 +195,8 @@ def _convert_default(column: Column, spelling: str) -> str | None:
     if default == "curdate()":
         return "CURRENT_DATE"
     if NUMBER.fullmatch(default) and type_name != "boolean":
-        return spelling if NUMBER.fullmatch(spelling) and Decimal(spelling) == Decimal(default) else default
+        spelled, parse = _SPELLED_NUMBER.fullmatch(spelling), np.float32 if type_name == "real" else Decimal
+        return spelling if spelled and parse(spelled["digits"]) == parse(default) else default
     first, *rest = tokenize(default.removeprefix(f"_{column.type.charset or 'utf8mb4'} "))
     if column.default_is_expr and (rest or first.kind in ("word", "ident")):
         return convert_to_postgresql(default, {})

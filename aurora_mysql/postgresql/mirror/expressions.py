@@ -155,7 +155,7 @@ class _Converter:
             case exp.Not():
                 return f"NOT {self.convert(left).sql}"
             case exp.And() | exp.Or():
-                return f" {node.key} ".join(self.convert(operand).sql for operand in node.flatten())
+                return f" {node.key} ".join(self.convert(operand).sql for operand in node.flatten(unnest=False))
             case exp.Is():
                 return f"{self.convert(left).sql} IS {negation}{self.convert(right).sql}"
             case exp.Like():

@@ -19,6 +19,8 @@ class Attribute:
     type_oid: int
     typmod: int
     is_always_identity: bool = False
+    #: False for a generated column whose expression PostgreSQL lacks. A dump then includes its values.
+    is_generated: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,8 +26,8 @@ WHERE database = (SELECT oid FROM mirror_pg_database WHERE datname = mirror_curr
     AND relnamespace = 'public'::regnamespace AND pid <> pg_backend_pid()"""
 _DESCRIBE = """
 SELECT relname AS name, oid::bigint,
-    ARRAY(SELECT json_build_array(atttypid::bigint, atttypmod, attidentity = 'a') FROM pg_attribute
-          WHERE attrelid = c.oid AND attnum > 0 ORDER BY attnum) AS attributes,
+    ARRAY(SELECT json_build_array(atttypid::bigint, atttypmod, attidentity = 'a', attgenerated <> '')
+          FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 ORDER BY attnum) AS attributes,
     (SELECT json_object_agg(conname, oid::bigint) FROM pg_constraint
      WHERE conrelid = c.oid AND contype IN ('p', 'u')) AS keys
 FROM pg_class c
