@@ -12,7 +12,8 @@ from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 
 _QUERY = """
 SELECT (SELECT json_agg(json_build_array(oid::int8, format('%s."%s"', typnamespace::regnamespace, typname),
-            format_type(oid, NULL), CASE WHEN typlen < 0 THEN typelem::int8 ELSE 0 END, typarray::int8, typcollation <> 0))
+            format_type(oid, NULL), CASE WHEN typlen < 0 THEN typelem::int8 ELSE 0 END,
+            typarray::int8, typcollation <> 0))
         FROM pg_catalog.pg_type WHERE oid < 16384),
        (SELECT json_agg(json_build_array(oid::int8, proname, provolatile = 'v'))
         FROM pg_catalog.pg_proc WHERE pronamespace = 'pg_catalog'::regnamespace),

@@ -1,4 +1,4 @@
-"""Translate the MySQL views of a statement with the MySQL planner, so that they keep their meaning and their definer."""
+"""Translate the MySQL views of a statement with the MySQL planner, so that they keep their meaning and definer."""
 
 from __future__ import annotations
 
