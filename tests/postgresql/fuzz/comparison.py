@@ -55,7 +55,9 @@ def _execute(connection, case):
     else:
         result = connection.pgconn.exec_(case.sql.encode())
     if result.error_message:
-        return Answer((result.error_field(DiagnosticField.SQLSTATE) or b"08006").decode(), result.error_message.decode())
+        return Answer(
+            (result.error_field(DiagnosticField.SQLSTATE) or b"08006").decode(), result.error_message.decode()
+        )
     fields = range(result.nfields)
     rows = [[result.get_value(row, at) for at in fields] for row in range(result.ntuples)]
     columns = [(result.fname(at), result.ftype(at), result.fmod(at)) for at in fields]

@@ -39,7 +39,9 @@ class Generator:
             variables["T"], name = name, "any"
 
         def expand_symbol(match):
-            return self._expand(variables.get(match[1], match[1]), aliases if match[2] is None else match[2], depth - is_type)
+            return self._expand(
+                variables.get(match[1], match[1]), aliases if match[2] is None else match[2], depth - is_type
+            )
 
         sql = _SYMBOL.sub(expand_symbol, rng.choice(self._rules[name]))
         return f"({sql})" if is_type else sql

@@ -1,0 +1,101 @@
+"""Queries over user tables give the answers of a real PostgreSQL."""
+
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from aurora_mysql.postgresql.translate.context import MIRROR_ONLY_VARIABLE
+from tests.postgresql.fuzz.comparison import FAILURES, Case, Verdict, describe, judge, observe
+from tests.postgresql.fuzz.data import create_tables
+from tests.postgresql.fuzz.rounds import run_round
+from tests.support.exhaustive import mark_seeds
+from tests.support.postgresql import run_endpoint
+
+SECTIONS = {
+    section.splitlines()[0]: section.splitlines()[1:]
+    for section in ("\n" + Path(__file__).with_name("queries.sql").read_text()).split("\n-- ")[1:]
+}
+AGREEMENTS = (Verdict.SAME, Verdict.SAME_ERROR)
+
+
+@pytest.fixture(scope="module")
+def servers(endpoint, reference):
+    database = endpoint.create_database()
+    with endpoint.connect(database) as pg, reference.connect(reference.create_database()) as oracle:
+        with endpoint.connect_mysql(database) as mysql:
+            create_tables(mysql, oracle, seed=1)
+        pg.execute("SET statement_timeout = '20s'")
+        oracle.execute("SET jit = off")
+        yield pg, oracle
+
+
+def assert_same(servers, cases, expected=Verdict.SAME):
+    results = [(case, *(observe(server, case) for server in servers)) for case in cases]
+    differences = [describe(*result)[-900:] for result in results if judge(*result[1:]) != expected]
+    assert not differences, "\n".join(differences)
+
+
+@pytest.mark.parametrize("section", SECTIONS)
+@pytest.mark.parametrize(
+    ("zone", "is_binary"), [("UTC", False), pytest.param("America/New_York", True, marks=pytest.mark.exhaustive)]
+)
+def test_written_queries(servers, section, zone, is_binary):
+    for server in servers:
+        server.execute(f"SET TimeZone = '{zone}'")
+    cases = [Case(sql, is_binary=is_binary) for sql in SECTIONS[section]]
+    assert_same(servers, cases, Verdict.SAME_ERROR if section == "errors" else Verdict.SAME)
+
+
+def test_parameters_of_any_size(servers):
+    numbers = [str(number) for number in range(3, 2000)]
+    array = "{" + ",".join(numbers) + "}"
+    cases = [
+        Case("SELECT id, n = ANY ($1), v = ANY ($2), g <> ALL ($3) FROM t", [array] * 3),
+        Case(f"SELECT n FROM t WHERE i IN ({', '.join(f'${at + 1}' for at in range(len(numbers)))})", numbers),
+        *(Case("SELECT n * $1 FROM t ORDER BY id LIMIT $2", [factor, "3"]) for factor in ("2", "0.125", "NaN", None)),
+    ]
+    assert_same(servers, cases)
+
+
+def test_results_of_many_batches_keep_their_order(servers):
+    sql = "SELECT k, v, n / k FROM u, generate_series(1, 2000) k ORDER BY k DESC, id"
+    assert_same(servers, [Case(sql), Case(sql, is_binary=True)])
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT t FROM t",
+        "SELECT ctid FROM t",
+        "SELECT random() FROM t",
+        "SELECT * FROM t FOR UPDATE",
+        "SELECT * FROM t TABLESAMPLE SYSTEM (50)",
+        "SELECT generate_series(1, id) FROM t",
+        "SELECT relname FROM t, pg_class",
+        "SELECT v COLLATE ucs_basic FROM t",
+        "SELECT id FROM t ORDER BY int4range(0, id)",
+        "WITH gone AS (DELETE FROM t RETURNING id) TABLE gone",
+    ],
+)
+def test_refusals_have_a_hint(servers, sql):
+    with pytest.raises(psycopg.errors.FeatureNotSupported) as raised:
+        servers[0].execute(sql)
+    assert raised.value.diag.message_hint
+
+
+def check_round(endpoint, reference, seed):
+    results = list(run_round(endpoint, reference, seed, 120))
+    assert not [description for verdict, description in results if verdict in FAILURES]
+    assert sum(verdict in AGREEMENTS for verdict, _ in results) >= 0.9 * len(results)
+
+
+@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0, 1)))
+def test_random_statements(endpoint, reference, seed):
+    check_round(endpoint, reference, seed)
+
+
+def test_random_statements_without_native_functions(reference, tmp_path, monkeypatch):
+    monkeypatch.setenv(MIRROR_ONLY_VARIABLE, "1")
+    with run_endpoint(tmp_path) as endpoint:
+        check_round(endpoint, reference, 0)
