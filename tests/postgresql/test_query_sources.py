@@ -78,7 +78,7 @@ def test_a_view_has_mysqls_meaning_and_its_result_postgresqls(pg, mysql):
         "CREATE TABLE t (id int, name varchar(9))",
         "INSERT INTO t VALUES (1, 'Ann'), (2, 'ann'), (3, 'Bob')",
         "CREATE VIEW v AS SELECT name, id / 3 AS third, id > 1 AS later, now() AS seen FROM t WHERE name = 'ANN'",
-        "CREATE VIEW w AS SELECT sum(id) AS total, avg(id) AS mean, curdate() AS today, '$1' AS label, NULL AS nothing FROM t",
+        "CREATE VIEW w AS SELECT sum(id) total, avg(id) mean, curdate() today, '$1' label, NULL nothing FROM t",
     )
     assert pg.execute("SELECT count(*) FROM v").fetchall() == [(2,)]
     sql = "SELECT third, later, total, mean, label, nothing FROM v, w WHERE name = 'ann' AND seen::date = today"

@@ -20,7 +20,7 @@ from aurora_mysql.postgresql.translate.expressions import check_column
 from aurora_mysql.postgresql.translate.scope import Projection, Select
 from aurora_mysql.postgresql.translate.select import make_root_scope
 from aurora_mysql.postgresql.translate.set_operations import translate_ctes
-from aurora_mysql.postgresql.translate.subqueries import ASSIGNMENT_PARAM, find_assigned_subquery
+from aurora_mysql.postgresql.translate.subqueries import ASSIGNMENT_PARAM, find_assigned_subquery, find_outer_nodes
 from aurora_mysql.postgresql.translate.values import Value, compose
 from aurora_mysql.postgresql.tree import Node, walk
 
@@ -44,7 +44,7 @@ class Evaluator:
 
     def __init__(self, statement: Statement, expressions: Sequence[Node]) -> None:
         self._statement, self._expressions = statement, list(expressions)
-        self._input_types = dict(_find_columns(statement, self._expressions, 0))
+        self._input_types = dict(_find_columns(statement, self._expressions))
         self.inputs = list(self._input_types)
         nodes = list(walk(self._expressions))
         self._has_subquery = any(n["node"] == "SUBLINK" or n.get("paramkind") == ASSIGNMENT_PARAM for n in nodes)
@@ -146,16 +146,11 @@ class _RowsQuery(Query):
         )
 
 
-def _find_columns(statement: Statement, item: Any, depth: int) -> Iterator[tuple[tuple[int, int], int]]:
+def _find_columns(statement: Statement, item: Any) -> Iterator[tuple[tuple[int, int], int]]:
     """Yield the columns of the outermost query that `item` reads, with their types."""
-    if isinstance(item, list):
-        for member in item:
-            yield from _find_columns(statement, member, depth)
-    elif isinstance(item, dict):
-        if item["node"] == "VAR" and item["varlevelsup"] == depth:
-            check_column(item)
-            yield (item["varno"], item["varattno"]), item["vartype"]
-        elif item.get("paramkind") == ASSIGNMENT_PARAM:
-            yield from _find_columns(statement, find_assigned_subquery(statement, item)[0], depth)
-        elif item["node"] != "CONST":
-            yield from _find_columns(statement, list(item.values()), depth + (item["node"] == "QUERY"))
+    for node in find_outer_nodes(item):
+        if node["node"] == "VAR":
+            check_column(node)
+            yield (node["varno"], node["varattno"]), node["vartype"]
+        else:
+            yield from _find_columns(statement, find_assigned_subquery(statement, node)[0])

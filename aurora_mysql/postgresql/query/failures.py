@@ -39,7 +39,7 @@ def convert_error(translation: Translation, error: duckdb.Error) -> Exception:
     message = _get_message(error)
     if translation.failure is not None and MirrorCallError.__name__ in message:
         return translation.failure
-    if isinstance(error, duckdb.BinderException | duckdb.NotImplementedException):
+    if isinstance(error, duckdb.BinderException | duckdb.NotImplementedException | duckdb.SerializationException):
         return unsupported("this form of query", f"Simplify its subqueries. The column store reports: {message[:200]}")
     if needs_more_digits(error):
         return unsupported(

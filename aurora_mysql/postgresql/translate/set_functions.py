@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_name
 from aurora_mysql.postgresql.translate.expressions import format_call, translate_function
 from aurora_mysql.postgresql.translate.scope import Scope, Subquery, format_items
+from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
 from aurora_mysql.postgresql.translate.values import Value, compose, parse_text, remove_time_zone
 from aurora_mysql.postgresql.tree import Node
 
@@ -55,15 +55,9 @@ def _translate_series(scope: Scope, function: Node) -> Subquery | None:
 def _format_set_call(scope: Scope, node: Node) -> list[str | Value]:
     if not node.get("funcretset") and node.get("funcresulttype") != types.RECORD:
         return ["COALESCE(", scope.translate(node), ")"]  # FROM takes any expression that looks like a call
-    if _depends_on_rows(node["args"]):
+    if any(find_outer_nodes(node["args"])):
         raise unsupported("a set-returning function of columns", "Pass it constants, parameters or scalar subqueries.")
     return format_call(scope, node)[1]
-
-
-def _depends_on_rows(item: Any) -> bool:
-    if isinstance(item, dict) and item["node"] != "QUERY":
-        return item["node"] == "VAR" or item.get("funcretset") or _depends_on_rows(list(item.values()))
-    return isinstance(item, list) and any(map(_depends_on_rows, item))
 
 
 def _format_definitions(scope: Scope, function: Node) -> str:

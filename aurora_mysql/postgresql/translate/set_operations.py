@@ -35,13 +35,17 @@ def translate_set_operation(scope: Scope, node: Node) -> Select:
         sql = f" {operator} ".join(map(Select.to_sql, sides, items))
         return Subquery(f"({sql})", columns).bind(translation)
     both = " UNION ALL ".join(side.to_sql([*items[at], str(at)]) for at, side in enumerate(sides))
-    keys = ", ".join(make_equality_key(translation, column.with_sql(f"c{at}")) for at, column in enumerate(columns))
+    keys = _format_keys(scope, columns)
     side = f"c{len(columns)}"
     condition = _KEPT_ROWS[operator].format(
         number=f"row_number() OVER (PARTITION BY {keys} ORDER BY {side}{'' if operator == 'UNION' else ' DESC'})",
         right=f"sum({side}) OVER (PARTITION BY {keys})",
     )
     return Subquery(f"(SELECT * FROM ({both}) QUALIFY {condition})", columns).bind(translation)
+
+
+def _format_keys(scope: Scope, columns: Sequence[Value]) -> str:
+    return ", ".join(make_equality_key(scope.translation, value.with_sql(f"c{at}")) for at, value in enumerate(columns))
 
 
 def _name_operator(node: Node) -> str:
@@ -101,12 +105,15 @@ def _translate_recursion(outer: Scope, cte: Node, name: str) -> Subquery:
         step = _translate_side(scope, union["rarg"], union)
         pairs = zip(columns, step.columns, strict=True)
         wanted = [old if old == _widen(scope, new) else Value(old.type_oid) for old, new in pairs]
-    if not union["all"] and not all(is_own_equality_key(translation, column) for column in columns):
-        raise unsupported("a recursive UNION over columns of these types", "Use UNION ALL, or cast them to text.")
     sides = [
         side.to_sql([value.sql for value in map(convert_representation, side.columns, columns)])
         for side in (first, step)
     ]
+    if not union["all"] and not all(is_own_equality_key(translation, column) for column in columns):
+        keys = _format_keys(scope, columns)
+        sides = [f"SELECT DISTINCT ON ({keys}) * FROM ({side})" for side in sides]
+        earlier = f"SELECT row({keys}) AS key FROM recurring.{name}"
+        sides[1] += f" ANTI JOIN ({earlier}) earlier ON earlier.key IS NOT DISTINCT FROM row({keys})"
     return Subquery(f"({prefix}{f' {_name_operator(union)} '.join(sides)})", columns)
 
 

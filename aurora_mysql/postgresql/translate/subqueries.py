@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
+from typing import Any
 
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
@@ -49,6 +51,8 @@ def _compare_keys(scope: Scope, node: Node, select: Select) -> str | None:
     """Return ANY or ALL in a form that DuckDB runs as a join, if the comparison has one."""
     test, is_any = node["testexpr"], node["subLinkType"] == _ANY
     tests = test["args"] if test.get("boolop") == "and" and is_any else [test]
+    if len(tests) > 1 and any(find_outer_nodes(node["subselect"])):
+        return None  # DuckDB lacks this join for a correlated subquery
     pairs = []
     for test in tests:
         operator = scope.translation.builtins.operators[test["opno"]] if test["node"] == "OPEXPR" else ""
@@ -58,6 +62,17 @@ def _compare_keys(scope: Scope, node: Node, select: Select) -> str | None:
         pairs.append(keys)
     left, right = zip(*pairs, strict=True)
     return f"(({', '.join(left)}) {operator} {'ANY' if is_any else 'ALL'} ({select.to_sql(right)}))"
+
+
+def find_outer_nodes(item: Any, depth: int = 0) -> Iterator[Node]:
+    """Yield the columns in `item` that belong to no query inside it, and the parameters of multiple assignments."""
+    if isinstance(item, list):
+        for member in item:
+            yield from find_outer_nodes(member, depth)
+    elif isinstance(item, dict) and item["node"] != "CONST":
+        if item.get("varlevelsup", -1) >= depth or item.get("paramkind") == ASSIGNMENT_PARAM:
+            yield item
+        yield from find_outer_nodes(list(item.values()), depth + (item["node"] == "QUERY"))
 
 
 def _collect_array(scope: Scope, select: Select) -> Value:

@@ -26,10 +26,12 @@ class Answer(NamedTuple):
 
 
 class Verdict(enum.Enum):
-    """SQL leaves open which expressions are evaluated for which rows, so data errors (class 22) may differ."""
+    """SQL leaves open which expressions are evaluated for which rows, so data errors (classes 21, 22) may differ."""
 
     SAME = "same result"
     SAME_ERROR = "same error"
+    #: PostgreSQL's planner can reduce a CASE or COALESCE to one operand, and then reports the modifier of its type.
+    NO_MODIFIER = "same result, but a column lacks its type modifier"
     REFUSED = "refused with 0A000"
     OTHER_DATA_ERROR = "different data errors"
     ONLY_WE_FAIL = "data error only on the endpoint"
@@ -73,14 +75,22 @@ def observe(connection, case):
         return answer if answer.sqlstate else answer._replace(table=_execute(connection, Case("TABLE t")).rows)
 
 
+def _lacks_only_modifiers(ours, theirs):
+    if ours._replace(columns=theirs.columns) != theirs or len(ours.columns) != len(theirs.columns):
+        return False
+    return all(own in (other, (*other[:2], -1)) for own, other in zip(ours.columns, theirs.columns, strict=True))
+
+
 def judge(ours, theirs):
+    if ours != theirs and _lacks_only_modifiers(ours, theirs):
+        return Verdict.NO_MODIFIER
     if ours.sqlstate == theirs.sqlstate:
         return Verdict.SAME_ERROR if ours.sqlstate else Verdict.SAME if ours == theirs else Verdict.DIFFERENT
     if ours.sqlstate == "0A000":
         return Verdict.REFUSED
     if not ours.sqlstate:
-        return Verdict.ONLY_POSTGRESQL_FAILS if theirs.sqlstate.startswith(("22", "0A")) else Verdict.DIFFERENT
-    if ours.sqlstate.startswith("22") and theirs.sqlstate[:2] in ("", "22", "0A"):
+        return Verdict.ONLY_POSTGRESQL_FAILS if theirs.sqlstate.startswith(("21", "22", "0A")) else Verdict.DIFFERENT
+    if ours.sqlstate.startswith(("21", "22")) and theirs.sqlstate[:2] in ("", "21", "22", "0A"):
         return Verdict.OTHER_DATA_ERROR if theirs.sqlstate else Verdict.ONLY_WE_FAIL
     return Verdict.WRONG_ERROR
 
