@@ -50,6 +50,11 @@ class LineReader:
         end = len(data) if is_last else data.rfind(b"\n") + 1
         text, offset = "" if self._has_ended else decode_text(data[:end]), 0
         rows: list[Parameters] = []
+        if self._line_end == "\n" and not any(part in text for part in ("\r", "\\\n", _END_MARKER, self._copy.quote)):
+            offset = text.rfind("\n") + 1  # every line break ends a row
+            for line in text.split("\n")[:-1]:
+                self.line_number += 1
+                rows.append(self._split(line))
         while offset < len(text) and not self._has_ended:
             match = self._line.match(text, offset)
             if not is_last and (match is None or not match[2]):

@@ -17,7 +17,6 @@ from aurora_mysql.postgresql.errors import PgError, protocol_violation
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows import wire
-from aurora_mysql.postgresql.rows.expressions import map_rows
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Outcome, Session
 from aurora_mysql.postgresql.write.execution import check_write, run_write
@@ -51,13 +50,14 @@ class LoadPlan:
         data, is_last, line = b"", False, 1 + self._copy.has_header
         while not is_last:
             data, is_last = await _receive_chunk(session, data)
+            inserter.limit.add_text(len(data))
             try:
                 rows, data = await asyncio.to_thread(reader.read, data, is_last)
             except PgError as error:
                 error.fields["W"] = f"COPY {self._scope.relation.name}, line {reader.line_number}"
                 raise
             columns = [await self._read_column(session, rows, at, line) for at in range(len(self._codecs))]
-            await inserter.add(columns, len(rows))
+            await inserter.add_columns(columns, len(rows))
             line += len(rows)
         await inserter.finish()
         return inserter.affected
@@ -85,7 +85,7 @@ class LoadPlan:
             batch = unusual[start : start + _MIRROR_VALUES]
             sql = "SELECT " + ",".join(f"${number + 1}::{name}" for number in range(len(batch)))
             (texts,) = (await session.mirror.query(sql, batch, [type_oid] * len(batch))).decode_rows()
-            converted.update(zip(batch, await map_rows(session, codec.parse, texts), strict=True))
+            converted.update(zip(batch, await asyncio.to_thread(_parse_all, codec, texts), strict=True))
         return [converted[value] for value in values]
 
 
@@ -131,7 +131,13 @@ def _convert_usual(codec: ColumnCodec, values: Parameters) -> tuple[dict[Any, An
     for value in dict.fromkeys(values):
         try:
             text = wire.read_value(type_oid, value)
-            converted[value] = None if text is None else codec.parse(wire.apply_modifier(type_oid, typmod, text))
+            converted[value] = None if text is None else wire.apply_modifier(type_oid, typmod, text)
         except wire.UnusualValueError:
             unusual.append(value)
-    return converted, unusual
+    return dict(zip(converted, _parse_all(codec, list(converted.values())), strict=True)), unusual
+
+
+def _parse_all(codec: ColumnCodec, texts: list[str | None]) -> list[Any]:
+    """Return the engine's inputs. Numbers stay text as in plain chunks, since a mixed column cannot be vectorized."""
+    values = list(map(codec.parse, texts))
+    return texts if codec.accepts_text and codec.attribute.type_oid in (*types.INTEGERS, types.NUMERIC) else values

@@ -20,7 +20,9 @@ async def read_clock(session: Session) -> Mapping[int, str]:
     assert tx is not None
     known_zone, times = _TIMES.get(tx, (None, {}))
     if known_zone != zone:
-        ((text,),) = (await session.mirror.query("SELECT CURRENT_TIMESTAMP")).decode_rows()
+        # The query cannot fail, so it needs no savepoint in an open transaction.
+        ask = session.mirror.run_script if session.mirror.in_transaction else session.mirror.query
+        ((text,),) = (await ask("SELECT CURRENT_TIMESTAMP")).decode_rows()
         now = dt.datetime.fromisoformat(str(text))
         local = format_timestamp(now.replace(tzinfo=None))
         times = {types.TIMESTAMPTZ: format_timestamp(now), types.TIMESTAMP: local, types.DATE: str(now.date())}

@@ -25,7 +25,7 @@ from aurora_mysql.redo.record import Row
 _In, _Out = TypeVar("_In"), TypeVar("_Out")
 Texts = list[str | None]
 
-#: A longer statement is planned on a worker thread.
+#: A longer statement is planned, and longer values are converted, on a worker thread.
 MAX_INLINE_CHARS = 20_000
 _MAX_INLINE_EXPRESSIONS = 1_000
 

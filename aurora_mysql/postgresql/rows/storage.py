@@ -20,9 +20,10 @@ from aurora_mysql.postgresql.mirror.schema import Attribute
 from aurora_mysql.postgresql.rows.wire import format_numeric, format_timestamp
 
 _MAX_TIMESTAMP_S = 2**31
-_JSON_TOKEN = re.compile(r'"(?:[^"\\]++|\\.)*+"|-?\d[-+.\deE]*')
-#: A document without one of these has the same text in both systems.
-_JSON_SPECIAL = re.compile(r"\d[.e]|\d{19}|\\u0000")
+_JSON_TOKEN = re.compile(r'"(?>(?:[^"\\]++|\\.)*)"|-?\d[-+.\deE]*')
+#: A document without one of these is read, or written, as it is.
+_JSON_READ_SPECIAL = re.compile(r"e-?\d+(?:[,\]}]|$)|-0\.0+\b|\\u0000")
+_JSON_WRITE_SPECIAL = re.compile(r"\d\.|\d{19}")
 _JSON_DECIMAL = re.compile(r"-?\d{1,65}(\.\d{1,30})?")
 _TIME = re.compile(r"(-?)(\d+):(\d\d):([\d.]+)")
 #: MySQL pads, rounds or reinterprets values of these types without an error.
@@ -134,8 +135,8 @@ def _tag_json_token(token: str) -> str:
     return JsonTag.DECIMAL.text + token
 
 
-def _map_json(change: Callable[[str], str], text: str) -> str:
-    return _JSON_TOKEN.sub(lambda match: change(match[0]), text) if _JSON_SPECIAL.search(text) else text
+def _map_json(special: re.Pattern[str], change: Callable[[str], str], text: str) -> str:
+    return _JSON_TOKEN.sub(lambda match: change(match[0]), text) if special.search(text) else text
 
 
 _CONVERSIONS: dict[int, tuple[Callable[[Any], str], Callable[[str], Any]]] = {
@@ -153,7 +154,7 @@ _CONVERSIONS: dict[int, tuple[Callable[[Any], str], Callable[[str], Any]]] = {
     types.TIMESTAMPTZ: (lambda value: _format_date(value) + "+00", _parse_timestamp),
     types.INTERVAL: (to_text, _parse_time),
     types.JSONB: (
-        lambda value: _map_json(_format_json_token, strip_tags(value)),
-        lambda text: _map_json(_tag_json_token, text),
+        lambda value: _map_json(_JSON_READ_SPECIAL, _format_json_token, strip_tags(value)),
+        lambda text: _map_json(_JSON_WRITE_SPECIAL, _tag_json_token, text),
     ),
 }

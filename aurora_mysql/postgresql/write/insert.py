@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections import deque
 from collections.abc import Iterator, Sequence
 from functools import partial
 from operator import itemgetter
@@ -13,7 +15,7 @@ from aurora_mysql.postgresql.lexer import Token, tokenize
 from aurora_mysql.postgresql.messages import TEXT
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
-from aurora_mysql.postgresql.rows.expressions import Expressions, Texts, map_rows
+from aurora_mysql.postgresql.rows.expressions import MAX_INLINE_CHARS, Expressions, map_rows
 from aurora_mysql.postgresql.rows.results import open_batches, split_rows, split_values
 from aurora_mysql.postgresql.rows.wire import read_value
 from aurora_mysql.postgresql.statement import Outcome, Session
@@ -21,6 +23,7 @@ from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.postgresql.write.conflict import OnConflict
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.inserter import Inserter
+from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.target import Target, is_default, refuse_generated
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.dml.rows.row_inserter import DEFAULT
@@ -61,21 +64,17 @@ class InsertPlan:
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         check_write(session, "INSERT", self._needs)
-        batches = [] if self._query is None else await self._run_query(session, params, self._query)
+        batches = deque() if self._query is None else await self._run_query(session, params, self._query)
 
         async def insert(tx: Transaction) -> Inserter:
             inserter = Inserter(session, tx, self._target, self._codecs, params, self._on_conflict)
             if self._query is None:
-                (texts,) = await self._values.evaluate(session, params, [()])
-                rows = await map_rows(session, partial(self._fill_row, iter(texts)), self._masks)
-                await inserter.add(list(zip(*rows, strict=True)), len(rows))
-            for data in batches:
-                for messages in split_rows(data):
+                await inserter.add_rows(await self._compute_rows(session, params, [()]))
+            while batches:
+                inserter.limit.add_text(len(batches[0]))
+                for messages in split_rows(batches.popleft()):
                     inputs = await map_rows(session, _decode_row, messages)
-                    rows = await map_rows(
-                        session, self._parse_row, await self._values.evaluate(session, params, inputs)
-                    )
-                    await inserter.add(list(zip(*rows, strict=True)), len(rows))
+                    await inserter.add_rows(await self._compute_rows(session, params, inputs))
             await inserter.finish()
             return inserter
 
@@ -85,18 +84,25 @@ class InsertPlan:
             outcome.rows = await self._returning.encode(session, params, inserter.written, formats)
         return outcome
 
-    async def _run_query(self, session: Session, params: Parameters, sql: str) -> list[bytes]:
+    async def _run_query(self, session: Session, params: Parameters, sql: str) -> deque[bytes]:
         """Read the whole result first, since the transaction cannot write while it has an open query."""
         query = await session.analyse(sql, self._statement.param_types)
         outcome = await session.execute(query, params, [TEXT] * len(query.fields or ()))
+        result, limit = deque[bytes](), SizeLimit()
         async with open_batches(outcome) as batches:
-            return [batch.data async for batch in batches]
+            async for batch in batches:
+                limit.add_text(len(batch.data))
+                result.append(batch.data)
+        return result
+
+    async def _compute_rows(self, session: Session, params: Parameters, inputs: Sequence[Row]) -> list[list[Any]]:
+        texts = [text for row in await self._values.evaluate(session, params, inputs) for text in row]
+        rows = map(partial(self._fill_row, iter(texts)), self._masks * len(inputs))
+        is_large = sum(map(len, filter(None, texts))) + len(texts) > MAX_INLINE_CHARS
+        return await asyncio.to_thread(list, rows) if is_large else list(rows)
 
     def _fill_row(self, texts: Iterator[str | None], mask: list[bool]) -> list[Any]:
         return [codec.parse(next(texts)) if mask[at] else DEFAULT for at, codec in enumerate(self._codecs)]
-
-    def _parse_row(self, texts: Texts) -> list[Any]:
-        return self._fill_row(iter(texts), self._masks[0])
 
 
 def _decode_row(message: bytes) -> Row:

@@ -11,6 +11,7 @@ from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.write.conflict import OnConflict
+from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.target import Target
 from aurora_mysql.postgresql.write.violations import RowViolation
 from aurora_mysql.redo.record import Row
@@ -26,7 +27,7 @@ _BATCH_ROWS = 500
 
 
 class Inserter(ColumnInserter):
-    """Takes values for the columns `codecs`, which may be DEFAULT. `written` has the rows if RETURNING needs them."""
+    """Takes values for the columns `codecs`. `written` has the rows if RETURNING needs them."""
 
     def __init__(
         self,
@@ -45,17 +46,23 @@ class Inserter(ColumnInserter):
         self._pending: list[list[Any]] = [[] for _ in self._codecs]
         self._pending_count = 0
         self._needs_rows = bool(on_conflict or target.scope.tree["returningList"] or target.references_itself)
+        self.limit = SizeLimit()
         self.written: list[Row] = []
         #: The rows in `written` without their hidden keys, which an inserted row does not have yet.
         self._affected_rows: set[Row] = set()
 
-    async def add(self, columns: Sequence[Sequence[Any]], count: int) -> None:
+    async def add_columns(self, columns: Sequence[Sequence[Any]], count: int) -> None:
         """Add `count` rows, given as one sequence for each column."""
         for at, pending in enumerate(self._pending):
             pending += columns[at] if at < len(columns) else [DEFAULT] * count
         self._pending_count += count
         if self._pending_count > _BULK_ROWS:
             await self._flush(self._pending_count - _MIN_BULK_ROWS)  # the rest keeps the last batch vectorized
+
+    async def add_rows(self, rows: Sequence[Sequence[Any]]) -> None:
+        """Add rows, whose values may be DEFAULT. The engine takes that only in single rows."""
+        self._needs_rows = self._needs_rows or any(value is DEFAULT for row in rows for value in row)
+        await self.add_columns(list(zip(*rows, strict=True)), len(rows))
 
     async def finish(self) -> None:
         await self._flush(self._pending_count)
@@ -67,7 +74,8 @@ class Inserter(ColumnInserter):
     async def _flush(self, count: int) -> None:
         await self.tx.lock_table(self._target.table, "IX")
         columns = [pending[:count] for pending in self._pending]
-        self._pending, self._pending_count = [pending[count:] for pending in self._pending], self._pending_count - count
+        self._pending = [pending[count:] for pending in self._pending]
+        self._pending_count -= count
         for codec in self._target.generating_codecs:
             values = columns[self._codecs.index(codec)]
             if places := [at for at, value in enumerate(values) if value is DEFAULT]:
@@ -76,7 +84,9 @@ class Inserter(ColumnInserter):
                     values[at] = default
             # Rows are built singly to report the NULL, which the engine would take as a request for an id.
             self._needs_rows |= codec.column.auto_increment and None in values
-        if not self._needs_rows and await self.try_insert_columns(columns):
+        is_columnar = count >= _MIN_BULK_ROWS and not self._needs_rows and await self.try_insert_columns(columns)
+        self.limit.add_rows(count, len(self._target.columns), is_columnar=is_columnar)
+        if is_columnar:
             return
         for start in range(0, count, _BATCH_ROWS):
             rows = list(zip(*[values[start : start + _BATCH_ROWS] for values in columns], strict=True))

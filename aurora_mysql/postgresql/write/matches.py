@@ -20,6 +20,7 @@ from aurora_mysql.postgresql.rows.expressions import map_rows
 from aurora_mysql.postgresql.rows.lookup import plan_lookup
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.target import Target
 from aurora_mysql.redo.record import KeyValues, Row
 
@@ -43,7 +44,10 @@ class MatchFinder:
         for _ in range(_MAX_SEARCHES):
             seen_lsn = tx.last_lsn(table)
             matches = await self._find(session, params)
-            if len(matches) <= ESCALATION_LOCKS or not tx.lock_table_now(table):
+            if len(matches) == 1 and tx.lock_rows_now(table, rows := list(matches.values())):
+                if tx.last_lsn(table) == seen_lsn:
+                    return rows
+            elif len(matches) <= ESCALATION_LOCKS or not tx.lock_table_now(table):
                 await tx.lock_keys(table, list(matches))
             if tx.last_lsn(table) == seen_lsn or await self._recheck(session, tx, params, matches):
                 return list(matches.values())
@@ -55,10 +59,17 @@ class MatchFinder:
         if self._lookup is not None and (rows := await self._lookup.find(session, params)) is not None:
             return {get_key(row): row for row in rows}
         matches: dict[KeyValues, Row] = {}
+        limit = SizeLimit()
+
+        def add(result: Row) -> None:
+            match = result[count:] + result[:count]
+            if matches.setdefault(get_key(match), match) is match:
+                limit.add_rows(1, len(match))
+                limit.add_text(sum([len(value) for value in match if type(value) in (str, bytes)]))
+
         async with aclosing(await self._query.fetch(session, params, latest=True)) as batches:
             async for batch in batches:
-                rows = await map_rows(session, lambda row: row[count:] + row[:count], batch)
-                await map_rows(session, lambda row: matches.setdefault(get_key(row), row), rows)
+                await map_rows(session, add, batch)
         return matches
 
     async def _recheck(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import Sequence
 from operator import itemgetter
@@ -145,9 +146,10 @@ class Assignments:
         target, ctx, new = self._target, session.ctx, list(old)
         converters = target.get_converters(ctx)
         for codec, text in zip(self._computed, texts, strict=True):
-            value = codec.parse(text)
-            if is_large_json(codec.column, value):
-                value = await parse_json_in_thread(value)
+            if is_large_json(codec.column, text):
+                value = await parse_json_in_thread(await asyncio.to_thread(codec.parse, text))
+            else:
+                value = codec.parse(text)
             new[codec.attribute.position] = converters[codec.attribute.position](value, 1, ctx.warn)
         for codec in self._defaulted:
             (value,) = await target.generate_defaults(session, tx, codec, 1)
