@@ -55,7 +55,8 @@ def test_every_format_round_trips(pg, oracle):
             " day date, at timestamptz, doc jsonb)"
         )
     oracle.execute(
-        r"""INSERT INTO t SELECT n, s, 'é', '\x005c', n > 2, n / 3.0, 10 ^ n, '2020-02-29', now(), '{"a": "\n", "b": 1.50}'
+        r"""INSERT INTO t SELECT n, s, 'é', '\x005c', n > 2, n / 3.0, 10 ^ n, '2020-02-29', now(),
+        '{"a": "\n", "b": 1.50}'
         FROM unnest(ARRAY['', 'a', NULL, '\N', '\.', E'\t\r\n\b', ',|"''']) WITH ORDINALITY u (s, n)"""
     )
     for options in OPTIONS:

@@ -77,6 +77,7 @@ def test_values_match_postgresql_in_both_formats(pg, oracle):
             update = f"UPDATE t SET c{at} = $1 WHERE id = 1 RETURNING c{at}"
             binary = compare(update, [text.encode()], result_format=1)
             compare(f"SELECT c{at} FROM t")
+            compare(f"UPDATE t SET id = 1 RETURNING c{at}")
             compare(update, [binary], param_format=1)
 
 

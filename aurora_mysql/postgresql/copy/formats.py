@@ -85,19 +85,24 @@ class LineReader:
 
     def _split(self, line: str) -> Sequence[str | None]:
         copy, is_plain = self._copy, self._special not in line
-        fields: list[str] = line.split(copy.delimiter) if is_plain else self._field.findall(copy.delimiter + line)
+        may_protect_delimiter = not is_plain and (self._is_csv or "\\" + copy.delimiter in line)
+        fields = self._field.findall(copy.delimiter + line) if may_protect_delimiter else line.split(copy.delimiter)
         if len(fields) > len(copy.columns):
             raise _bad_format("extra data after last expected column")
         if len(fields) < len(copy.columns):
             raise _bad_format(f'missing data for column "{copy.columns[len(fields)]}"')
-        return fields if is_plain and copy.null not in fields else list(map(self._read_field, fields, copy.columns))
+        null = copy.null
+        if is_plain and null not in fields:
+            return fields
+        return [
+            self._read_field(text, copy.columns[at]) if text == null or self._special in text else text
+            for at, text in enumerate(fields)
+        ]
 
     def _read_field(self, text: str, column: str) -> str | None:
         copy = self._copy
         if text == copy.null:
-            return text if copy.is_forced("force_not_null", column) else None
-        if self._special not in text:
-            return text
+            return text if copy.forced and copy.is_forced("force_not_null", column) else None
         if not self._is_csv:
             return decode_text(_ESCAPE.sub(_unescape, text.encode()))
         text = self._quoted.sub(lambda quoted: self._escaped.sub(lambda pair: pair[0][1], quoted[1]), text)
@@ -162,13 +167,16 @@ class LineWriter:
         special = self._quote + b"\r\n" if self._is_csv else b"\\" + b"".join(_CODE_BY_CONTROL)
         self._special = re.compile(b"[%s]" % re.escape(special + self._delimiter))
         self._escaped = re.compile(b"[%s]" % re.escape(self._quote + self._escape))
-        self._ambiguous = (self._null, _END_MARKER.encode()) if len(copy.columns) == 1 else (self._null,)
+        self._ambiguous = {self._null, _END_MARKER.encode()} if len(copy.columns) == 1 else {self._null}
         self._forced = [copy.is_forced("force_quote", column) for column in copy.columns]
 
     def write_header(self, names: Sequence[str]) -> bytes:
         return self._delimiter.join([self._write_field(name.encode(), False) for name in names]) + b"\n"
 
     def write(self, values: Sequence[bytes | None]) -> bytes:
+        is_quoted = self._is_csv and (True in self._forced or not self._ambiguous.isdisjoint(values))
+        if not is_quoted and not self._special.search(b"".join(filter(None, values))):
+            return self._delimiter.join([self._null if value is None else value for value in values]) + b"\n"
         return self._delimiter.join(map(self._write_field, values, self._forced)) + b"\n"
 
     def _write_field(self, value: bytes | None, is_forced: bool) -> bytes:

@@ -50,7 +50,11 @@ async def _list_columns(session: Session, copy: Copy) -> list[str]:
         raise unsupported("COPY of a system catalog", "Use COPY (SELECT ...) TO.")
     if not isinstance(relation.source, Table):
         raise PgError("42809", f'cannot copy {"to" if copy.is_from else "from"} view "{relation.name}"')
-    generated = {a.name: relation.source.columns[a.position].generated for a in relation.attributes.values()}
+    # The mirror shows a column as ordinary if it lacks its expression. Such a column can be exported, but not loaded.
+    generated = {
+        a.name: relation.source.columns[a.position].generated is not None if copy.is_from else a.is_generated
+        for a in relation.attributes.values()
+    }
     for at, name in enumerate(copy.columns):
         if name not in generated:
             raise PgError("42703", f'column "{name}" of relation "{relation.name}" does not exist')
@@ -58,7 +62,7 @@ async def _list_columns(session: Session, copy: Copy) -> list[str]:
             raise PgError("42P10", f'column "{name}" is a generated column')
         if name in copy.columns[:at]:
             raise PgError("42701", f'column "{name}" specified more than once')
-    return copy.columns or [name for name, expression in generated.items() if not expression]
+    return copy.columns or [name for name, is_generated in generated.items() if not is_generated]
 
 
 class ExportPlan:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import struct
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 
@@ -10,6 +11,7 @@ from aurora_mysql.postgresql.statement import Outcome, RowBatch
 from aurora_mysql.util.closing_stream import close
 
 _GROUP_ROWS = 2_000
+_SIZE = struct.Struct("!i")
 
 
 @asynccontextmanager
@@ -44,7 +46,7 @@ def split_values(body: bytes) -> list[bytes | None]:
     end = 2
     while end < len(body):
         start = end + 4
-        size = int.from_bytes(body[end:start], signed=True)
+        (size,) = _SIZE.unpack_from(body, end)
         end = start if size < 0 else start + size
         values.append(None if size < 0 else body[start:end])
     return values

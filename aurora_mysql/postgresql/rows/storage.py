@@ -17,7 +17,7 @@ from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.schema import Attribute
-from aurora_mysql.postgresql.rows.wire import format_numeric, format_timestamp
+from aurora_mysql.postgresql.rows.wire import format_timestamp
 
 _MAX_TIMESTAMP_S = 2**31
 _JSON_TOKEN = re.compile(r'"(?>(?:[^"\\]++|\\.)*)"|-?\d[-+.\deE]*')
@@ -38,6 +38,8 @@ class ColumnCodec:
         self._format, self._parse = _CONVERSIONS.get(attribute.type_oid, (_format_string, str))
         if column.type.name == "bit":
             self._parse = int
+        elif column.type.name == "decimal":  # a wide one is stored with more decimals, and zero may have a sign
+            self._format = f"{{:z.{column.type.scale or 0}f}}".format
         self._padded_length = (column.type.length or 0) if attribute.type_oid == types.BPCHAR else 0
         is_rounded = attribute.type_oid in types.FLOATS and column.type.scale is not None
         self._adjust = converter(column, strict=True) if is_rounded or column.type.name in _ADJUSTING_TYPES else None
@@ -142,7 +144,7 @@ def _map_json(special: re.Pattern[str], change: Callable[[str], str], text: str)
 _CONVERSIONS: dict[int, tuple[Callable[[Any], str], Callable[[str], Any]]] = {
     **dict.fromkeys(types.INTEGERS, (str, int)),
     types.BOOL: (_format_boolean, lambda text: int(text == "t")),
-    types.NUMERIC: (lambda value: format_numeric(Decimal(value)), lambda text: Decimal(_check_finite(text))),
+    types.NUMERIC: (str, lambda text: Decimal(_check_finite(text))),
     types.FLOAT4: (
         lambda value: str(np.float32(value)).removesuffix(".0"),
         lambda text: float(np.float32(_check_finite(text))),
