@@ -30,6 +30,7 @@ SELECT coalesce(n, 0), CASE WHEN b THEN n ELSE 0 END * 2, greatest(n, 1), least(
 SELECT id::numeric(3, -1), (id / 1000.0)::numeric(2, 3), (id * 0.01)::numeric(2, 2) FROM t
 SELECT id::float8 / 3, id::real / 3::real, 1e14::float8 * id, 1e-5::float8 * id, 0 * -f FROM t
 SELECT sum(n * n * n), sum(m * m * m * m), sum(l::numeric * l * l) FROM t
+SELECT sum(coalesce(n, 0) * 1.5 - coalesce(m, 1)), stddev(coalesce(n, 0)), sum(-0::float8 * id) FROM t GROUP BY g
 -- errors
 SELECT id / 0 FROM t
 SELECT id % (id - 1) FROM t
@@ -256,7 +257,7 @@ SELECT c FROM t UNION ALL SELECT 'total'
 SELECT d FROM t UNION SELECT tz FROM u
 SELECT g FROM t INTERSECT ALL SELECT g FROM u EXCEPT SELECT 1
 SELECT j FROM t EXCEPT ALL SELECT j FROM u
-SELECT n FROM t INTERSECT SELECT m FROM u
+SELECT n + 0 FROM t INTERSECT SELECT m FROM u
 SELECT avg(n) FROM t UNION SELECT avg(n) FROM u ORDER BY 1
 (SELECT id FROM t ORDER BY id LIMIT 2) UNION ALL (SELECT id FROM t ORDER BY id DESC LIMIT 2) ORDER BY 1 LIMIT 3
 SELECT id FROM t WHERE id IN (SELECT g FROM u UNION SELECT t.i)

@@ -15,8 +15,7 @@ from aurora_mysql.postgresql.translate.context import Translation
 from aurora_mysql.postgresql.translate.values import Value, compose, format_input, is_ordinary_date, remove_time_zone
 
 #: From 1970 to 2000, where PostgreSQL's binary dates start.
-_EPOCH_DAYS = 10_957
-_EPOCH_US = _EPOCH_DAYS * 86_400_000_000
+_EPOCH_US = 10_957 * 86_400_000_000
 _NUL_ERROR = """error('<22021:invalid byte sequence for encoding "UTF8": 0x00>')"""
 
 

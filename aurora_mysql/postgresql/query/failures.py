@@ -18,6 +18,7 @@ _DECIMAL_OVERFLOW = re.compile(
 )
 _ERRORS = (
     ("Division by zero", "22012", "division by zero"),
+    ("Max expression depth", "54001", "stack depth limit exceeded"),
     ("More than one row returned", "21000", "more than one row returned by a subquery used as an expression"),
     ("(Overflow in .* of|destination type) INT16", "22003", "smallint out of range"),
     ("(Overflow in .* of|destination type) INT64", "22003", "bigint out of range"),

@@ -15,9 +15,19 @@ from aurora_mysql.postgresql.translate.comparisons import (
     make_sort_key,
 )
 from aurora_mysql.postgresql.translate.context import Precision, Translation
+from aurora_mysql.postgresql.translate.native import Operation, cast_value, translate_natively
 from aurora_mysql.postgresql.translate.scope import Grouping, Handler, Projection, Scope, identify
 from aurora_mysql.postgresql.translate.sort_keys import KEY_FUNCTIONS
-from aurora_mysql.postgresql.translate.values import INTEGER_DIGITS, Digits, Value, compose, fail_if, separate
+from aurora_mysql.postgresql.translate.values import (
+    INTEGER_DIGITS,
+    Digits,
+    Value,
+    apply_scale,
+    compose,
+    fail_if,
+    separate,
+    split_scale,
+)
 from aurora_mysql.postgresql.tree import Node
 
 #: GroupingSetKind.
@@ -73,6 +83,8 @@ class Aggregate:
             return value.with_sql(
                 self._call(f"arg_{name}", translation.to_sql(value), make_sort_key(translation, value))
             )
+        if name.startswith(("stddev", "var")) and self.type_oid == types.NUMERIC:
+            return self._compute_spread(value)
         if name not in ("sum", "avg"):
             return None
         total = self._sum_doubles(value) if self.type_oid == types.FLOAT8 else self._sum_exactly(value)
@@ -94,9 +106,21 @@ class Aggregate:
         if not value.has_mixed_scales:
             return total
         # A sum has the largest scale among its terms.
-        scale = self._call("max", f"strlen(split_part({self.translation.to_sql(value)}, '.', 2))")
-        text = f"rtrim(CAST({total.sql} AS VARCHAR)[:{scale} - {digits.scale + 1}], '.')"
-        return replace(total, sql=f"(CASE WHEN {scale} IS NOT NULL THEN {text} END)", has_mixed_scales=True)
+        return apply_scale(total, self._call("max", split_scale(self.translation.to_duckdb(value))[1]))
+
+    def _compute_spread(self, value: Value) -> Value | None:
+        """Return a variance or standard deviation of exact numbers, by the formula and with the scale of numeric.c."""
+        value = cast_value(self.translation, value, types.NUMERIC)
+        square = translate_natively(
+            Operation(self.translation, "*", [value, value], types.NUMERIC), Value(types.NUMERIC)
+        )
+        if self.is_distinct or not (squares := self._sum_exactly(square)) or not (total := self._sum_exactly(value)):
+            return None
+        sums = separate([Value(types.NUMERIC, self._call("count", value.sql)), total, squares])
+        variance = f"(n * squares - total * total) / nullif(n * (n - {int(not self.name.endswith('_pop'))}), 0)"
+        result = "v" if self.name.startswith("var") else "round(sqrt(round(v, 3 * scale(v) + 50)), scale(v))"
+        head = f"SELECT CASE v WHEN 0 THEN 0 ELSE {result} END FROM (SELECT "
+        return compose(types.NUMERIC, head, *sums, f") sums(n, total, squares), LATERAL (SELECT {variance}) spread(v)")
 
     def _sum_doubles(self, value: Value) -> Value | None:
         if self.is_distinct or self.order or self.input_order:
@@ -105,11 +129,13 @@ class Aggregate:
         # DuckDB would add a frame's terms in a tree, which rounds differently.
         sql = f"list_sum({self._call('list', term)})" if self.has_ordered_frame else self._call("sum", term)
         has_overflowed = f"NOT isfinite({sql}) AND {self._call('bool_and', f'isfinite({term})')}"
+        if self.name == "sum":  # DuckDB starts with 0, and so loses the sign of -0
+            sql = f"(CASE WHEN {self._call('bool_and', f'{term} = 0 AND signbit({term})')} THEN -abs({sql}) ELSE {sql} END)"
         return fail_if(has_overflowed, Value(types.FLOAT8, sql), "22003", "value out of range: overflow")
 
     def _translate_for_mirror(self) -> Value:
         values = list(dict.fromkeys([*self.args, *(value for value, _ in self.order)]))
-        row, inputs = self.translation.bind_inputs(compose(types.RECORD, "SELECT ", *separate(values)), "member")
+        row, inputs = self.translation.bind_inputs(compose(types.RECORD, "SELECT ", *separate(values)), "member::jsonb")
         names = {value: f"c{at}" for at, value in enumerate(values)}
         order = format_order([(names[value], direction) for value, direction in self.order])
         if self.direct_args is None:
@@ -117,14 +143,14 @@ class Aggregate:
         else:
             call = [*separate(self.direct_args), ") WITHIN GROUP (", order]
         input_order = format_order([(self.read(key), direction) for key, direction in self.input_order])
-        members = self.finish(f"string_agg({self.read(inputs)}, ','{input_order})")
+        members = self.finish(f"string_agg({self.read(inputs)}, chr(10){input_order})")
         return compose(
             self.type_oid,
             f'SELECT pg_catalog."{self.name}"(',
             *call,
-            ") FROM pg_catalog.jsonb_array_elements(",
-            Value(types.JSONB, f"('[' || {members} || ']')"),
-            f") member, LATERAL {row} members({', '.join(names.values())})",
+            ") FROM pg_catalog.string_to_table(",  # a JSON array would take much more memory
+            Value(types.TEXT, members),
+            f", chr(10)) member, LATERAL {row} members({', '.join(names.values())})",
         )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
@@ -62,12 +63,28 @@ def make_comparable(translation: Translation, left: Value, right: Value) -> tupl
             for side in (left, right)
         )
     left, right = translation.fold(left), translation.fold(right)
+    left, right = _approximate(translation, left, right), _approximate(translation, right, left)
     if _can_compare_natively(translation, [left, right]):
         return _make_native_key(translation, left), _make_native_key(translation, right)
     if left.type_oid != right.type_oid or left.is_constant or right.is_constant or left.type_oid == types.RECORD:
         return None
     left_key, right_key = _make_mirror_key(translation, left), _make_mirror_key(translation, right)
     return (left_key, right_key) if left_key and right_key else None
+
+
+def _approximate(translation: Translation, value: Value, other: Value) -> Value:
+    """Replace a numeric without bounds by a DECIMAL that lies between the same two possible values of `other`."""
+    if value.digits or not other.digits:
+        return value
+    whole, scale = other.digits
+    clamped = compose(types.NUMERIC, f"numeric_larger(-1e{whole}, numeric_smaller(1e{whole}, ", value, "))")
+    middle = compose(
+        types.NUMERIC,
+        f"SELECT (floor(n) + ceil(n)) * 5e-{scale + 1} FROM (SELECT ",
+        clamped,
+        f" * 1e{scale} OFFSET 0) units(n)",
+    )
+    return translation.fold(replace(middle, digits=translation.fit_digits(whole + 1, scale + 1)))
 
 
 def _can_compare_natively(translation: Translation, values: Sequence[Value]) -> bool:

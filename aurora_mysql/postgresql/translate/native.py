@@ -22,8 +22,10 @@ from aurora_mysql.postgresql.translate.values import (
     NATIVE_TYPES,
     Digits,
     Value,
+    apply_scale,
     compose,
     is_ordinary_date,
+    split_scale,
 )
 
 _MAX_EXACT_FLOAT_DIGITS = 15
@@ -90,6 +92,8 @@ def translate_natively(operation: Operation, in_mirror: Value) -> Value:
     if name not in _NAMES:
         return in_mirror
     operation = operation._replace(args=[translation.fold(arg) for arg in args])
+    if name in ("+", "-", "*") and any(arg.has_mixed_scales for arg in args):
+        return _compute_mixed_scales(operation, in_mirror)
     rule = _find_rule(operation)
     if rule is None:
         return _assume_scale(operation, in_mirror)
@@ -164,6 +168,16 @@ def _compute_decimals(operation: Operation) -> _Rule | None:
     return _Rule("{0} {name} {1}", digits=digits)
 
 
+def _compute_mixed_scales(operation: Operation, in_mirror: Value) -> Value:
+    """Compute with operands such as COALESCE(price, 0), whose scale depends on the row."""
+    if not all(arg.digits and 0 < len(arg.sql) < MAX_REPEATED_CHARS for arg in operation.args):
+        return in_mirror
+    numbers, scales = zip(*map(split_scale, operation.args), strict=True)
+    result = translate_natively(operation._replace(args=numbers), in_mirror)
+    scale = " + ".join(scales) if operation.name == "*" else f"greatest({', '.join(scales)})"
+    return apply_scale(result, scale) if result.sql else in_mirror
+
+
 def _round_decimal(operation: Operation) -> _Rule | None:
     digits, scale = operation.args[0].digits, _find_rounding_scale(operation)
     if digits is None or scale is None:
@@ -188,11 +202,11 @@ def _match_pattern(operation: Operation) -> _Rule | None:
     if pattern is None or pattern.endswith("\\") or pattern.count("%") > _MAX_PATTERN_WILDCARDS:
         return None
     subject = f"rpad({{0}}, {value.width}, ' ')" if value.width else "{0}"
-    like = "NOT LIKE" if operation.name.startswith("!") else "LIKE"
+    negation = "NOT " * operation.name.startswith("!")
     escape = r" ESCAPE '\'" if "\\" in pattern else ""
     if operation.name.endswith("*"):
-        return _Rule(f"lower({subject}) {like} lower({{1}}){escape}", _IS_ASCII) if pattern.isascii() else None
-    return _Rule(f"{subject} {like} {{1}}{escape}")
+        return _Rule(f"{negation}lower({subject}) LIKE lower({{1}}){escape}", _IS_ASCII) if pattern.isascii() else None
+    return _Rule(f"{negation}{subject} LIKE {{1}}{escape}")
 
 
 def _take_substring(operation: Operation) -> _Rule | None:
@@ -254,7 +268,11 @@ _TABLE: list[tuple[str, str, _Rule | Callable[[Operation], _Rule | None]]] = [
     ("extract date_part", "text date, text timestamp", _extract_field),
     ("date_trunc", "text timestamp", _truncate_timestamp),
     ("+ -", "date interval, timestamp interval", _add_interval),
-    ("+ -", "date int", _Rule("{0} {name} {1}", is_ordinary_date("{0}") + " AND {1} BETWEEN -999999 AND 999999")),
+    (
+        "+ -",
+        "date int",
+        _Rule("{0} {name} CAST({1} AS INTEGER)", is_ordinary_date("{0}") + " AND {1} BETWEEN -999999 AND 999999"),
+    ),
     ("-", "date date", _Rule("{0} - {1}", "isfinite({0}) AND isfinite({1})")),
 ]
 _RULES = {

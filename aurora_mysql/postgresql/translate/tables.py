@@ -5,8 +5,8 @@ A column is converted where it is used, so a value that PostgreSQL lacks fails o
 
 from __future__ import annotations
 
-from aurora_mysql.catalog.duckdb_schema import duckdb_collation
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.duckdb_schema import duckdb_collation, duckdb_type
+from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.catalog.values import wide_decimal
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
@@ -26,12 +26,12 @@ def translate_relation(scope: Scope, index: int, entry: Node) -> str:
         select, numbers = translation.views[relation.oid]
         translation.tables.update({table.id: table for table in select.tables})
         for at, number in enumerate(numbers, 1):
-            scope.columns[index, number] = _convert(relation.attributes[number], f"{alias}.c{at}", is_collated=True)
+            scope.columns[index, number] = _convert(relation.attributes[number], f"{alias}.c{at}", None)
         return f"({select.sql}) {alias}"
     translation.tables[table.id], scope.table_aliases[index] = table, alias
     for number, attribute in relation.attributes.items():
-        is_collated = duckdb_collation(table.columns[attribute.position].type) is not None
-        scope.columns[index, number] = _convert(attribute, f"{alias}.c{attribute.position}", is_collated=is_collated)
+        stored = table.columns[attribute.position].type
+        scope.columns[index, number] = _convert(attribute, f"{alias}.c{attribute.position}", stored)
     return f"{table.physical_name} {alias}({', '.join(f'c{at}' for at in range(len(table.columns)))})"
 
 
@@ -40,10 +40,11 @@ def translate_stored_column(scope: Scope, node: Node) -> Value:
     return Value(types.UNKNOWN, f"{scope.table_aliases[node['varno']]}.c{node['position']}")
 
 
-def _convert(attribute: Attribute, sql: str, *, is_collated: bool) -> Value:
+def _convert(attribute: Attribute, sql: str, stored: ColumnType | None) -> Value:
+    """Return the value of a column. `stored` is None for a view, whose DuckDB types are unknown."""
     type_oid = attribute.type_oid
     if type_oid in types.STRINGS:
-        sql = f"(CAST({sql} AS VARCHAR) COLLATE C)" if is_collated else sql
+        sql = f"(CAST({sql} AS VARCHAR) COLLATE C)" if stored is None or duckdb_collation(stored) else sql
         return Value(type_oid, sql, width=types.decode_length(attribute.typmod) if type_oid == types.BPCHAR else None)
     if type_oid == types.NUMERIC:
         return _convert_decimal(attribute, sql)
@@ -51,7 +52,9 @@ def _convert(attribute: Attribute, sql: str, *, is_collated: bool) -> Value:
         return compose(type_oid, Value(type_oid, f"(CAST({sql} AS VARCHAR) COLLATE C)"))
     if type_oid == types.INTERVAL:
         return compose(type_oid, Value(type_oid, f"(epoch_us({sql}) || ' microseconds')"))
-    value = Value(type_oid, f"CAST({sql} AS {Value(type_oid).duckdb_type})")
+    value = Value(type_oid, sql)
+    if stored is None or duckdb_type(stored) != ("BIGINT" if type_oid in types.INTEGERS else value.duckdb_type):
+        value = value.with_sql(f"CAST({sql} AS {value.duckdb_type})")
     if type_oid == types.BOOL:
         return fail_if(f"{sql} < 0 OR {sql} > 1", value, "22003", "a TINYINT(1) other than 0 or 1 is not a boolean")
     if type_oid in types.DATETIMES:

@@ -2,7 +2,8 @@
 
 Booleans, integers, floats, strings, bytes, dates and timestamps have DuckDB's own types; timestamptz is a TIMESTAMP in
 UTC. A numeric of one known scale is a DECIMAL, and char(n) of a known length lacks its padding. Everything else is
-*carried*: it is a VARCHAR with PostgreSQL's text, which DuckDB must not compare.
+*carried*: it is a VARCHAR with PostgreSQL's text, which DuckDB must not compare. An integer column stays the BIGINT
+that is stored, because a cast would keep DuckDB from passing the keys of a join to its scans.
 """
 
 from __future__ import annotations
@@ -132,7 +133,7 @@ def parse_text(value: Value, text_sql: str) -> str:
     """Return DuckDB SQL that converts text from the mirror to the representation of `value`."""
     if value.type_oid == types.BYTEA:
         return f"unhex(substr({text_sql}, 3))"
-    if value.type_oid in types.DATETIMES:
+    if value.type_oid in types.DATETIMES and (not text_sql.startswith("'") or "BC" in text_sql):
         text_sql = rf"regexp_replace({text_sql}, '^(\S+)(.*) BC$', '\1 (BC)\2')"
     return f"rtrim({text_sql}, ' ')" if value.width else f"CAST({text_sql} AS {value.duckdb_type})"
 
@@ -144,6 +145,22 @@ def format_input(value: Value) -> str:
     if value.type_oid == types.FLOAT4:
         return f"CAST(CAST({value.sql} AS DOUBLE) AS VARCHAR)"
     return f"rpad({value.sql}, {value.width}, ' ')" if value.width else f"CAST({value.sql} AS VARCHAR)"
+
+
+def split_scale(value: Value) -> tuple[Value, str]:
+    """Return a bounded numeric as a DECIMAL, and DuckDB SQL for the scale that it has in PostgreSQL."""
+    assert value.digits
+    if value.is_decimal:
+        return value, str(value.digits.scale)
+    number = Value(types.NUMERIC, f"CAST({value.sql} AS {value.digits.sql})", digits=value.digits)
+    return number, f"strlen(split_part({value.sql}, '.', 2))"
+
+
+def apply_scale(number: Value, scale_sql: str) -> Value:
+    """Reverse :func:`split_scale`, by cutting off the zeros that only the DECIMAL has."""
+    assert number.digits
+    text = f"rtrim(CAST({number.sql} AS VARCHAR)[:{scale_sql} - {number.digits.scale + 1}], '.')"
+    return Value(types.NUMERIC, text, digits=number.digits, has_mixed_scales=True)
 
 
 def is_ordinary_date(sql: str) -> str:
