@@ -129,7 +129,8 @@ class TableChange:
             if condition := find_inexact_values(original, column_type, is_cast=is_cast, is_utc=self._is_utc):
                 feature = f"converting these values from {old.type_name} to {new.type_name}"
                 self.forbidden_rows.append((condition, unsupported(feature, "Add a column and fill it with UPDATE.")))
-        if not new.is_generated and (new.expression != old.expression or (is_retyped and new.expression)):
+        is_set = self._new.name == self._form.table_name and new.name in self._form.default_columns
+        if not new.is_generated and (is_set or new.expression != old.expression or (is_retyped and new.expression)):
             column = convert_default(column, new)
         return column
 
@@ -151,7 +152,7 @@ class TableChange:
         original, column = self._original_columns.get(new.number), self._columns[new.number]
         if new.type_name != map_type(column.type):
             self._annotations[f"type:{column.name}"] = new.type_name
-        if new.expression and column.default not in (None, quote_string(new.expression)) and not column.type.charset:
+        if new.expression and column.default not in (None, new.expression) and not column.type.charset:
             self._annotations[f"default:{column.name}"] = new.expression
         if original is None:
             if new.is_generated:

@@ -56,7 +56,7 @@ def _write_constant(source: PgColumn, value: str) -> str:
     if source.type_name == "boolean":
         return "1" if value == "t" else "0"
     if source.type_name == "bytea":
-        return f"x'{value[2:]}'"
+        return f"x'{value[2:]}'" if value[2:] else "''"
     if source.type_name == "jsonb":
         json.loads(value, parse_float=check_json_number, parse_int=check_json_number)
     if source.type_name.startswith(("date", "timestamp")) and not DATE_TIME.fullmatch(value):

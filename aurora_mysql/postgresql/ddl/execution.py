@@ -21,7 +21,7 @@ async def run_mysql(session: Session, sql: str) -> None:
             pass
     except MySQLError as error:
         if error.errno in _DEFINITION_LIMITS:
-            raise unsupported("a definition that MySQL rejects", error.message) from error
+            raise unsupported("this definition", f"The limits of MySQL's tables apply: {error.message}") from error
         raise
 
 

@@ -35,13 +35,18 @@ class Form:
     sql: str
     restarts_sequence: bool = False
     cast_columns: set[str] = field(default_factory=set)
+    #: The table of ALTER TABLE, and the columns whose defaults it sets or drops. The mirror may not show the old ones.
+    table_name: str = ""
+    default_columns: set[str] = field(default_factory=set)
 
 
 def check_form(sql: str, tokens: Sequence[Token], role: str) -> Form:
     """Raise 0A000 for an unsupported form of statement."""
     outline, form = _outline(tokens), Form(sql)
     if match := _ALTER_TABLE.match(outline):
-        _check_actions(form, _split(tokens[match[0].count(" ") :], ","), role)
+        table, *actions = tokens[match[0].count(" ") - 1 :]
+        form.table_name = table.name
+        _check_actions(form, _split(actions, ","), role)
     elif not _OTHER_STATEMENT.match(outline):
         words = outline.replace("OR REPLACE ", "").split()
         size = 3 if words[1] in ("ON", "TEMP", "TEMPORARY", "UNLOGGED", "MATERIALIZED", "FOREIGN") else 2
@@ -87,12 +92,16 @@ def _check_actions(form: Form, actions: Sequence[Sequence[Token]], role: str) ->
                 raise unsupported("changing the owner of a table", "Tables have no owners. Use pg_dump --no-owner.")
         elif not outline.startswith(("DROP ", "RENAME ", "VALIDATE ")):
             raise unsupported(f"ALTER TABLE ... {form.sql[action[0].start : action[-1].end]}")
+    if form.restarts_sequence and len(actions) > 1:
+        raise unsupported("RESTART together with other changes", "Use two statements.")
     if added & altered:  # the existing rows would need a default that the catalog no longer shows
         raise unsupported("adding and altering a column in one statement", "Use two statements.")
 
 
 def _check_column_action(form: Form, column: str, action: Sequence[Token]) -> None:
     form.restarts_sequence |= len(_split(action, "RESTART")) > 1
+    if _outline(action[1:2]) == "DEFAULT ":
+        form.default_columns.add(column)
     declaration, *using = ([token.name for token in part] for part in _split(action, "USING"))
     if using and using[0] != [column]:
         type_name = declaration[declaration.index("type") + 1 :]

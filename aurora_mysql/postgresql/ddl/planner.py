@@ -55,7 +55,11 @@ class _ChangeTables:
 
     async def _apply(self, session: Session, schema: MirrorSchema, trial: Trial) -> None:
         ctx, before = session.ctx, trial.before
-        changed = [new for new in trial.after.values() if new != before.get(new.oid) or self.form.restarts_sequence]
+        changed = [
+            new
+            for new in trial.after.values()
+            if new != before.get(new.oid) or self.form.restarts_sequence or new.name == self.form.table_name
+        ]
         # CASCADE drops the foreign keys of other tables, and that must happen before their parent changes.
         changed.sort(key=lambda new: new.oid in before and new.indexes != before[new.oid].indexes)
         changes = [TableChange(session, schema, self.form, before.get(new.oid), new) for new in changed]

@@ -123,7 +123,9 @@ class MirrorDatabase:
             if key[0] == self._database and visibility.can_see_table(*key):
                 sources.append((view, view_columns(view, ctx, self._services)))
                 await asyncio.sleep(0)  # planning a view takes milliseconds
-        definitions = await asyncio.to_thread(define_relations, sources, visibility, self.role)
+        definitions = await asyncio.to_thread(
+            define_relations, sources, visibility, self.role, self._contents.definitions
+        )
         script = ";".join(self._describe_access(catalog, visibility))
         if script != self._access_script or not self._contents.matches(definitions):
             self._access_script, self._loaded_facts = "", set()

@@ -51,6 +51,7 @@ class Definition:
     index_names: dict[str, str] = field(default_factory=dict)
     sequence_name: str = ""
     statements: list[str] = field(default_factory=list)
+    grants: list[str] = field(default_factory=list)
     foreign_keys: list[tuple[str, str]] = field(default_factory=list)
 
     @property
@@ -68,7 +69,10 @@ class Definition:
 
 
 def define_relations(
-    sources: Sequence[tuple[Table | View, Sequence[Column]]], visibility: Visibility, role: str
+    sources: Sequence[tuple[Table | View, Sequence[Column]]],
+    visibility: Visibility,
+    role: str,
+    previous: Mapping[str, Definition],
 ) -> dict[str, Definition]:
     """Return the definitions of visible tables and views, which come with all their columns, by PostgreSQL name."""
     taken: set[str] = set()
@@ -80,12 +84,21 @@ def define_relations(
     _name_indexes_and_sequences(list(definitions.values()), taken)
     for definition in definitions.values():
         if isinstance(definition.source, Table):
-            definition.statements += _define_table(definition, definition.source)
+            old = previous.get(definition.name)
+            if old is not None and _shows_same_table(old, definition):
+                definition.statements = old.statements
+            else:
+                definition.statements += _define_table(definition, definition.source)
             definition.foreign_keys += _define_foreign_keys(definition, definition.source, definitions)
         else:
             definition.statements.append(_define_view(definition, definition.source, visibility))
-        definition.statements += _define_privileges(definition, visibility, quote_name(role))
+        definition.grants += _define_privileges(definition, visibility, quote_name(role))
     return {definition.name: definition for definition in definitions.values()}
+
+
+def _shows_same_table(old: Definition, new: Definition) -> bool:
+    has_same_names = old.index_names == new.index_names and old.sequence_name == new.sequence_name
+    return old.source is new.source and old.positions == new.positions and has_same_names
 
 
 def _name_columns(definition: Definition, columns: Sequence[Column], visibility: Visibility) -> None:
@@ -201,7 +214,7 @@ def _convert_default(column: Column, spelling: str) -> str | None:
     if column.default_is_expr and (rest or first.kind in ("word", "ident")):
         return convert_to_postgresql(default, {})
     value = first.value if isinstance(first.value, bytes) else (default if rest else str(first.value)).encode()
-    if column.type.name == "bit":
+    if column.type.name == "bit" and not isinstance(first.value, int):
         return str(int.from_bytes(value))
     return quote_literal(f"\\x{value.hex()}" if type_name == "bytea" else value.decode(errors="replace"))
 

@@ -15,6 +15,7 @@ from aurora_mysql.postgresql.mirror.process import MirrorProcess
 from aurora_mysql.postgresql.tree import Node, walk
 
 TEMPLATE = "template1"
+_SCRIPT = files(__package__).joinpath("template.sql").read_text()
 _REFERENCE_FIELDS = ("funcid", "relid", "resulttype", "consttype", "funcresulttype", "paramtype")
 _SUMMARY = """
 WITH objects (oid, name) AS (SELECT oid, proname FROM pg_proc UNION ALL SELECT oid, relname FROM pg_class)
@@ -51,7 +52,7 @@ class Template:
 
 async def prepare_template(process: MirrorProcess) -> Template:
     with closing(await process.connect(TEMPLATE)) as connection:
-        await connection.run_script(files(__package__).joinpath("template.sql").read_text())
+        await connection.run_script(_SCRIPT)
         (summary,) = await fetch_objects(connection, _SUMMARY)
     refused = {int(oid): name for oid, name in summary["refused"].items()}
     return Template(refused, frozenset(summary["measuring"]), summary["last_oid"])

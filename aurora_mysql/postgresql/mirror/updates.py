@@ -38,22 +38,22 @@ class Contents:
     """The relations that one mirror database has. After a failed update, the next one repeats the work."""
 
     def __init__(self) -> None:
-        self._definitions: dict[str, Definition] = {}
+        self.definitions: dict[str, Definition] = {}
         #: The statements that drop the relations which are obsolete or may be incomplete.
         self._drops: set[str] = set()
         self._descriptions: dict[str, dict[str, Any]] = {}
 
     def matches(self, wanted: Mapping[str, Definition]) -> bool:
-        return not self._drops and self._definitions == wanted
+        return not self._drops and self.definitions == wanted
 
     async def update(self, connection: MirrorConnection, wanted: Mapping[str, Definition]) -> None:
-        for old in [old for name, old in self._definitions.items() if wanted.get(name) != old]:
-            del self._definitions[old.name]
+        for old in [old for name, old in self.definitions.items() if wanted.get(name) != old]:
+            del self.definitions[old.name]
             self._descriptions.pop(old.name, None)
             self._descriptions.pop(old.sequence_name, None)
             self._drops.add(_build_drop(old))
-        added = {name: new for name, new in wanted.items() if name not in self._definitions}
-        statements = [*self._drops, *(statement for new in added.values() for statement in new.statements)]
+        added = {name: new for name, new in wanted.items() if name not in self.definitions}
+        statements = [*self._drops, *(statement for new in added.values() for statement in new.statements + new.grants)]
         for name, child in wanted.items():
             statements += [statement for parent, statement in child.foreign_keys if name in added or parent in added]
         self._drops.update(map(_build_drop, added.values()))
@@ -61,7 +61,7 @@ class Contents:
             await _run_batch(connection, batch)
         for batch in _encode_batches([name for new in added.values() for name in (new.name, new.sequence_name)]):
             self._descriptions |= {row["name"]: row for row in await fetch_objects(connection, _DESCRIBE, batch)}
-        self._definitions |= added
+        self.definitions = dict(wanted)
         self._drops.clear()
 
     def build_schema(self, catalog: Catalog, definitions: Mapping[str, Definition], last_oid: int) -> MirrorSchema:
