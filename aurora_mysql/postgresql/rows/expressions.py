@@ -22,7 +22,8 @@ from aurora_mysql.postgresql.statement import RowBatch, Session, Statement
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.redo.record import Row
 
-_In, _Out = TypeVar("_In"), TypeVar("_Out")
+_In = TypeVar("_In")
+_Out = TypeVar("_Out")
 Texts = list[str | None]
 
 #: A longer statement is planned, and longer values are converted, on a worker thread.
