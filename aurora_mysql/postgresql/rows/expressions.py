@@ -125,6 +125,8 @@ class Expressions:
         if functions is None:
             raise UnusualValueError
         args = Arguments(params, await read_clock(session) if self._uses_clock else {}, {})
+        if len(rows) == 1 and len(functions) <= _MAX_INLINE_EXPRESSIONS:
+            return [[function(rows[0], args) for function in functions]]
 
         def compute(row: Row) -> Texts:
             return [function(row, args) for function in functions]

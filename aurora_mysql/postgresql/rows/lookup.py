@@ -27,7 +27,10 @@ class Lookup:
 
     def __init__(self, scope: Scope, search: Search, values: Sequence[Node]) -> None:
         self._table, self._search, self._values = scope.table, search, Expressions(scope, values)
-        self.condition = Expressions(scope, [scope.tree["jointree"]["quals"]])
+        node = scope.tree["jointree"]["quals"]
+        self.condition = Expressions(scope, [node])
+        #: True if the condition is one comparison of integers, which the search makes exactly.
+        self._is_exact = node["node"] == "OPEXPR" and types.INTEGERS.issuperset(map(get_type, node["args"]))
 
     async def find(self, session: Session, params: Parameters) -> list[Row] | None:
         """Return the matching rows, or None if there are too many or the table is not in the row store."""
@@ -39,7 +42,9 @@ class Lookup:
         except NotLoadedError:
             return None
         rows = None if view is None else view.rows(self._search.bind(texts))
-        return None if rows is None else await self.condition.filter(session, params, rows)
+        if rows is None:
+            return None
+        return list(rows) if self._is_exact else await self.condition.filter(session, params, rows)
 
 
 def plan_lookup(scope: Scope) -> Lookup | None:

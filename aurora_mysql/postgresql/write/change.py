@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from functools import partial
 from operator import itemgetter
-from typing import Any
 
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -14,7 +13,8 @@ from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.compiler import is_row_independent
 from aurora_mysql.postgresql.rows.expressions import Expressions, map_rows
 from aurora_mysql.postgresql.statement import Outcome, Session
-from aurora_mysql.postgresql.tree import UPDATE, Node
+from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
+from aurora_mysql.postgresql.tree import UPDATE
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.matches import MatchFinder
 from aurora_mysql.postgresql.write.target import Assignments, Target
@@ -37,7 +37,11 @@ class ChangePlan:
         self._values = None if reads_other_rows else Expressions(scope, nodes)
         self._constants = Expressions(scope, list(filter(is_row_independent, nodes)))
         returned = [entry["expr"] for entry in tree["returningList"] or ()]
-        joined = {(n["varno"], n["varattno"]): n for n in _find_columns(returned) if n["varno"] != scope.index}
+        joined = {
+            (n["varno"], n["varattno"]): {**n, "varlevelsup": 0}
+            for n in find_outer_nodes(returned)
+            if n["varno"] != scope.index
+        }
         readers = {column: itemgetter(at) for at, column in enumerate(joined, self._width)}
         self._returning = Expressions(scope, returned, other_readers=readers)
         self._values_start = self._width + len(joined)
@@ -92,14 +96,3 @@ class ChangePlan:
         table = self._target.table
         is_written, row = tx.own_row(table, tx.engine.keys_of(table).row_key(match))
         return row if is_written else match[: self._width]
-
-
-def _find_columns(item: Any, depth: int = 0) -> Iterator[Node]:
-    """Yield the columns of the statement's own range table that expressions read, also inside their subqueries."""
-    if isinstance(item, list):
-        for member in item:
-            yield from _find_columns(member, depth)
-    elif isinstance(item, dict):
-        if item["node"] == "VAR" and item["varlevelsup"] == depth:
-            yield {**item, "varlevelsup": 0}
-        yield from _find_columns(list(item.values()), depth + (item["node"] == "QUERY"))
