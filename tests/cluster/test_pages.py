@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import sys
@@ -26,7 +27,7 @@ pytestmark = [
 
 INSTALLING_PAGES = ["README.md", "docs/install.md"]
 #: Pages that start and stop their own clusters, in the order of a first use.
-PAGES = [*INSTALLING_PAGES, "docs/tutorial.md"]
+PAGES = [*INSTALLING_PAGES, "docs/tutorial.md", "docs/postgresql.md"]
 #: Pages that assume a running cluster. The first two need all instances up, so they precede those that fail over.
 GUIDES = [
     "upgrades",
@@ -62,7 +63,7 @@ class SimulatedUser:
         self._home = home
         self._checkout = home / "aurora-mysql"
         copy_project(self._checkout)
-        self._ports = {shown: str(free_port("127.0.0.1")) for shown in ("3306", "3307", "3308", "3309")}
+        self._ports = {shown: str(free_port("127.0.0.1")) for shown in ("3306", "3307", "3308", "3309", "5433")}
         settings = "[endpoints]\nport = {}\nreader_port = {}\nrouting_port = {}\n[manager]\nport = {}\n".format(
             *self._ports.values()
         )
@@ -115,9 +116,7 @@ class SimulatedUser:
         return self._terminals[-1]
 
     def _begin(self, terminal: Terminal, block: Block) -> None:
-        commands = block.commands
-        for shown, port in self._ports.items():
-            commands = commands.replace(shown, port)
+        commands = re.sub("|".join(self._ports), lambda shown: self._ports[shown[0]], block.commands)
         terminal.begin(commands, self._home / "block")
 
     def _run(self, terminal: Terminal, block: Block) -> tuple[bool, str]:

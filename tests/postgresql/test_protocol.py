@@ -118,6 +118,13 @@ SCRIPTS = {
         encode_execute("a", 1) + encode_execute("b") + encode_execute("a", 1) + SYNC,
         *("ROLLBACK", encode_execute("a") + SYNC),
     ],
+    "portal of a released savepoint": [
+        "BEGIN; SAVEPOINT a",
+        run(ROWS, portal="p", max_rows=1) + SYNC,
+        "RELEASE a; SAVEPOINT b; ROLLBACK TO b",
+        encode_execute("p") + SYNC,
+    ],
+    "database in a block": ["BEGIN", "CREATE DATABASE never", "END"],
     "maintenance": ["VACUUM ANALYZE t (id)", "ANALYZE", "BEGIN; LOCK t IN ACCESS SHARE MODE", "VACUUM", "END"],
 }
 

@@ -114,6 +114,11 @@ class Portals:
         for name in [name for name, portal in self._by_name.items() if portal.depth >= min_depth]:
             await self.close(name)
 
+    def release_savepoints(self, depth: int) -> None:
+        """Pass the portals of released savepoints to the enclosing level."""
+        for portal in self._by_name.values():
+            portal.depth = min(portal.depth, depth)
+
     async def buffer_streams(self) -> None:
         """Read the rest of any open stream, because a transaction of the engine runs one statement at a time."""
         for portal in self._by_name.values():

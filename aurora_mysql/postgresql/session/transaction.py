@@ -132,6 +132,7 @@ class SessionTransaction:
             self._ctx.transaction.release_savepoint(f"s{index}")
         await self._mirror.post(f"RELEASE s{index}")
         del self.savepoints[index:]
+        self._portals.release_savepoints(index)
         if self._ddl_depth is not None:
             self._ddl_depth = min(self._ddl_depth, index)
 
