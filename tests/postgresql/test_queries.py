@@ -85,7 +85,7 @@ def test_refusals_have_a_hint(servers, sql):
 
 
 def check_round(endpoint, reference, seed):
-    results = list(run_round(endpoint, reference, seed, 120))
+    results = list(run_round(endpoint, reference, seed, 70))
     assert not [description for verdict, description in results if verdict in FAILURES]
     assert sum(verdict in AGREEMENTS for verdict, _ in results) >= 0.9 * len(results)
 

@@ -130,7 +130,8 @@ class Aggregate:
         sql = f"list_sum({self._call('list', term)})" if self.has_ordered_frame else self._call("sum", term)
         has_overflowed = f"NOT isfinite({sql}) AND {self._call('bool_and', f'isfinite({term})')}"
         if self.name == "sum":  # DuckDB starts with 0, and so loses the sign of -0
-            sql = f"(CASE WHEN {self._call('bool_and', f'{term} = 0 AND signbit({term})')} THEN -abs({sql}) ELSE {sql} END)"
+            is_negative_zero = self._call("bool_and", f"{term} = 0 AND signbit({term})")
+            sql = f"(CASE WHEN {is_negative_zero} THEN -abs({sql}) ELSE {sql} END)"
         return fail_if(has_overflowed, Value(types.FLOAT8, sql), "22003", "value out of range: overflow")
 
     def _translate_for_mirror(self) -> Value:
