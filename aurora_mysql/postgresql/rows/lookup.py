@@ -31,6 +31,8 @@ class Lookup:
         self.condition = Expressions(scope, [node])
         #: True if the condition is one comparison of integers, which the search makes exactly.
         self._is_exact = node["node"] == "OPEXPR" and types.INTEGERS.issuperset(map(get_type, node["args"]))
+        #: True if, in addition, the column is the table's whole key.
+        self.is_key = self._is_exact and search.is_whole
 
     async def find(self, session: Session, params: Parameters) -> list[Row] | None:
         """Return the matching rows, or None if there are too many or the table is not in the row store."""
@@ -41,7 +43,9 @@ class Lookup:
             view = await tx.open_table(self._table)
         except NotLoadedError:
             return None
-        rows = None if view is None else view.rows(self._search.bind(texts))
+        if view is None:
+            return None
+        rows = view.get((int(texts[0]),)) if self.is_key and texts[0] else view.rows(self._search.bind(texts))
         if rows is None:
             return None
         return list(rows) if self._is_exact else await self.condition.filter(session, params, rows)

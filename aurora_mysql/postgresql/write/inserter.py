@@ -61,11 +61,15 @@ class Inserter(ColumnInserter):
 
     async def add_rows(self, rows: Sequence[Sequence[Any]]) -> None:
         """Add rows, whose values may be DEFAULT. The engine takes that only in single rows."""
+        if len(rows) == 1 and not self._pending_count and not self._target.generating_codecs:
+            await self.insert_row(rows[0])
+            return
         self._needs_rows = self._needs_rows or any(value is DEFAULT for row in rows for value in row)
         await self.add_columns(list(zip(*rows, strict=True)), len(rows))
 
     async def finish(self) -> None:
-        await self._flush(self._pending_count)
+        if self._pending_count:
+            await self._flush(self._pending_count)
         for row in self.written if self._target.references_itself else ():
             if self._turn.is_over():
                 await self._turn.yield_now()

@@ -41,13 +41,15 @@ class MatchFinder:
 
     async def find_and_lock(self, session: Session, tx: Transaction, params: Parameters) -> list[Row]:
         table = self._target.table
+        if self._lookup is not None and self._lookup.is_key and (rows := await self._lookup.find(session, params)):
+            key = self._target.get_key(rows[0])  # any version of the row with this key matches
+            is_known, row = tx.lock_row_now(table, key)
+            row = row if is_known else await tx.get_for_update(table, key)
+            return [] if row is None else [row]
         for _ in range(_MAX_SEARCHES):
             seen_lsn = tx.last_lsn(table)
             matches = await self._find(session, params)
-            if len(matches) == 1 and tx.lock_rows_now(table, rows := list(matches.values())):
-                if tx.last_lsn(table) == seen_lsn:
-                    return rows
-            elif len(matches) <= ESCALATION_LOCKS or not tx.lock_table_now(table):
+            if len(matches) <= ESCALATION_LOCKS or not tx.lock_table_now(table):
                 await tx.lock_keys(table, list(matches))
             if tx.last_lsn(table) == seen_lsn or await self._recheck(session, tx, params, matches):
                 return list(matches.values())
