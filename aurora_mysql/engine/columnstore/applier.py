@@ -10,10 +10,9 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 
-import duckdb
 import msgpack
 import pyarrow as pa
 
@@ -135,19 +134,19 @@ class Applier:
             duckdb.Error: if a statement fails. Nothing has changed then.
         """
         con = self._column_store.root
-        con.execute("BEGIN")
         try:
+            con.execute("BEGIN")
             for statement in change.statements:
                 con.execute(statement)
         except BaseException:
-            con.execute("ROLLBACK")
+            self._column_store.roll_back()
             raise
         self._staged_change = change
 
     def rollback_schema_change(self) -> None:
         """Roll back a staged schema change that was not logged."""
         self._staged_change = None
-        self._column_store.root.execute("ROLLBACK")
+        self._column_store.roll_back()
 
     def apply(self, commits: Sequence[Commit], counters: bytes | None, *, urgent: bool = True) -> None:
         """Apply `commits` (ascending, all after `applied_lsn`) as one transaction.
@@ -163,13 +162,13 @@ class Applier:
 
     def _try_apply(self, commits: Sequence[Commit], counters: bytes | None, urgent: bool) -> bool:
         """Apply the batch, or roll back and return False after marking a table crashed or raising the memory limit."""
-        con = self._column_store.root
+        con, memory = self._column_store.root, self._column_store.memory
         catalog = self.catalog
         rows = 0
         table_id: int | None
-        if self._staged_change is None:
-            con.execute(parse_cached(con, "BEGIN"))
         try:
+            if self._staged_change is None:
+                con.execute(parse_cached(con, "BEGIN"))
             pending: dict[int, NetChange] = {}
             large: list[Commit] = []
             for number, commit in enumerate(commits, start=1):
@@ -216,18 +215,18 @@ class Applier:
             # Avoid UPDATE: DuckDB can't checkpoint while an open transaction may need the old value.
             con.execute(parse_cached(con, "DELETE FROM vol.main.aurora_applied"))
             con.execute(parse_cached(con, "INSERT INTO vol.main.aurora_applied VALUES ($1)"), [commits[-1].lsn])
-            with self._column_store.memory.relaxed() if self._may_lack_memory(commits, large) else nullcontext():
+            with memory.relaxed() if self._may_lack_memory(commits, large) else nullcontext():
                 con.execute(parse_cached(con, "COMMIT"))
         except Exception as error:
             self._staged_change = None
-            with suppress(duckdb.TransactionException):  # a failed COMMIT has already ended the transaction
-                con.execute("ROLLBACK")
+            self._column_store.roll_back()
             for layout in self._layouts.values():
-                layout.close()
+                memory.run_repeatable(layout.close)
             self._layouts.clear()
             lsns, table_id = range(commits[0].lsn, commits[-1].lsn + 1), self._current_table_id
             self._current_table_id = None
-            if self._column_store.memory.try_raise_for(error):
+            # A COMMIT that only had no room for its result has taken effect, and must not be repeated.
+            if memory.try_raise_for(error) and memory.run_repeatable(self._column_store.applied_lsn) < lsns.start:
                 return False
             if table_id is not None and self.crashed.should_mark_crashed(error, lsns):
                 self.crashed.add(table_id)
@@ -302,7 +301,7 @@ class Applier:
         self._column_store.checkpoint()
         self.rows_since_checkpoint = 0
         self._baseline_bytes = self.unevictable_bytes = self._column_store.unevictable_bytes()
-        self.checkpointed_rows = sum(self._column_store.table_rows().values())
+        self.checkpointed_rows = sum(self._column_store.memory.run_repeatable(self._column_store.table_rows).values())
         self.checkpointed_time_us = self.applied_time_us
         return self.applied_lsn
 

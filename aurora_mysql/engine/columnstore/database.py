@@ -100,7 +100,8 @@ class ColumnStore:
                 niceness = os.getpriority(os.PRIO_PROCESS, thread)
                 os.setpriority(os.PRIO_PROCESS, thread, niceness + _WORKERS_NICE)
         connection = self._root
-        self.memory = MemoryLimit(connection, memory_limit_bytes)
+        # With a cursor of its own, the limit can be raised even after the applier's transaction has failed.
+        self.memory = MemoryLimit(connection.cursor(), memory_limit_bytes)
         name_of: Callable[[Path], str] = str
         if root is not None or hydrating is not None:
             name_of = filesystem.mount(connection, root, spill, None if hydrating is None else (path, hydrating))
@@ -143,6 +144,11 @@ class ColumnStore:
         """The applier's connection."""
         return self._root
 
+    def roll_back(self) -> None:
+        """End the applier's transaction, if it has one. A failed BEGIN may leave one, and a failed COMMIT does not."""
+        with suppress(duckdb.TransactionException):
+            self.memory.run_repeatable(lambda: self._root.execute("ROLLBACK"))
+
     def applied_lsn(self) -> int:
         return int(self._root.execute("SELECT lsn FROM vol.main.aurora_applied").fetchall()[0][0])
 
@@ -179,9 +185,8 @@ class ColumnStore:
 
     def unevictable_bytes(self) -> int:
         """Return the memory of indexes and rows that only a checkpoint can free. Call on the applier thread."""
-        rows = self._stats_cursor.execute(
-            "SELECT sum(memory_usage_bytes) FROM duckdb_memory() WHERE tag IN ('ART_INDEX', 'IN_MEMORY_TABLE')"
-        ).fetchall()
+        sql = "SELECT sum(memory_usage_bytes) FROM duckdb_memory() WHERE tag IN ('ART_INDEX', 'IN_MEMORY_TABLE')"
+        rows = self.memory.run_repeatable(lambda: self._stats_cursor.execute(sql).fetchall())
         return int(rows[0][0])
 
     def has_headroom(self) -> bool:
@@ -294,7 +299,7 @@ class ColumnStore:
                 self._root.execute("CHECKPOINT vol")
         except duckdb.TransactionException as error:
             raise CheckpointBlockedError("an older transaction is open: no checkpoint until it has ended") from error
-        self._eviction_queues.purge()
+        self.memory.run_repeatable(self._eviction_queues.purge)
 
     def close(self) -> None:
         with self._pool_lock:

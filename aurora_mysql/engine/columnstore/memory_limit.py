@@ -7,8 +7,10 @@ fixed limit, one greedy query or one transaction of large rows could crash every
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import TypeVar
 
 import duckdb
 
@@ -19,6 +21,9 @@ log = logging.getLogger(__name__)
 
 #: Memory reserved for queries that start during a COMMIT.
 _QUERY_RESERVE_BYTES = 512 << 20
+_RAISE_TIMEOUT_S, _RETRY_INTERVAL_S = 10.0, 0.01
+
+_T = TypeVar("_T")
 
 
 class MemoryLimit:
@@ -45,21 +50,37 @@ class MemoryLimit:
         """Double the limit and return True if `error` is a lack of memory. The end of :meth:`relaxed` resets it."""
         if not isinstance(error, duckdb.OutOfMemoryException) or self._limit_bytes >= self._system_bytes:
             return False
-        self._set(min(self._limit_bytes * 2, self._system_bytes))
+        self._raise(min(self._limit_bytes * 2, self._system_bytes))
         log.warning("committed rows need more than memory_limit_bytes: %d MiB for now", self._limit_bytes >> 20)
         return True
 
     @contextmanager
     def relaxed(self) -> Iterator[None]:
-        """Raise the limit for a COMMIT or CHECKPOINT, where running out of memory would leave DuckDB unusable.
-
-        The connection must have no open transaction when the block ends.
-        """
-        self._set(max(self._limit_bytes, self._system_bytes // 2))
+        """Raise the limit for a COMMIT or CHECKPOINT, where running out of memory would leave DuckDB unusable."""
+        self._raise(max(self._limit_bytes, self._system_bytes // 2))
         try:
             yield
         finally:
             self._restore()
+
+    def run_repeatable(self, work: Callable[[], _T]) -> _T:
+        """Run `work`, and repeat it with a raised limit if queries have left no memory even for its small result."""
+        try:
+            return work()
+        except duckdb.OutOfMemoryException:
+            with self.relaxed():
+                return work()
+
+    def _raise(self, limit_bytes: int) -> None:
+        """Set a higher limit. SET itself can fail while an oversized query has reserved more than there is."""
+        deadline_s = time.monotonic() + _RAISE_TIMEOUT_S
+        while True:
+            try:
+                return self._set(limit_bytes)
+            except duckdb.OutOfMemoryException:
+                if time.monotonic() > deadline_s:
+                    raise
+                time.sleep(_RETRY_INTERVAL_S)
 
     def _restore(self) -> None:
         """Restore the normal limit, or else set one just above current use so that an oversized query fails."""
