@@ -37,6 +37,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_file import load_config
 from aurora_mysql.cluster.state.config_values import parse_amount
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.postgresql_ports import check_postgresql_change
 from aurora_mysql.errors import AuroraError, ConfigError, KeyUnavailableError
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.private_files import keep_files_private
@@ -249,7 +250,9 @@ def _restart(options: argparse.Namespace) -> int:
     arguments = ["start", "--must-exist", f"--data-dir={directory.root}", *saved.to_arguments()]
     repeated = _build_parser().parse_args(arguments)
     repeated.show_warnings = False  # the new supervisor prints them
-    directory.load(_load_config(repeated))  # an invalid configuration must not take a running cluster down
+    config = _load_config(repeated)  # an invalid configuration must not take a running cluster down
+    state = directory.load(config)
+    check_postgresql_change(config, state)
     ServiceCommands(_load_config, _call_supervisor).stop(repeated)
     return start_detached(arguments, os.environ, options.wait_s)
 

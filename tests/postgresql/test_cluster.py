@@ -3,6 +3,7 @@
 import os
 import re
 import signal
+import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +12,11 @@ from pathlib import Path
 import psycopg
 import pytest
 
+from aurora_mysql.cluster.state.config import ClusterConfig
+from aurora_mysql.cluster.state.config_file import load_config
+from aurora_mysql.cluster.state.data_dir import ClusterState
+from aurora_mysql.cluster.state.postgresql_ports import check_postgresql_change
+from aurora_mysql.errors import ConfigError
 from aurora_mysql.util.postgresql_programs import DIRECTORY_VARIABLE
 from tests.support.cluster import wait_for
 from tests.support.postgresql import Endpoint, run_endpoint
@@ -88,3 +94,10 @@ def test_start_says_what_to_install(tmp_path):
 def test_an_instance_does_not_load_pandas(endpoint, pg):
     pg.execute("CREATE TABLE t (id int); INSERT INTO t SELECT generate_series(1, 5000); SELECT md5(id::text) FROM t")
     assert "/pandas/" not in Path(f"/proc/{endpoint.cluster.pids()['instance-1']}/maps").read_text()
+
+
+def test_restart_checks_the_port_before_it_stops(programs):
+    with socket.create_server(("127.0.0.1", 0)) as other, pytest.raises(ConfigError, match="cannot listen"):
+        check_postgresql_change(ClusterConfig(postgresql_port=other.getsockname()[1]), ClusterState("id", "name"))
+    with pytest.raises(ConfigError, match="port and postgresql_port are both 3306"):
+        load_config(None, {"postgresql_port": 3306})

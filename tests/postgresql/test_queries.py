@@ -53,6 +53,7 @@ def test_parameters_of_any_size(servers):
     cases = [
         Case("SELECT id, n = ANY ($1), v = ANY ($2), g <> ALL ($3) FROM t", [array] * 3),
         Case(f"SELECT n FROM t WHERE i IN ({', '.join(f'${at + 1}' for at in range(len(numbers)))})", numbers),
+        Case(f"SELECT id FROM t WHERE (id, g) IN ({', '.join(f'({number}, 1)' for number in range(1100))})"),
         *(Case("SELECT n * $1 FROM t ORDER BY id LIMIT $2", [factor, "3"]) for factor in ("2", "0.125", "NaN", None)),
     ]
     assert_same(servers, cases)
@@ -68,6 +69,7 @@ def test_results_of_many_batches_keep_their_order(servers):
     [
         "SELECT t FROM t",
         "SELECT ctid FROM t",
+        "SELECT (SELECT id FROM u ORDER BY id LIMIT 1 OFFSET t.id) FROM t",
         "SELECT random() FROM t",
         "SELECT * FROM t FOR UPDATE",
         "SELECT * FROM t TABLESAMPLE SYSTEM (50)",

@@ -1,7 +1,10 @@
 """Test that the cluster's accounts, limits, logs and process list apply to PostgreSQL sessions."""
 
 import asyncio
+import os
+import signal
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
 
 import psycopg
 import pytest
@@ -158,3 +161,29 @@ def test_rollback_reports_a_schema_change(pg):
     pg.execute("BEGIN; CREATE TABLE t (id int); INSERT INTO t VALUES (1); ROLLBACK")
     assert notices == ["the schema changes of this transaction were not rolled back"]
     assert pg.execute("TABLE t").fetchall() == []
+
+
+def test_a_star_needs_the_hidden_columns_too(endpoint, pg, mysql, database):
+    pg.execute("CREATE TABLE t (id int PRIMARY KEY, hidden int); INSERT INTO t VALUES (1, 2)")
+    query(mysql, "CREATE USER narrow IDENTIFIED BY 'pw'")
+    query(mysql, "GRANT SELECT (id) ON t TO narrow")
+    with endpoint.connect(database, user="narrow") as narrow:
+        assert narrow.execute("SELECT *, id * 2 FROM (SELECT id FROM t JOIN t u USING (id)) s").fetchall() == [(1, 2)]
+        for sql in ("TABLE t", "SELECT * FROM t WHERE id = 1", 'SELECT 1 FROM (SELECT "t".* FROM t) s'):
+            with pytest.raises(psycopg.errors.InsufficientPrivilege) as caught:
+                narrow.execute(sql)
+            assert "hidden" not in str(caught.value)
+
+
+def test_sessions_that_wait_for_the_mirror_block_nobody(endpoint, pg, mysql, database):
+    pg.execute("CREATE TABLE t (id int); INSERT INTO t VALUES (1)")
+    with ExitStack() as stack:
+        for sql in ("SELECT id FROM t WHERE id < length(md5('a'))", "SELECT to_hex(id) FROM t") * 7:
+            waiting = stack.enter_context(closing(endpoint.connect(database)))
+            waiting.execute(sql)  # the analysis is now cached, so that the next run waits on a thread
+            (pid,) = waiting.execute("SELECT pg_backend_pid()").fetchone()
+            os.kill(pid, signal.SIGSTOP)
+            stack.callback(os.kill, pid, signal.SIGCONT)
+            waiting.pgconn.send_query(sql.encode())
+        assert query(mysql, "SELECT RANK() OVER () FROM t") == [(1,)]
+        assert pg.execute("SELECT sum(id) FROM t").fetchall() == [(1,)]

@@ -116,6 +116,7 @@ def check(config: ClusterConfig) -> None:
         if getattr(config, name) and not Path(getattr(config, name)).is_file():
             raise ConfigError(f"{name}: {getattr(config, name)}: no such file")
     _check_manager(config)
+    _check_postgresql_ports(config)
     _check_s3(config)
     _check_auto_scaling(config)
     parse_etcd_urls(config.etcd)
@@ -154,6 +155,15 @@ def _check_auto_scaling(config: ClusterConfig) -> None:
     is_changed = any(getattr(config, name) != getattr(defaults, name) for name in SECTIONS["auto_scaling"].values())
     if is_changed and not (config.target_cpu_percent or config.target_connections):
         raise ConfigError("[auto_scaling] needs target_cpu_percent or target_connections")
+
+
+def _check_postgresql_ports(config: ClusterConfig) -> None:
+    if config.postgresql_port == OFF:
+        return
+    taken = {(config.host, config.port): "port", (config.reader_host, config.reader_port): "reader_port"}
+    for name, host in (("postgresql_port", config.host), ("postgresql_reader_port", config.reader_host)):
+        if (port := getattr(config, name)) and (other := taken.setdefault((host, port), name)) != name:
+            raise ConfigError(f"[endpoints] {other} and {name} are both {port}")
 
 
 def _check_manager(config: ClusterConfig) -> None:

@@ -7,6 +7,7 @@ from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
 from aurora_mysql.cluster.state.instance_list import check_free, free_port
 from aurora_mysql.cluster.state.routing_port import check_unassigned
 from aurora_mysql.errors import ConfigError
+from aurora_mysql.util.postgresql_programs import find_postgresql
 
 _PURPOSES = {"postgresql_port": "PostgreSQL endpoint", "postgresql_reader_port": "PostgreSQL reader endpoint"}
 
@@ -29,3 +30,13 @@ def choose_postgresql_ports(
             check_unassigned(config, directory, state, (host, port), purpose)
             check_free(host, port, purpose)
         setattr(state, name, port)
+
+
+def check_postgresql_change(config: ClusterConfig, state: ClusterState) -> None:
+    """Raise ConfigError if a running cluster could not start again with the endpoint that `config` describes."""
+    if config.postgresql_port == OFF:
+        return
+    find_postgresql()
+    for (name, purpose), host in zip(_PURPOSES.items(), (config.host, config.reader_host), strict=True):
+        if (port := getattr(config, name)) not in (0, state.postgresql_port, state.postgresql_reader_port):
+            check_free(host, port, purpose)

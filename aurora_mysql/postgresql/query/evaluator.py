@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 from aurora_mysql.errors import mysql_error
@@ -14,6 +14,7 @@ from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters, Response
 from aurora_mysql.postgresql.query.encoding import format_in_utc
 from aurora_mysql.postgresql.query.runner import MAX_MIRROR_COLUMNS, Query, use_mirror
+from aurora_mysql.postgresql.query.threads import run_in_thread
 from aurora_mysql.postgresql.statement import RowBatch, Session, Statement
 from aurora_mysql.postgresql.translate.context import Precision, Translation
 from aurora_mysql.postgresql.translate.expressions import check_column
@@ -91,7 +92,7 @@ class Evaluator:
                 translation = Translation(
                     session, self._statement, await load_builtins(session.mirror), Precision.EXACT
                 )
-                self._queries[is_for_client] = await asyncio.to_thread(self._translate, translation, is_for_client)
+                self._queries[is_for_client] = await run_in_thread(partial(self._translate, translation, is_for_client))
             for sql, indexes in self._queries[is_for_client]:
                 if session.ctx.kill_query:
                     raise mysql_error(1317)

@@ -16,6 +16,12 @@ _EXPLICIT = re.compile(r"<(\w{5}):([^>]*)>")
 _DECIMAL_OVERFLOW = re.compile(
     r"(?:Out of Range|Conversion|Invalid Input) Error.*(?:DECIMAL|HUGEINT|INT128)", re.IGNORECASE
 )
+_PLANNING_ERRORS = (
+    duckdb.ParserException,
+    duckdb.BinderException,
+    duckdb.NotImplementedException,
+    duckdb.SerializationException,
+)
 _ERRORS = (
     ("Division by zero", "22012", "division by zero"),
     ("Max expression depth", "54001", "stack depth limit exceeded"),
@@ -40,7 +46,7 @@ def convert_error(translation: Translation, error: duckdb.Error) -> Exception:
     message = _get_message(error)
     if translation.failure is not None and MirrorCallError.__name__ in message:
         return translation.failure
-    if isinstance(error, duckdb.BinderException | duckdb.NotImplementedException | duckdb.SerializationException):
+    if isinstance(error, _PLANNING_ERRORS) and "Max expression depth" not in message:
         return unsupported("this form of query", f"Simplify its subqueries. The column store reports: {message[:200]}")
     if needs_more_digits(error):
         return unsupported(

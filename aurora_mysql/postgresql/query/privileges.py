@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Iterable, Iterator, Sequence
 
+from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.schema import Relation
 from aurora_mysql.postgresql.statement import Session, Statement
 from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.sql.access.privileges import check_required
-from aurora_mysql.sql.context.required_privileges import ContextPrivileges, RequiredPrivileges
+from aurora_mysql.sql.context.required_privileges import STARRED, ContextPrivileges, RequiredPrivileges
 
 #: Each privilege has a bit in `requiredPerms`, and a field with its columns.
 _PRIVILEGES = (
@@ -20,6 +22,7 @@ _PRIVILEGES = (
 )
 #: Sets of columns add this to attribute numbers, because those of system columns are negative.
 _ATTRIBUTE_OFFSET = 7
+_STAR = re.compile(rb'(?:(?:(?:"[^"]*")+|[\w$\x80-\xff]+)\s*\.\s*)*\*')
 
 
 def collect_privileges(statement: Statement) -> tuple[ContextPrivileges, ...]:
@@ -32,7 +35,24 @@ def collect_privileges(statement: Statement) -> tuple[ContextPrivileges, ...]:
                 needs.add(*need)
                 if field:
                     needs.add_columns(need, [get_source_name(relation, n) for n in list_columns(relation, node[field])])
+    for source in _find_starred(statement):
+        names = [column.name for column in source.user_columns] if isinstance(source, Table) else source.columns
+        needs.add_columns(("SELECT", source.database, source.name), [STARRED, *names])
     return needs.collect()
+
+
+def _find_starred(statement: Statement) -> Iterable[Table | View]:
+    """Return the relations that are read with ``*``, which the mirror expands to the visible columns only."""
+    text, relations, starred = statement.sql.encode(), statement.schema.relations, set()
+    for query in (node for node in walk(statement.tree) if node["node"] == "QUERY"):
+        for entry in (*(query["targetList"] or ()), *(query["returningList"] or ())):
+            column = entry["expr"]
+            if column["node"] != "VAR" or column["varlevelsup"]:
+                continue
+            is_table_command = column["location"] < 0 and len(query["rtable"]) == 1
+            if is_table_command or _STAR.match(text, column["location"]):
+                starred.add(query["rtable"][column["varno"] - 1].get("relid"))
+    return [relations[oid].source for oid in starred if oid in relations]
 
 
 def check_privileges(session: Session, needs: Sequence[ContextPrivileges]) -> None:

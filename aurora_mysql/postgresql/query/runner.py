@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager
 from functools import partial
@@ -17,6 +16,7 @@ from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.encoding import encode_rows, format_binary, format_text
 from aurora_mysql.postgresql.query.failures import convert_error, needs_more_digits
+from aurora_mysql.postgresql.query.threads import run_in_thread
 from aurora_mysql.postgresql.query.udf import RUNNING
 from aurora_mysql.postgresql.query.views import bind_views, find_views
 from aurora_mysql.postgresql.statement import RowBatch, Session, Statement
@@ -97,7 +97,7 @@ class Query:
 
         async with AsyncExitStack() as cleanup:
             cleanup.enter_context(use_mirror(session))
-            sql, values = await asyncio.to_thread(generate)
+            sql, values = await run_in_thread(generate)
             RUNNING[translation.id] = translation
             cleanup.callback(RUNNING.pop, translation.id)
             try:

@@ -83,6 +83,8 @@ class Aggregate:
             return value.with_sql(
                 self._call(f"arg_{name}", translation.to_sql(value), make_sort_key(translation, value))
             )
+        if name == "string_agg" and self.type_oid == types.TEXT:
+            return self._join_strings(value)
         if name.startswith(("stddev", "var")) and self.type_oid == types.NUMERIC:
             return self._compute_spread(value)
         if name not in ("sum", "avg"):
@@ -94,6 +96,16 @@ class Aggregate:
         if self.type_oid == types.FLOAT8:
             return total.with_sql(f"({total.sql} / {count})")
         return compose(types.NUMERIC, total, " / ", Value(types.INT8, count))
+
+    def _join_strings(self, value: Value) -> Value | None:
+        translation = self.translation
+        separator = translation.fold(self.args[1])
+        if separator.text is None or self.is_distinct or any(key.is_carried for key, _ in self.order):
+            return None
+        keys = [*((make_sort_key(translation, key), direction) for key, direction in self.order), *self.input_order]
+        order = format_order([(self.read(key), direction) for key, direction in keys])
+        call = f"string_agg({self.read(translation.to_sql(value))}, {separator.sql}{order})"
+        return Value(types.TEXT, self.finish(call))
 
     def _sum_exactly(self, value: Value) -> Value | None:
         terms = Digits(INTEGER_DIGITS[value.type_oid], 0) if value.type_oid in types.INTEGERS else value.digits

@@ -50,8 +50,20 @@ def _translate_logic(scope: Scope, node: Node) -> Value:
     if node["boolop"] == "not":
         return _combine(scope, "NOT ", scope.translate(node["args"][0]))
     word, decisive = (" AND ", "f") if node["boolop"] == "and" else (" OR ", "t")
-    args = _translate_until(scope, node["args"], lambda text: text == decisive)
+    args = _translate_until(scope, _list_operands(node), lambda text: text == decisive)
     return args[-1] if args[-1].text == decisive else _combine(scope, *separate(args, word))
+
+
+def _list_operands(node: Node) -> list[Node]:
+    """Flatten a chain of AND or OR. PostgreSQL nests one level for each row in an IN list."""
+    operands, pending = [], [node]
+    while pending:
+        operand = pending.pop()
+        if operand.get("boolop") == node["boolop"]:
+            pending += reversed(operand["args"])
+        else:
+            operands.append(operand)
+    return operands
 
 
 def _translate_null_test(scope: Scope, node: Node) -> Value:
