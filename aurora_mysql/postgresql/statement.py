@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import NamedTuple, Protocol
 
+from aurora_mysql.postgresql.lexer import Token, tokenize
 from aurora_mysql.postgresql.messages import Field
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
@@ -31,6 +33,10 @@ class Statement:
     param_types: tuple[int, ...]
     fields: tuple[Field, ...] | None
     schema: MirrorSchema
+
+    @cached_property
+    def tokens(self) -> list[Token]:
+        return [token for token in tokenize(self.sql) if token.text != ";"]
 
 
 class RowBatch(NamedTuple):

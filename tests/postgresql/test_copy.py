@@ -101,3 +101,9 @@ def test_a_large_load_is_atomic(pg):
         pg.execute("TRUNCATE t")
         assert load(pg, "t (n, s)", "CSV", data) == count
     assert len(export(pg, "t")) == count
+
+
+def test_invalid_utf8_is_reported_with_its_line(pg):
+    pg.execute("CREATE TABLE words (word text)")
+    with pytest.raises(psycopg.DataError, match="line 2"), pg.cursor().copy("COPY words FROM STDIN") as copy:
+        copy.write(b"a\n\xe9\n")

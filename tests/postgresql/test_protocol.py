@@ -106,6 +106,7 @@ SCRIPTS = {
         *(f"SELECT name, 7, 'x' FROM t WHERE id = {value}" for value in ("1", "-1", "'2'", "2.0", "3000000000")),
         *("SELECT name::char(3) FROM t WHERE id = 1", "SELECT name FROM t WHERE id = 1 ORDER BY 2"),
     ],
+    "digits outside literals": [f'SELECT name "{n}", {n}.5 /* {n} */ FROM t t{n} WHERE id = {n}' for n in (1, 2)],
     "pipeline": [run(ADD_4) + run(DUPLICATE) + run(ADD_5) + SYNC, run(ADD_5) + run(ROWS, formats=[1, 0]) + SYNC],
     "describe": [
         encode_parse("SELECT name FROM t WHERE id = $1") + encode(b"D", b"S\0") + encode(b"D", b"Px\0") + SYNC

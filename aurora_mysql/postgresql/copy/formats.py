@@ -48,7 +48,7 @@ class LineReader:
     def read(self, data: bytes, is_last: bool) -> tuple[list[Parameters], bytes]:
         """Return the complete rows in `data`, and the rest."""
         end = len(data) if is_last else data.rfind(b"\n") + 1
-        text, offset = "" if self._has_ended else decode_text(data[:end]), 0
+        text, offset = "" if self._has_ended else self._decode(data[:end]), 0
         rows: list[Parameters] = []
         if self._line_end == "\n" and not any(part in text for part in ("\r", "\\\n", _END_MARKER, self._copy.quote)):
             offset = text.rfind("\n") + 1  # every line break ends a row
@@ -72,6 +72,15 @@ class LineReader:
             else:
                 rows.append(self._split(line))
         return rows, b"" if self._has_ended else text[offset:].encode() + data[end:]
+
+    def _decode(self, data: bytes) -> str:
+        try:
+            return decode_text(data)
+        except PgError:
+            for line in data.split(b"\n"):  # this finds the line to report
+                self.line_number += 1
+                decode_text(line)
+            raise
 
     def _check_line_end(self, line_end: str) -> None:
         if line_end and self._line_end:

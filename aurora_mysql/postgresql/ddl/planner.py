@@ -14,7 +14,6 @@ from aurora_mysql.postgresql.ddl.execution import run_mysql, send_notice
 from aurora_mysql.postgresql.ddl.forms import Form, check_form
 from aurora_mysql.postgresql.ddl.trial import Trial, try_statement
 from aurora_mysql.postgresql.errors import unsupported
-from aurora_mysql.postgresql.lexer import tokenize
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
@@ -27,7 +26,7 @@ from aurora_mysql.sql.syntax.ddl.printer import backtick
 
 
 async def plan_ddl(session: Session, statement: Statement) -> Plan:
-    tokens = [token for token in tokenize(statement.sql) if token.text != ";"]
+    tokens = statement.tokens
     if any(token.kind == "quoted" and not token.text.startswith('"') for token in tokens):
         raise unsupported("a name with Unicode escapes in DDL", "Write the characters themselves.")
     if tokens[1].keyword == "DATABASE" and statement.keyword != "ALTER":

@@ -72,7 +72,7 @@ class MirrorConnection:
         #: The number of requests, sent or queued, whose responses nobody waits for.
         self._unanswered = 0
         self._cancel_key = b""
-        self.is_guarded = self.in_transaction = False
+        self.is_guarded = self.in_transaction = self._may_hold_locks = False
         #: The settings that PostgreSQL reports by itself, such as TimeZone and server_version.
         self.parameters: dict[str, str] = {}
 
@@ -137,6 +137,15 @@ class MirrorConnection:
         """Send a statement that cannot fail, usually without waiting for its response."""
         await self._run(self._post(messages.encode_query(sql)))
 
+    async def end_transaction(self, command: str) -> None:
+        """Send COMMIT or ROLLBACK. If the transaction can hold no locks, that waits for the next request."""
+        self.in_transaction = False
+        if self._may_hold_locks:
+            self._may_hold_locks = False
+            await self.post(command)
+        else:
+            self._queue(messages.encode_query(command))
+
     async def close_portal(self, name: str) -> None:
         await self._run(self._post(messages.encode(b"C", b"P" + messages.encode_string(name)) + messages.SYNC))
 
@@ -186,6 +195,7 @@ class MirrorConnection:
     def _guard(self, request: bytes, *, is_analysis: bool = False) -> _Exchange:
         if not self.is_guarded:
             return (yield from self._exchange(request + messages.SYNC))
+        self._may_hold_locks = True
         if not self.in_transaction:
             self.in_transaction = True
             self._queue(_BEGIN)

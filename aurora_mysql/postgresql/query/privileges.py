@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 
 from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.postgresql.errors import unsupported
@@ -25,7 +26,15 @@ _ATTRIBUTE_OFFSET = 7
 _STAR = re.compile(rb'(?:(?:(?:"[^"]*")+|[\w$\x80-\xff]+)\s*\.\s*)*\*')
 
 
-def collect_privileges(statement: Statement) -> tuple[ContextPrivileges, ...]:
+@dataclass(slots=True)
+class Needs:
+    """The privileges that a plan requires, and the account and catalog for which they were last found to be granted."""
+
+    contexts: Sequence[ContextPrivileges]
+    allowed_for: object = None
+
+
+def collect_privileges(statement: Statement) -> Needs:
     """Return the privileges on the tables and views that the statement names. A view's query is checked as it runs."""
     needs = RequiredPrivileges()
     for relation, node in find_accesses(statement):
@@ -38,7 +47,7 @@ def collect_privileges(statement: Statement) -> tuple[ContextPrivileges, ...]:
     for source in _find_starred(statement):
         names = [column.name for column in source.user_columns] if isinstance(source, Table) else source.columns
         needs.add_columns(("SELECT", source.database, source.name), [STARRED, *names])
-    return needs.collect()
+    return Needs(needs.collect())
 
 
 def _find_starred(statement: Statement) -> Iterable[Table | View]:
@@ -55,13 +64,17 @@ def _find_starred(statement: Statement) -> Iterable[Table | View]:
     return [relations[oid].source for oid in starred if oid in relations]
 
 
-def check_privileges(session: Session, needs: Sequence[ContextPrivileges]) -> None:
+def check_privileges(session: Session, needs: Needs) -> None:
     """Raise MySQLError if a privilege is missing. The statement's record learns from them which tables it uses."""
     ctx = session.ctx
     if ctx.running is not None:
-        for need in needs:
+        for need in needs.contexts:
             ctx.running.privileges |= need.privileges
-    check_required(session.executor.engine.catalog, ctx, needs)
+    catalog = session.executor.engine.catalog
+    key = ctx.user.user, ctx.user.host, ctx.roles, ctx.mandatory_roles, catalog.version
+    if needs.allowed_for != key:
+        check_required(catalog, ctx, needs.contexts)
+        needs.allowed_for = key
 
 
 def find_accesses(statement: Statement) -> Iterator[tuple[Relation, Node]]:

@@ -12,7 +12,13 @@ from aurora_mysql.catalog.model import View
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.schema import Relation
-from aurora_mysql.postgresql.query.privileges import check_privileges, find_accesses, get_source_name, list_columns
+from aurora_mysql.postgresql.query.privileges import (
+    Needs,
+    check_privileges,
+    find_accesses,
+    get_source_name,
+    list_columns,
+)
 from aurora_mysql.postgresql.statement import Session, Statement
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from aurora_mysql.sql.expressions.parameters import bind_sources
@@ -61,7 +67,7 @@ async def bind_views(session: Session, statement: Statement, views: Mapping[int,
         select, needs = await asyncio.to_thread(
             _translate, session, statement, statement.schema.relations[oid], sorted(numbers)
         )
-        check_privileges(session, needs)
+        check_privileges(session, Needs(needs))
         if select.stored_calls or select.calls or select.sleep_s or select.relations:
             feature = "a view that uses stored functions, system tables, SLEEP() or named locks"
             raise unsupported(feature, "Read it through the MySQL endpoint.")

@@ -28,7 +28,7 @@ class Channel(asyncio.Protocol):
         self._server, self._on_connect = server, on_connect
         self._input, self._output = bytearray(), bytearray()
         self._wanted_bytes = self._message_count = 0
-        self._changed = asyncio.Event()
+        self._waiter: asyncio.Future[None] | None = None
         self.tls: TlsChannel | None = None
         self.max_message_bytes = MAX_CLEAR_PASSWORD_BYTES
         self.is_closed = False
@@ -47,7 +47,7 @@ class Channel(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.is_closed = True
-        self._changed.set()
+        self._wake()
         on_close, self.on_close = self.on_close, None
         if on_close is not None:
             on_close()
@@ -57,7 +57,7 @@ class Channel(asyncio.Protocol):
             return
         self._input += data if self.tls is None else self._decrypt(self.tls, data)
         if len(self._input) >= self._wanted_bytes:
-            self._changed.set()
+            self._wake()
             if len(self._input) > self._server.settings.pipeline_bytes:
                 self.transport.pause_reading()
 
@@ -78,7 +78,7 @@ class Channel(asyncio.Protocol):
 
     def resume_writing(self) -> None:
         self.paused_since_s = None
-        self._changed.set()
+        self._wake()
 
     def start_tls(self, context: TlsContext) -> None:
         if self._input:
@@ -100,11 +100,19 @@ class Channel(asyncio.Protocol):
             await self.flush()
         if self._input and not self._message_count % _MESSAGES_PER_TURN:
             await asyncio.sleep(0)
-        kind, size = HEADER.unpack(await self._read(HEADER.size))
-        return kind, await self._read(self._check_size(size))
+        if len(self._input) < HEADER.size:
+            await self._fill(HEADER.size)
+        kind, size = HEADER.unpack_from(self._input)
+        end = 1 + self._check_size(size)
+        if len(self._input) < end:
+            await self._fill(end)
+        return kind, self._take(HEADER.size, end)
 
     async def receive_startup(self) -> bytes:
-        return await self._read(self._check_size(int.from_bytes(await self._read(4))))
+        await self._fill(4)
+        end = self._check_size(int.from_bytes(self._input[:4]))
+        await self._fill(end)
+        return self._take(4, end)
 
     def close(self) -> None:
         """Send what the socket accepts without waiting, and close it."""
@@ -122,25 +130,30 @@ class Channel(asyncio.Protocol):
             raise protocol_violation("invalid message length").as_fatal()
         if size > self.max_message_bytes:
             raise PgError("54000", f"a message exceeds the limit of {self.max_message_bytes} bytes").as_fatal()
-        return size - 4
+        return size
 
-    async def _read(self, size: int) -> bytes:
-        if len(self._input) < size:
-            self._wanted_bytes, self.read_since_s = size, self._server.loop.time()
-            if not self.transport.is_closing():
-                self.transport.resume_reading()
-            while len(self._input) < size:
-                await self._wait()
-            self._wanted_bytes, self.read_since_s = 0, None
-        data = bytes(self._input[:size])
-        del self._input[:size]
+    async def _fill(self, size: int) -> None:
+        self._wanted_bytes, self.read_since_s = size, self._server.loop.time()
+        if not self.transport.is_closing():
+            self.transport.resume_reading()
+        while len(self._input) < size:
+            await self._wait()
+        self._wanted_bytes, self.read_since_s = 0, None
+
+    def _take(self, start: int, end: int) -> bytes:
+        data = bytes(self._input[start:end])
+        del self._input[:end]
         return data
 
-    async def _wait(self) -> None:
+    def _wait(self) -> asyncio.Future[None]:
         if self.is_closed:
             raise ConnectionResetError("the client has disconnected")
-        self._changed.clear()
-        await self._changed.wait()
+        self._waiter = self._server.loop.create_future()
+        return self._waiter
+
+    def _wake(self) -> None:
+        if self._waiter is not None and not self._waiter.done():
+            self._waiter.set_result(None)
 
     def _write(self) -> None:
         data, self._output = self._output, bytearray()

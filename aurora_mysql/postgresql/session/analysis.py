@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import NamedTuple
 
 from aurora_mysql.postgresql import types
@@ -29,6 +30,7 @@ _SHORT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE")
 _QUERY_KEYWORDS = (*_SHORT_KEYWORDS, "WITH", "VALUES", "TABLE", "(")
 #: The analysis turns these words in a date or time literal into the current time.
 _RELATIVE_TIME = re.compile(r"\b(?:now|today|tomorrow|yesterday)\b(?!\()", re.IGNORECASE)
+_INTEGER = re.compile(rf"\b([0-9]{{1,{_MAX_INT4_DIGITS}}})\b")
 _PLAIN_STRING = re.compile(r"'[^']*(?:''[^']*)*'")
 
 
@@ -87,8 +89,26 @@ def is_cacheable(sql: str) -> bool:
 
 
 def make_template(sql: str) -> Template | None:
+    """Return the template of a short statement. Texts that differ only in the digits of integers are tokenized once."""
+    if len(sql) > _MAX_TEMPLATE_CHARS:
+        return None
+    parts = _INTEGER.split(sql)
+    known = None if "'" in sql else _replace_zeros("0".join(parts[::2]))
+    if known is not None and len(known.params) == len(parts) // 2:
+        return Template(known.sql, known.param_types, parts[1::2])
+    return _replace_literals(sql) if len(parts) > 1 or "'" in sql else None
+
+
+@lru_cache(maxsize=1024)
+def _replace_zeros(sql: str) -> Template | None:
+    """Return the template of a text whose integers are 0, if `_INTEGER` finds exactly the tokenizer's numbers."""
+    numbers = [token.start for token in tokenize(sql) if token.kind == "number" and token.text.isdigit()]
+    return _replace_literals(sql) if numbers == [match.start() for match in _INTEGER.finditer(sql)] else None
+
+
+def _replace_literals(sql: str) -> Template | None:
     """Replace the literals that get the same type as parameters: small integers and plain strings."""
-    if len(sql) > _MAX_TEMPLATE_CHARS or read_keyword(sql) not in _SHORT_KEYWORDS:
+    if read_keyword(sql) not in _SHORT_KEYWORDS:
         return None
     parts, param_types, params, copied = [], [], [], 0
     for kind, text, start in tokenize(sql):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from itertools import islice
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.postgresql.errors import PgError, unsupported
@@ -16,7 +15,7 @@ from aurora_mysql.postgresql.statement import Outcome, RowBatch, Statement
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.util.closing_stream import close
 
-_MAX_TOKENS = 50_000
+_MAX_CHARS = 256_000
 _USE_MYSQL = "Use the MySQL endpoint for this."
 _HINTS = {
     "DECLARE": "Large results are streamed. Use your driver's fetch size or streaming mode.",
@@ -52,9 +51,9 @@ async def run_command(session: SessionState, statement: Statement, formats: Sequ
         return Outcome("")
     if keyword not in _HANDLERS:
         raise unsupported(keyword, _HINTS[keyword]) if keyword in _HINTS else unsupported(keyword)
-    tokens = [token for token in islice(tokenize(statement.sql), _MAX_TOKENS) if token.text != ";"]
-    if len(tokens) == _MAX_TOKENS:
-        raise PgError("54001", f"{keyword} may have {_MAX_TOKENS} tokens at most")
+    if len(statement.sql) > _MAX_CHARS:
+        raise PgError("54001", f"{keyword} may have {_MAX_CHARS} characters at most")
+    tokens = statement.tokens
     return await _HANDLERS[keyword](_Command(session, statement, formats, tokens, [token.keyword for token in tokens]))
 
 

@@ -13,7 +13,6 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.digest import MAX_DIGEST_BYTES, MAX_SCANNED_CHARS, Digest, compute_digest
 from aurora_mysql.util.redaction import SECRET
 
-_MENTIONS_PASSWORD = re.compile("passw|identified", re.IGNORECASE)
 _NAMES_PASSWORD = re.compile(r'(?:passw(?:or)?d|identified)"?\Z', re.IGNORECASE)
 _ENDS_OPERAND = frozenset((",", ";", "AND", "OR", "WHERE", "FROM"))
 _VALUES = ("string", "number", "parameter")
@@ -28,7 +27,7 @@ class LogFormat:
     param_types: Sequence[int] = ()
 
     def format_text(self, sql: str, params: Sequence[Value], errno: int) -> str:
-        if not params and not _MENTIONS_PASSWORD.search(sql):
+        if not params and "passw" not in (lower := sql.lower()) and "identified" not in lower:
             return sql
         parts: list[str] = []
         copied, depth, is_secret = 0, 0, False

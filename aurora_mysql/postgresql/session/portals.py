@@ -16,7 +16,7 @@ MAX_PORTALS = 1000
 MAX_BUFFERED_BYTES = 256 << 20
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class PreparedStatement:
     """A client's statement. Its tree and plan are in the statement cache."""
 
@@ -107,7 +107,7 @@ class Portals:
         self._by_name[name] = portal
 
     async def close(self, name: str) -> None:
-        if (portal := self._by_name.pop(name, None)) is not None:
+        if (portal := self._by_name.pop(name, None)) is not None and portal.stream is not None:
             await portal.close_stream()
 
     async def close_all(self, min_depth: int = 0) -> None:

@@ -52,11 +52,12 @@ class MessageHandler:
 
     async def send_ready(self) -> None:
         is_standby = not self._session.executor.engine.is_writer
-        parameters = {**self._session.mirror.parameters, "in_hot_standby": "on" if is_standby else "off"}
+        parameters = self._session.mirror.parameters
+        parameters["in_hot_standby"] = "on" if is_standby else "off"
         if parameters != self._reported:
             for name, value in sorted(parameters.items() - self._reported.items()):
                 self._client.send(encode(b"S", messages.encode_string(name) + messages.encode_string(value)))
-            self._reported = parameters
+            self._reported = parameters.copy()
         self.is_ready = True
         self._client.send(encode(b"Z", self._transaction.status))
         await self._client.flush()

@@ -25,6 +25,7 @@ from aurora_mysql.sql.expressions.duckdb_errors import map_duckdb_error
 log = logging.getLogger(__name__)
 
 _MAX_SHOWN_CHARS = 4096
+_PLAIN_FORMAT = LogFormat()
 #: The audit log and the counters classify statements by MySQL's keywords.
 _MYSQL_KEYWORDS = {"END": "COMMIT", "ABORT": "ROLLBACK", "COPY": "LOAD", "COMMENT": "ALTER"}
 
@@ -60,7 +61,7 @@ class Recording:
         self._reason = "user request"
         self._timer = asyncio.get_running_loop().call_later(timeout_s, self._time_out) if timeout_s else None
         ctx.command, ctx.state = "Query" if params is None else "Execute", "executing"
-        ctx.info = LogFormat().format_text(sql[:_MAX_SHOWN_CHARS], (), 0)
+        ctx.info = _PLAIN_FORMAT.format_text(sql[:_MAX_SHOWN_CHARS], (), 0)
         ctx.command_started_s, ctx.statement_time = time.time(), dt.datetime.now(dt.UTC)
         ctx.warnings.clear()
         self.running = services.statements.begin(ctx, ctx.command, sql, params or ())

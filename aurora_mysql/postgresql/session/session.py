@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import islice
 
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.postgresql.copy.planner import plan_copy
@@ -74,7 +73,7 @@ class ClientSession(SessionState):
         if statement.tree is not None:
             return await self._run_in_mirror(entry, params, formats)
         if statement.keyword in _DDL_KEYWORDS:
-            command = " ".join(token.keyword for token in islice(tokenize(statement.sql), 2))
+            command = " ".join(token.keyword for token in statement.tokens[:2])
             if command in ("CREATE DATABASE", "DROP DATABASE"):
                 self.transaction.refuse_block(command)
             return await self._change_schema(statement, await plan_ddl(self, statement))

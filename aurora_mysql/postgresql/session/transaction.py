@@ -182,7 +182,6 @@ class SessionTransaction:
         self._ddl_depth = None
         self.savepoints.clear()
         if self._mirror.in_transaction:
-            self._mirror.in_transaction = False
-            await self._mirror.post(command)
+            await self._mirror.end_transaction(command)
         if self._settings.is_provisional:
             await self._settings.reload()

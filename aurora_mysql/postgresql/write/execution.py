@@ -8,19 +8,18 @@ from typing import Generic, TypeVar
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
-from aurora_mysql.postgresql.query.privileges import check_privileges
+from aurora_mysql.postgresql.query.privileges import Needs, check_privileges
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.write.violations import RowViolation, describe_foreign_key, describe_violation
-from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.dml.rows.foreign_keys import ForeignKeyError
+from aurora_mysql.sql.dml.rows.foreign_keys import MAX_CASCADE_DEPTH, ForeignKeyError
 from aurora_mysql.sql.execution.autocommit import run_plan
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 
 _T = TypeVar("_T")
 
 
-def check_write(session: Session, command: str, needs: Sequence[ContextPrivileges]) -> None:
+def check_write(session: Session, command: str, needs: Needs) -> None:
     """Raise an error unless the instance, the transaction and the account may run the write."""
     tx = session.ctx.transaction
     if not session.executor.engine.is_writer or (tx is not None and tx.read_only):
@@ -37,6 +36,10 @@ async def run_write(session: Session, schema: MirrorSchema, work: Callable[[Tran
     except RowViolation as error:
         raise describe_violation(session.ctx, schema, error) from error
     except ForeignKeyError as error:
+        if error.is_too_deep:
+            raise unsupported(
+                f"a cascade of more than {MAX_CASCADE_DEPTH} levels", "Change the deepest rows first."
+            ) from error
         raise describe_foreign_key(session.ctx, schema, error) from error
     return plan.result
 

@@ -16,6 +16,7 @@ from aurora_mysql.postgresql.lexer import tokenize
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.mirror.schema import Relation
+from aurora_mysql.postgresql.query.privileges import Needs
 from aurora_mysql.postgresql.rows.expressions import map_rows
 from aurora_mysql.postgresql.statement import Outcome, Session, Statement
 from aurora_mysql.postgresql.write.execution import check_write, run_write
@@ -71,7 +72,7 @@ class TruncatePlan:
                     if "CASCADE" not in options:
                         raise self._refuse_referenced(table, child)
                     tables.append(child)
-        self._needs = needs.collect()
+        self._needs = Needs(needs.collect())
         self.is_ddl = "RESTART" in options and any(table.auto_increment_column for table in tables)
 
     def _refuse_referenced(self, table: Table, child: Table) -> PgError:

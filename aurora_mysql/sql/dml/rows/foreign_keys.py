@@ -35,6 +35,7 @@ class ForeignKeyError(MySQLError):
     child: Table
     key: ForeignKey
     values: tuple[Value, ...]
+    is_too_deep = False
 
 
 def _get_values(table: Table, columns: Sequence[str], row: Row) -> tuple[Value, ...]:
@@ -102,6 +103,8 @@ def _build_violation_error(
     fk: ForeignKey,
     values: tuple[Value, ...],
     others: Iterable[tuple[str, str]],
+    *,
+    is_too_deep: bool = False,
 ) -> MySQLError:
     """Build error 1451 or 1452, or the detail-free 1217 or 1216 if the user has no privilege on one of `others`."""
     catalog = plan_ctx.engine.catalog
@@ -109,7 +112,7 @@ def _build_violation_error(
     if all(has_privilege(catalog, accounts, ANY_TABLE_PRIVILEGE, *table) for table in others):
         plain = mysql_error(errno, format_foreign_key(child, fk))
         error = ForeignKeyError(errno, plain.sqlstate, plain.message)
-        error.child, error.key, error.values = child, fk, values
+        error.child, error.key, error.values, error.is_too_deep = child, fk, values, is_too_deep
         return error
     return mysql_error(1217) if errno == 1451 else mysql_error(1216)
 
@@ -192,7 +195,9 @@ async def cascade_to_children(
                 continue  # this row is already being deleted
             if action not in ("CASCADE", "SET NULL") or len(ancestors) >= MAX_CASCADE_DEPTH:
                 others = [(other.database, other.name) for other, _ in children]
-                raise _build_violation_error(plan_ctx, ctx, 1451, child, fk, values, others)
+                raise _build_violation_error(
+                    plan_ctx, ctx, 1451, child, fk, values, others, is_too_deep=action in ("CASCADE", "SET NULL")
+                )
             if action == "CASCADE" and new is None:
                 await cascade_to_children(plan_ctx, ctx, tx, child, row, None, path)
                 tx.delete(child, row)
