@@ -43,13 +43,15 @@ class Reader:
         return int.from_bytes(self.read(size), signed=signed)
 
     def read_ints(self, size: int) -> tuple[int, ...]:
-        return tuple([self.read_int(size) for _ in range(self.read_int(2))])
+        count = int.from_bytes(self.read(2))
+        return struct.unpack(f"!{count}{'H' if size == 2 else 'I'}", self.read(count * size)) if count else ()
 
     def read_string(self) -> str:
         end = self._body.find(0, self._offset)
         if end < 0:
             raise protocol_violation("invalid string in message")
-        return decode_text(self.read(end + 1 - self._offset)[:-1])
+        start, self._offset = self._offset, end + 1
+        return decode_text(self._body[start:end]) if end > start else ""
 
     def read_name(self) -> str:
         """Read the name of a statement or portal, of which only the beginning counts."""
@@ -58,7 +60,7 @@ class Reader:
     def read_values(self) -> list[bytes | None]:
         values: list[bytes | None] = []
         for _ in range(self.read_int(2)):
-            size = self.read_int(4, signed=True)
+            size = int.from_bytes(self.read(4), signed=True)
             values.append(None if size == -1 else self.read(size))
         return values
 

@@ -18,6 +18,7 @@ from aurora_mysql.cluster.state.instance_list import free_port
 from tests.support.cluster import ROOT, running_pids, wait_for
 from tests.support.doc_blocks import Block, Terminal, blocks
 from tests.support.installation import MATURIN, build_cargo_environment, copy_project, lock_build
+from tests.support.skips import require_postgresql
 
 pytestmark = [
     pytest.mark.cluster,
@@ -177,6 +178,8 @@ def reader(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SimulatedUser]:
 @pytest.mark.parametrize("page", PAGES)
 def test_documented_commands_work(reader: SimulatedUser, page: str) -> None:
     """The order matters: the tutorial continues from the README."""
+    if page == "docs/postgresql.md":
+        require_postgresql()
     with lock_build() if page in INSTALLING_PAGES else nullcontext():
         reader.follow(ROOT / page)
 

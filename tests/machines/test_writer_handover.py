@@ -13,6 +13,7 @@ import pytest
 from tests.support.cluster import PASSWORD, wait_for
 from tests.support.machines.fleet import Fleet
 from tests.support.machines.network import address
+from tests.support.skips import require_postgresql
 
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
@@ -22,6 +23,7 @@ STALL_S = 2.5
 
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
+    require_postgresql()
     config = "postgresql_port = 5432\npostgresql_reader_port = 5433\n[failover]\nhang_timeout_s = 4.0"
     with closing(Fleet(tmp_path_factory.mktemp("handover"), config)) as fleet:
         fleet.start()

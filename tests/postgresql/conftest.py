@@ -2,17 +2,13 @@
 
 import pytest
 
-from aurora_mysql.errors import ConfigError
-from aurora_mysql.util.postgresql_programs import find_postgresql
 from tests.support.postgresql import run_endpoint, run_reference
+from tests.support.skips import require_postgresql
 
 
 @pytest.fixture(scope="session")
 def programs():
-    try:
-        return find_postgresql().directory
-    except ConfigError:
-        pytest.skip("not installed: postgresql")
+    return require_postgresql()
 
 
 @pytest.fixture(scope="package")

@@ -5,8 +5,12 @@ from __future__ import annotations
 import importlib.util
 import shutil
 from collections.abc import Generator
+from pathlib import Path
 
 import pytest
+
+from aurora_mysql.errors import ConfigError
+from aurora_mysql.util.postgresql_programs import find_postgresql
 
 #: The beginnings of the skip reasons that CI accepts, each with why `scripts/test` cannot prevent the skip.
 EXPECTED = {
@@ -22,6 +26,14 @@ def needs_programs(*names: str) -> pytest.MarkDecorator:
     """Return a mark that skips a test unless all of these programs are on the PATH."""
     missing = [name for name in names if shutil.which(name) is None]
     return pytest.mark.skipif(bool(missing), reason=f"not installed: {', '.join(missing)}")
+
+
+def require_postgresql() -> Path:
+    """Return the directory of PostgreSQL's server programs, or skip the test."""
+    try:
+        return find_postgresql().directory
+    except ConfigError:
+        pytest.skip("not installed: postgresql")
 
 
 NO_MYSQLCLIENT = "the mysqlclient driver is not installed"
