@@ -27,6 +27,7 @@ SELECT 100.0 * g / nullif(i, 0), round(100.0 * id / 7, 2), (n / 3)::numeric(12, 
 SELECT id FROM t WHERE n / 3 > 0.5 ORDER BY n / 7 DESC, id
 SELECT id FROM t WHERE id = 1.5 OR id = 2.0 OR l = 9007199254740993.0 OR r = 0.1
 SELECT coalesce(n, 0), CASE WHEN b THEN n ELSE 0 END * 2, greatest(n, 1), least(n, m) FROM t
+SELECT least(z, -z), least(-z, z, 1), greatest(z, -z), greatest(-z, z) FROM (SELECT (id - id)::real z FROM t) s
 SELECT id::numeric(3, -1), (id / 1000.0)::numeric(2, 3), (id * 0.01)::numeric(2, 2) FROM t
 SELECT id::float8 / 3, id::real / 3::real, 1e14::float8 * id, 1e-5::float8 * id, 0 * -f FROM t
 SELECT sum(n * n * n), sum(m * m * m * m), sum(l::numeric * l * l) FROM t

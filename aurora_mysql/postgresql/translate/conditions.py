@@ -112,8 +112,14 @@ def _translate_coalesce(scope: Scope, node: Node) -> Value:
 
 def _translate_extreme(scope: Scope, node: Node) -> Value:
     args, name = scope.translate_all(node["args"]), "least" if node["op"] else "greatest"
-    if scope.translation.can_run_natively(args) and not (unified := scope.translation.unify(args))[0].is_carried:
-        return unified[0].with_sql(f"{name}({', '.join(arg.sql for arg in unified)})")
+    is_float = node["minmaxtype"] in types.FLOATS
+    is_native = _can_repeat(scope, args) if is_float else scope.translation.can_run_natively(args)
+    if is_native and not (unified := scope.translation.unify(args))[0].is_carried:
+        sql = f"{name}({', '.join(arg.sql for arg in unified)})"
+        if is_float:  # of 0 and -0, which are equal, PostgreSQL returns the first
+            zeros = " ".join(f"WHEN {arg.sql} = 0 THEN {arg.sql}" for arg in unified)
+            sql = f"(CASE WHEN {sql} <> 0 THEN {sql} {zeros} END)"
+        return unified[0].with_sql(sql)
     return compose(node["minmaxtype"], f"{name}(", *separate(args), ")")
 
 
