@@ -19,13 +19,17 @@ MIB = 1 << 20
 )
 def test_ipv6_endpoints_have_brackets(host: str, shown: str) -> None:
     member = SimpleNamespace(id="one", host=host, port=3, metrics_port=4)
-    state: Any = SimpleNamespace(port=1, reader_port=2, routing_port=5, members=[member])
+    state: Any = SimpleNamespace(
+        port=1, reader_port=2, routing_port=5, postgresql_port=6, postgresql_reader_port=7, members=[member]
+    )
     assert list_endpoints(
         config.ClusterConfig(host=host, reader_host=host, routing_host=host, metrics_host=host), state, {}
     ) == {
         "cluster": f"{shown}:1",
         "reader": f"{shown}:2",
         "routing": f"{shown}:5",
+        "postgresql": f"{shown}:6",
+        "postgresql_reader": f"{shown}:7",
         "socket": None,
         "instances": {"one": f"{shown}:3"},
         "metrics": {"one": f"{shown}:4"},
