@@ -10,8 +10,6 @@ from typing import Any
 #: integers, booleans, strings or None. A constant's "constvalue" is the datum's bytes.
 Node = dict[str, Any]
 
-#: Lower object ids belong to PostgreSQL's own catalog.
-FIRST_USER_OID = 16384
 SELECT, UPDATE, INSERT, DELETE = 1, 2, 3, 4
 
 _TOKEN = re.compile(r"[{}()]|(?:[^ \n\t{}()\\]++|\\.)+", re.DOTALL)

@@ -39,7 +39,7 @@ _IDS = itertools.count()
 
 
 class Precision(enum.IntEnum):
-    """What a translation assumes about numerics. DuckDB fails if that is wrong, and the next level is tried."""
+    """Sets the assumed size of numerics. If DuckDB overflows, the query is translated again at the next level."""
 
     #: As WIDE, and the arguments of aggregates fit 64 bits.
     NARROW = 0

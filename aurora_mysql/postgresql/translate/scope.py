@@ -1,4 +1,4 @@
-"""What the expressions of one query level can refer to, and the nested SELECTs that the level becomes."""
+"""Track the columns that one query level can refer to, and build the nested SELECTs of that level."""
 
 from __future__ import annotations
 

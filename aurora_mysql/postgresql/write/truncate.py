@@ -12,7 +12,6 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.postgresql.errors import PgError
-from aurora_mysql.postgresql.lexer import tokenize
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.mirror.schema import Relation
@@ -31,7 +30,7 @@ from aurora_mysql.sql.execution.autocommit import run_plan
 
 
 async def plan_truncate(session: Session, statement: Statement) -> TruncatePlan:
-    tokens = [token for token in tokenize(statement.sql) if token.keyword not in (";", "TABLE")][1:]
+    tokens = [token for token in statement.tokens if token.keyword != "TABLE"][1:]
     options = []
     if len(tokens) > 1 and tokens[-1].keyword in ("CASCADE", "RESTRICT") and tokens[-2].text not in (",", "."):
         options.append(tokens.pop().keyword)
