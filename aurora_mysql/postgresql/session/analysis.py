@@ -24,6 +24,8 @@ _THREAD_THRESHOLD_CHARS = 16 << 10
 #: A tree and its plan take about this many bytes for each character of the printed tree.
 _BYTES_PER_CHAR = 8
 _MAX_TEMPLATE_CHARS = 2048
+#: Searching a longer text for relative times would stall the event loop.
+_MAX_CACHED_CHARS = 1 << 20
 _MAX_INT4_DIGITS = 9
 _SET_CONFIG_OID = 2078
 _SHORT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE")
@@ -85,7 +87,7 @@ def _read_query(text: str, schema: MirrorSchema) -> Node:
 
 
 def is_cacheable(sql: str) -> bool:
-    return _RELATIVE_TIME.search(sql) is None
+    return len(sql) <= _MAX_CACHED_CHARS and _RELATIVE_TIME.search(sql) is None
 
 
 def make_template(sql: str) -> Template | None:
