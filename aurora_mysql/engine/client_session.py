@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
+from aurora_mysql.redo.record import TableChange
 
 
 class ClientSession(Interruptible, Protocol):
@@ -18,3 +19,4 @@ class ClientSession(Interruptible, Protocol):
     used_duckdb: bool
     table_locks: dict[tuple[str, str], str]
     temporary: TemporaryTables
+    schema_changes: Sequence[TableChange]

@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import FencedError, QuorumLostError, StorageError, mysql_error
 from aurora_mysql.redo.codec import encode_changes, encode_commit
@@ -74,6 +75,20 @@ class InFlight:
                 log.exception("the completion callback of commit %d failed", self.commit.lsn)
 
 
+class BinlogHooks(Protocol):
+    """The calls through which the binary log takes part in commits while it is on."""
+
+    def annotate(self, commit: Commit, ctx: ClientSession) -> None:
+        """Add what only the committing session knows, such as the text of a schema change."""
+        ...
+
+    def assign_gtids(self, commit: Commit) -> None:
+        """Number a commit. Calls are in the order of the log."""
+        ...
+
+    def add_durable(self, items: Sequence[InFlight]) -> None: ...
+
+
 class CommitLog:
     """Commits in flight. Nothing becomes visible (`on_durable`) before the VDL has reached it, nor out of order.
 
@@ -113,6 +128,7 @@ class CommitLog:
         self._fenced: FencedError | None = None
         self._announced = volume.vdl
         self._last_time_us = last_time_us
+        self.binlog: BinlogHooks | None = None
         self.commits = 0
         #: The net effect of the durable commits, in rows.
         self.rows_inserted = self.rows_updated = self.rows_deleted = 0
@@ -122,6 +138,12 @@ class CommitLog:
     @property
     def epoch(self) -> int:
         return self._volume.epoch
+
+    def annotate(self, commit: Commit, ctx: ClientSession) -> Commit:
+        """Prepare a session's commit for the binary log, if that is on, and return the commit."""
+        if self.binlog is not None:
+            self.binlog.annotate(commit, ctx)
+        return commit
 
     def vdl_advanced(self, vdl: int) -> None:
         """Called by the volume, on the loop's thread or one of its own, and never within :meth:`append_group`."""
@@ -167,7 +189,8 @@ class CommitLog:
             if not self._volume.may_grow and not ignores_size_limit:
                 if _adds_rows(commit):
                     raise mysql_error(1114, "volume")
-                _make_short(commit)
+                if self.binlog is None:  # row events need the deleted rows
+                    _make_short(commit)
             changes = None
             if is_large(commit):
                 changes = await self._loop.run_in_executor(None, encode_changes, commit.changes, yield_gil)
@@ -205,6 +228,8 @@ class CommitLog:
         commit = item.commit
         # Times grow with LSNs, whatever the clock does: "everything until T" is a prefix of the log.
         commit.commit_time_us = self._last_time_us = max(time.time_ns() // 1000, self._last_time_us + 1)
+        if self.binlog is not None:
+            self.binlog.assign_gtids(commit)
         item.parts = encode_commit(commit, changes)
         self._gathered.append(item)
         if len(self._gathered) > 1:
@@ -310,6 +335,8 @@ class CommitLog:
             self._loop.call_soon(self._append_blocked)
         # A client that has its OK may read on a core thread at once, so the rows must be visible and unlocked first.
         self._on_durable(done)
+        if self.binlog is not None:
+            self.binlog.add_durable(done)
         now_s = time.perf_counter()
         for item in done:
             self.durations.add(now_s - item.begun_s, item.transactions)

@@ -11,7 +11,7 @@ import contextlib
 import logging
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property, partial
 from pathlib import Path
 
@@ -27,7 +27,6 @@ from aurora_mysql.engine.native_commits import NativeCommits
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.xa.record import XA_TABLE_KEY, define_xa_table
 from aurora_mysql.engine.xa.registry import XaRegistry
 from aurora_mysql.errors import CheckpointBlockedError, MySQLError, StalePlanError, StorageError, mysql_error
 from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
@@ -101,15 +100,17 @@ class Engine(EngineState):
         self.transactions[transaction.id] = transaction
         return transaction
 
-    async def create_xa_table(self, ctx: ClientSession) -> None:
-        """Create the internal table of prepared transactions, unless it exists. Raises like :meth:`commit_schema`."""
-        if XA_TABLE_KEY in self.catalog.tables:
-            return
-        async with self.with_table_exclusive(ctx, ()):
-            if XA_TABLE_KEY not in self.catalog.tables:
-                table = define_xa_table(self.catalog.next_table_id)
-                delta = CatalogDelta(tables={XA_TABLE_KEY: table}, next_table_id=table.id + 1)
-                await self.commit_schema(ctx, delta, create_table_statements(table))
+    async def create_internal_table(
+        self, ctx: ClientSession, key: tuple[str, str], define: Callable[[int], Table]
+    ) -> Table:
+        """Return one of the server's own tables. If it is missing, create it from `define`, which gets its id."""
+        if key not in self.catalog.tables:
+            async with self.with_table_exclusive(ctx, ()):
+                if key not in self.catalog.tables:
+                    table = define(self.catalog.next_table_id)
+                    delta = CatalogDelta(tables={key: table}, next_table_id=table.id + 1)
+                    await self.commit_schema(ctx, delta, create_table_statements(table))
+        return self.catalog.tables[key]
 
     # --- redo in (reader, recovery) --------------------------------------------------------------------------
 
@@ -244,15 +245,17 @@ class Engine(EngineState):
                     raise StalePlanError(f"table id {table.id} is taken")
             commit = Commit(
                 commit_time_us=time.time_ns() // 1000,
-                changes=changes,
+                changes=[*changes, *ctx.schema_changes],
                 schema=SchemaChange(delta, list(statements), self.catalog.inverse(delta)),
             )
+            self.commit_log.annotate(commit, ctx)
             if statements and commit.schema is not None:
                 await self.apply_queue.wait(self.visible_lsn)
                 lsn = await self.apply_queue.run_schema_change(commit.schema, partial(self._log_schema, commit))
             else:
                 lsn = await self._log_schema(commit)
                 await self.apply_queue.wait(lsn)
+            ctx.schema_changes = ()
             if changes:
                 self.auto_increment.reset_checks()
             self._swap_catalog(delta, lsn)

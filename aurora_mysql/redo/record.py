@@ -99,3 +99,5 @@ class Commit:
     counters: dict[int, int] = field(default_factory=dict)
     schema: SchemaChange | None = None
     size_bytes: int = field(default=0, compare=False)
+    #: The number of GTIDs that the commit needs, or None if its rows decide. This field is not stored.
+    gtid_count: int | None = field(default=None, compare=False)

@@ -89,7 +89,8 @@ class RowWrite(LockOwner):
         engine.transactions[self.id] = self
         self._commit = Commit(changes=(change,), counters=engine.auto_increment.unlogged_counters((table_id,)))
         try:
-            engine.commit_log.submit(self._commit, self._finish, self._told)
+            log = engine.commit_log
+            log.submit(log.annotate(self._commit, self._ctx), self._finish, self._told)
         except BaseException:
             self._finish()
             raise

@@ -205,7 +205,7 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
             self._ctx.temporary.apply(temporary)
             self._close()
             return 0
-        lsn = await log.commit(commit, self._close)
+        lsn = await log.commit(log.annotate(commit, self._ctx), self._close)
         if temporary:
             self._ctx.temporary.apply(temporary)
         self._ctx.seen_lsn = max(self._ctx.seen_lsn, lsn)
@@ -252,7 +252,7 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
                 self._ctx.seen_lsn = max(self._ctx.seen_lsn, commit.lsn)
             done(error)
 
-        log.submit(commit, self._close, told)
+        log.submit(log.annotate(commit, self._ctx), self._close, told)
         self.deactivate()
         return False
 

@@ -38,6 +38,7 @@ class NoSession:
     used_duckdb: bool = False
     table_locks: dict[tuple[str, str], str] = field(default_factory=dict)
     temporary: TemporaryTables = field(default_factory=TemporaryTables)
+    schema_changes: Sequence[TableChange] = ()
 
 
 class PreparedTransaction(TransactionState):

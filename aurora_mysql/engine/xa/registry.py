@@ -141,6 +141,7 @@ class XaRegistry:
                 del self._prepared[prepared.xid.key]
                 prepared.release()
 
+        commit_log.annotate(commit, ctx)
         prepared.is_in_flight = True
         ctx.seen_lsn = max(ctx.seen_lsn, await commit_log.commit(commit, settle, ignores_size_limit=is_end))
 

@@ -89,7 +89,7 @@ class TruncatePlan:
         if self.is_ddl:
             services, ctx = session.executor.services, session.ctx
             plan = DdlPlan(make_runtime_context(services, ctx), partial(truncate_together, tables=self._tables))
-            await run_plan(services, ctx, plan, ())
+            await run_plan(services, ctx, plan, (), "TRUNCATE")
         else:
             await run_write(session, self._schema, partial(self._delete_all, session))
         return Outcome("TRUNCATE TABLE")

@@ -17,18 +17,19 @@ from aurora_mysql.sql.syntax.lexer import TokenCursor
 RDS_PROCEDURES = {"rds_set_configuration": 2, "rds_show_configuration": 0}
 #: Aurora MySQL has this one setting.
 _RETENTION = "binlog retention hours"
+RETENTION_KEY = RDS_SETTING_PREFIX + _RETENTION
 _MAX_RETENTION_H = 90 * 24
-_DESCRIPTION = "The hours for which to keep binary logs. It has no effect, because this server writes none."
+_DESCRIPTION = "The hours for which to keep binary logs. NULL means binlog_expire_logs_seconds."
 
 
 def plan_configuration_call(name: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan the tokens after the name of one of :data:`RDS_PROCEDURES`. Raises 1064 or 1318."""
     plan_ctx.require("EXECUTE", "mysql", routine_level("PROCEDURE", name))
-    arguments = _parse_arguments(cur)
+    arguments = parse_arguments(cur)
     cur.expect_end()
     if len(arguments) != RDS_PROCEDURES[name]:
         raise mysql_error(1318, "PROCEDURE", f"mysql.{name}", RDS_PROCEDURES[name], len(arguments))
-    engine, key = plan_ctx.engine, RDS_SETTING_PREFIX + _RETENTION
+    engine, key = plan_ctx.engine, RETENTION_KEY
     columns = [from_type(heading, ColumnType("varchar", 100)) for heading in ("name", "value", "description")]
 
     async def show(ctx: SessionContext) -> Result:
@@ -41,13 +42,11 @@ def plan_configuration_call(name: str, cur: TokenCursor, plan_ctx: PlanContext) 
         async with engine.with_table_exclusive(ctx, ()):
             if hours != engine.catalog.globals.get(key):
                 await engine.commit_schema(ctx, CatalogDelta(globals={key: hours}), ())
-        if hours is not None:
-            ctx.warn("Warning", 1235, f"'{_RETENTION}' is stored, but this server writes no binary log")
 
     return ActionPlan(assign, schema=True) if arguments else ActionPlan(show, columns=columns)
 
 
-def _parse_arguments(cur: TokenCursor) -> list[str]:
+def parse_arguments(cur: TokenCursor) -> list[str]:
     """Return the text of each argument. The parentheses are optional if there is none."""
     if not cur.accept_op("(") or cur.accept_op(")"):
         return []

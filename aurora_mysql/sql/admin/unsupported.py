@@ -1,4 +1,4 @@
-"""Statements for MySQL features that this server lacks: HANDLER, binary logs and their replication, and HELP.
+"""Statements for MySQL features that this server lacks: HANDLER, plugins, HELP and others.
 
 Each behaves as in a MySQL server where the feature is unused or unavailable, or raises 1235.
 """

@@ -22,6 +22,7 @@ from aurora_mysql.storage.buckets.access import BucketAccess
 if TYPE_CHECKING:
     from aurora_mysql.engine.engine import Engine
     from aurora_mysql.engine.transaction.transaction import Transaction
+    from aurora_mysql.sql.context.binary_log import BinaryLog
     from aurora_mysql.sql.context.read_offload import ReadOffloader
     from aurora_mysql.sql.context.session import SessionContext
     from aurora_mysql.sql.context.system_variables import SystemVariables
@@ -174,6 +175,7 @@ class InstanceServices:
     certificate: Certificate | None = None
     connection_events: ConnectionEvents = field(default_factory=ConnectionEvents)
     query_logs: LogControl | None = None
+    binlog: BinaryLog | None = None
     buckets: BucketAccess = field(default_factory=BucketAccess)
     #: The names of the authentication plugins. The server replaces the default with those of its registry.
     auth_plugins: Collection[str] = PASSWORD_PLUGINS
@@ -186,6 +188,10 @@ class InstanceServices:
         self.processes.refresh = self.engine.native.refresh_activity
         self.variables.watch(self._switch_digests)
         self._switch_digests()
+
+    @property
+    def active_binlog(self) -> BinaryLog | None:
+        return self.binlog if self.binlog is not None and self.binlog.is_active else None
 
     def flush_digests(self) -> DigestSummary:
         """Return the digests, after adding all statements that have ended."""

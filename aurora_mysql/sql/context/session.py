@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import datetime as dt
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Literal
 
 from aurora_mysql.catalog.model import Catalog, User
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
+from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.context.variable_definitions import VARIABLES
@@ -72,6 +73,10 @@ class SessionContext:
         long_query_time_s: the latency above which a statement is slow, derived from `variables`.
         has_plain_ids: no variable changes which AUTO_INCREMENT values are generated, derived from `variables`.
         previous_warnings: the diagnostics that the running statement has cleared, for @@warning_count.
+        ddl_text: the running schema or account statement, for the binary log.
+        schema_changes: rows that the next schema change commits too, such as a replica's position.
+        origin_server_id: the server whose transactions this session replicates, or 0.
+        registered_replica: the server id, host and port from COM_REGISTER_SLAVE.
     """
 
     connection_id: int
@@ -129,6 +134,10 @@ class SessionContext:
     long_query_time_s: float = field(init=False)
     has_plain_ids: bool = field(init=False)
     previous_warnings: tuple[Warning_, ...] = ()
+    ddl_text: str = ""
+    schema_changes: Sequence[TableChange] = ()
+    origin_server_id: int = 0
+    registered_replica: tuple[int, str, int] | None = None
     _shadowed: tuple[Catalog, int, Catalog] | None = None
 
     def __post_init__(self) -> None:

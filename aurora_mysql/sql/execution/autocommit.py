@@ -23,8 +23,12 @@ _Batch = TypeVar("_Batch")
 _UTF8 = (None, "utf8mb4", "utf8mb3", "utf8", "binary")
 
 
-async def run_plan(services: InstanceServices, ctx: SessionContext, plan: Plan, params: Sequence[Value]) -> Result:
+async def run_plan(
+    services: InstanceServices, ctx: SessionContext, plan: Plan, params: Sequence[Value], text: str = ""
+) -> Result:
     """Run a plan in the session's transaction, or in one that ends with the statement or its last streamed row.
+
+    A schema change needs its `text` for the binary log.
 
     Raises:
         StalePlanError: a table changed while the statement waited for its lock; nothing was done.
@@ -36,7 +40,11 @@ async def run_plan(services: InstanceServices, ctx: SessionContext, plan: Plan, 
         await _wait_for_global_read_lock(services.engine, ctx)
     if plan.is_ddl:
         await statements.commit(ctx)
-        return await plan.run(ctx, None, params)
+        ctx.ddl_text = text
+        try:
+            return await plan.run(ctx, None, params)
+        finally:
+            ctx.ddl_text = ""
     if plan.writes or ctx.diagnostics is not None:
         strict = ctx.settings.strict and not getattr(plan, "ignore", False)
         diagnostics(ctx).strict = plan.writes and strict

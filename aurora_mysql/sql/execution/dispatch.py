@@ -34,6 +34,7 @@ from aurora_mysql.sql.query.explain.plan import plan_explain, plan_explain_write
 from aurora_mysql.sql.query.index_hints import unknown_key
 from aurora_mysql.sql.query.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.replication.dispatch import try_plan_replication
 from aurora_mysql.sql.show.statements import plan_show
 from aurora_mysql.sql.syntax.fingerprint import Fingerprint, parameterize
 from aurora_mysql.sql.syntax.lexer import syntax_error
@@ -123,6 +124,8 @@ def plan_text(statement: Statement, plan_ctx: PlanContext) -> Plan:
     keyword = statement.type
     words = [token.upper() if len(token) <= _MAX_KEYWORD_LENGTH else token for token in statement.tokens[:8]]
     text = statement.text
+    if (plan := try_plan_replication(words, text, plan_ctx)) is not None:
+        return plan
     if keyword in ("SHOW", "DESCRIBE", "DESC", "EXPLAIN"):
         return _plan_show(words, statement, plan_ctx)
     if words[:2] == ["ALTER", "SYSTEM"]:

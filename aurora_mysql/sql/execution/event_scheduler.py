@@ -22,6 +22,7 @@ from aurora_mysql.sql.execution.executor import Executor
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.routines.interpreter import Interpreter
 from aurora_mysql.sql.routines.program import event_program, program_context
+from aurora_mysql.sql.syntax.ddl.printer import backtick
 from aurora_mysql.sql.syntax.statement import Statement
 
 log = logging.getLogger(__name__)
@@ -167,6 +168,8 @@ class EventScheduler:
             return
         replacement = dataclasses.replace(event, status="DISABLED") if event.preserve else None
         ctx = SessionContext(0, User(""), database=event.database)
+        if replacement is None:
+            ctx.ddl_text = f"DROP EVENT IF EXISTS {backtick(event.name)}"
         try:
             await services.engine.commit_schema(ctx, CatalogDelta(events={key: replacement}), ())
         except MySQLError as error:

@@ -358,7 +358,7 @@ class Executor(SessionOperations):
 
     async def _plan_and_run(self, ctx: SessionContext, statement: Statement, text: str | None) -> Result:
         keyword, environment, settings = statement.type, self.planning.environment(ctx), ctx.settings
-        if keyword in verbs.KEYWORDS or verbs.sets_transaction(statement):
+        if verbs.is_transaction_control(statement) or verbs.sets_transaction(statement):
             ok = await verbs.run_transaction_control(self.services, ctx, statement)
             if text is not None and not statement.literals:
                 self._cache_text(environment, text, statement, None, (), _new_shape(keyword, settings))
@@ -375,7 +375,7 @@ class Executor(SessionOperations):
             self.planning.check_privileges(ctx, cached)
             catalog = self.engine.catalog
             try:
-                result = await run_plan(self.services, ctx, cached.plan, params)
+                result = await run_plan(self.services, ctx, cached.plan, params, statement.text)
             except StalePlanError:
                 continue
             if text is not None and self.engine.catalog is catalog:
@@ -452,7 +452,7 @@ class Executor(SessionOperations):
         statement = await self._bind(ctx, prepared.statement, params)
         shape = _new_shape(statement.type, ctx.settings)
         result = await self.run(ctx, statement)
-        if statement.type in verbs.KEYWORDS:
+        if verbs.is_transaction_control(statement):
             self._text_cache.learn(
                 key,
                 environment,

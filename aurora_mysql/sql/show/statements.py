@@ -8,7 +8,6 @@ from typing import Any
 from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.privileges import accounts_of, expand_roles
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.admin.accounts import parse_account, parse_account_list
@@ -261,11 +260,6 @@ def _unsupported_planner(feature: str) -> Callable[..., Plan]:
     return make
 
 
-def _no_binary_log(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
-    privileges.check(plan_ctx.catalog, plan_ctx.ctx, [("REPLICATION CLIENT", "", "")])
-    raise mysql_error(1381)
-
-
 def _no_code(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
     raise mysql_error(1289, "SHOW PROCEDURE|FUNCTION CODE", "--with-debug")
 
@@ -292,8 +286,6 @@ def _triggers(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
     # LIKE applies to the table name.
     return parse_filter(cur, rows, 2, is_binary=True)
 
-
-_LOG_STATUS = ["File", ("Position", _BIG), "Binlog_Do_DB", "Binlog_Ignore_DB", "Executed_Gtid_Set"]
 
 _LOG_EVENTS = ["Log_name", ("Pos", _BIG), "Event_type", ("Server_id", _BIG), ("End_log_pos", _BIG), "Info"]
 
@@ -334,11 +326,6 @@ _PLANNERS: dict[tuple[str, ...], Callable[[TokenCursor, PlanContext, str], Plan]
     ("OPEN", "TABLES"): _open_tables,
     ("PRIVILEGES",): _static_planner(["Privilege", "Context", "Comment"], lambda: PRIVILEGES),
     ("PLUGINS",): _plugins,
-    ("MASTER", "STATUS"): _static_planner(_LOG_STATUS, privilege="REPLICATION CLIENT"),
-    ("BINARY", "LOG", "STATUS"): _static_planner(_LOG_STATUS, privilege="REPLICATION CLIENT"),
-    ("BINARY", "LOGS"): _no_binary_log,
-    ("MASTER", "LOGS"): _no_binary_log,
-    ("BINLOG", "EVENTS"): _static_planner(_LOG_EVENTS, privilege="REPLICATION SLAVE"),
     ("RELAYLOG", "EVENTS"): _static_planner(_LOG_EVENTS, privilege="REPLICATION SLAVE"),
     ("REPLICA", "STATUS"): _static_planner(_replica_columns("Replica", "Source"), privilege="REPLICATION CLIENT"),
     ("SLAVE", "STATUS"): _static_planner(_replica_columns("Slave", "Master"), privilege="REPLICATION CLIENT"),
@@ -349,13 +336,6 @@ _PLANNERS: dict[tuple[str, ...], Callable[[TokenCursor, PlanContext, str], Plan]
     ("PROFILE",): _static_planner(["Status", ("Duration", ColumnType("decimal", 9, 6))]),
     ("ENGINE", "INNODB", "MUTEX"): _static_planner(["Type", "Name", "Status"], privilege="PROCESS"),
     ("ENGINE", "PERFORMANCE_SCHEMA", "STATUS"): _static_planner(["Type", "Name", "Status"], privilege="PROCESS"),
-    ("REPLICAS",): _static_planner(
-        [("Server_Id", _BIG), "Host", ("Port", _BIG), ("Source_Id", _BIG), "Replica_UUID"],
-        privilege="REPLICATION SLAVE"
-    ),
-    ("SLAVE", "HOSTS"): _static_planner(
-        [("Server_id", _BIG), "Host", ("Port", _BIG), ("Master_id", _BIG), "Slave_UUID"], privilege="REPLICATION SLAVE"
-    ),
     ("TRIGGERS",): _triggers,
     ("EVENTS",): plan_show_events,
     ("PROCEDURE", "CODE"): _no_code,

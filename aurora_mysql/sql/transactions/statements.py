@@ -165,7 +165,7 @@ async def run_transaction_control(services: InstanceServices, ctx: SessionContex
         await table_locks.lock_tables(engine, ctx, requests)
     elif keyword in ("LOCK", "UNLOCK") and words[1:2] == ["INSTANCE"]:
         raise unsupported(f"{keyword} INSTANCE")
-    elif keyword == "START" and words[1:2] in (["SLAVE"], ["REPLICA"], ["GROUP_REPLICATION"]):
+    elif keyword == "START" and words[1:2] == ["GROUP_REPLICATION"]:
         raise unsupported(f"START {words[1]}")
     else:
         raise mysql_error(1064, statement.text[:80], 1)
@@ -305,6 +305,13 @@ def _savepoint_name(statement: Statement) -> str:
 
 
 _SCOPES = ("SESSION", "LOCAL", "GLOBAL")
+
+
+def is_transaction_control(statement: Statement) -> bool:
+    """Return True for the statements that start with one of :data:`KEYWORDS`, except START REPLICA."""
+    if statement.type == "START":
+        return "".join(statement.tokens[1:2]).upper() not in ("REPLICA", "SLAVE")
+    return statement.type in KEYWORDS
 
 
 def sets_transaction(statement: Statement) -> bool:

@@ -1,0 +1,1 @@
+"""Binary log replication: following a MySQL source (`replica/`), and being followed (`source/`)."""

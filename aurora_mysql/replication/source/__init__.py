@@ -1,0 +1,1 @@
+"""The binary log of the cluster: derived from the redo, stored in the volume, and sent to replicas."""

@@ -1,0 +1,1 @@
+"""The statements and procedures that control binary log replication."""
