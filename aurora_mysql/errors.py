@@ -86,6 +86,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     1008: ("HY000", "Can't drop database '%s'; database doesn't exist"),
     1016: ("HY000", "Can't open file: '%s' (errno: %s)"),
     1022: ("23000", "Can't write; duplicate key in table '%s'"),
+    1032: ("HY000", "Can't find record in '%s'"),
     1036: ("HY000", "Table '%s' is read only"),
     1040: ("08004", "Too many connections"),
     1041: ("HY000", "Out of memory; check if mysqld or some other process uses all available memory"),
@@ -216,6 +217,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     ),
     1193: ("HY000", "Unknown system variable '%s'"),
     1194: ("HY000", "Table '%s' is marked as crashed and should be repaired"),
+    1200: ("HY000", "The server is not configured as replica; fix with CHANGE REPLICATION SOURCE TO"),
     1203: ("42000", "User %s already has more than 'max_user_connections' active connections"),
     1205: ("HY000", "Lock wait timeout exceeded; try restarting transaction"),
     1206: ("HY000", "The total number of locks exceeds the lock table size"),
@@ -261,6 +263,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     1269: ("HY000", "Can't revoke all privileges for one or more of the requested users"),
     1273: ("HY000", "Unknown collation: '%s'"),
     1274: ("HY000", "SLAVE is running in multi-threaded execution mode"),
+    1277: ("HY000", "Incorrect parameter or combination of parameters for START REPLICA UNTIL"),
     1280: ("42000", "Incorrect index name '%s'"),
     1283: ("HY000", "Column '%s' cannot be part of FULLTEXT index"),
     1031: ("HY000", "Table storage engine for '%s' doesn't have this option"),
@@ -451,6 +454,8 @@ ERRORS: dict[int, tuple[str, str]] = {
     1748: ("HY000", "Found a row not matching the given partition set"),
     1758: ("35000", "Invalid condition number"),
     1765: ("HY000", "Variable cannot be set"),
+    1772: ("HY000", "Malformed GTID set specification '%.200s'."),
+    1776: ("HY000", "Parameters SOURCE_LOG_FILE and SOURCE_LOG_POS cannot be set when SOURCE_AUTO_POSITION is active."),
     1791: ("HY000", "Unknown EXPLAIN format name: '%s'"),
     1761: (
         "23000",
@@ -495,6 +500,17 @@ ERRORS: dict[int, tuple[str, str]] = {
         "Expression #%d of ORDER BY clause is not in SELECT list, references column '%s' which is not in SELECT list; "
         "this is incompatible with DISTINCT",
     ),
+    3067: (
+        "HY000",
+        "Supplied filter list contains a value which is not in the required format 'db_pattern.table_pattern'",
+    ),
+    3074: ("HY000", "Replica channel '%s' does not exist."),
+    3081: (
+        "HY000",
+        "This operation cannot be performed with running replication threads; run STOP REPLICA FOR CHANNEL '' first",
+    ),
+    3083: ("HY000", "Replication thread(s) for channel '' are already running."),
+    3084: ("HY000", "Replication thread(s) for channel '' are already stopped."),
     3100: ("HY000", "Error on observer while running replication hook '%s'."),
     3102: ("HY000", "Expression of generated column '%s' contains a disallowed function."),
     3105: ("HY000", "The value specified for generated column '%s' in table '%s' is not allowed."),
@@ -751,6 +767,8 @@ ERRORS: dict[int, tuple[str, str]] = {
         "The client was disconnected by the server because of inactivity. See wait_timeout and "
         "interactive_timeout for configuring this behavior.",
     ),
+    13114: ("HY000", "Got fatal error %d from source when reading data from binary log: '%s'"),
+    13117: ("HY000", "Fatal error: %s"),
 }
 
 
