@@ -30,6 +30,8 @@ HAS_ORIGINAL_TIME = 1 << 55
 FILE_IN_USE, SUPPRESS_USE, ARTIFICIAL, IGNORABLE = 0x1, 0x8, 0x20, 0x80
 # These flags are in rows events.
 STATEMENT_END, NO_FOREIGN_KEY_CHECKS, RELAXED_UNIQUE_CHECKS = 0x1, 0x2, 0x4
+#: From MySQL 9.6 on, this flag says that the rows that foreign key actions change are logged too.
+CASCADES_LOGGED = 0x10
 # These flags are in MariaDB's GTID events. Unless it is standalone, the event also stands for BEGIN or XA START.
 MARIADB_STANDALONE, MARIADB_GROUP_COMMIT, MARIADB_PREPARED_XA, MARIADB_COMPLETED_XA = 0x1, 0x2, 0x40, 0x80
 
