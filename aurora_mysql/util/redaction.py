@@ -12,8 +12,10 @@ class StatementText(str):
     """Marks a string as SQL text, which may contain row values."""
 
 
+#: Matches the names of the procedures that take a password or a private key.
+SECRET_PROCEDURES = r"rds_set_external\w*|rds_import_binlog_ssl_material"
 #: A password may follow these words.
-_BEFORE_SECRETS = re.compile(r"\b(identified|\w*password)\b", re.IGNORECASE)
+_BEFORE_SECRETS = re.compile(rf"\b(identified|\w*password|{SECRET_PROCEDURES})\b", re.IGNORECASE)
 _PREFIX_LENGTH = 200
 _ACCOUNT_FOLLOWS = re.compile(r"(?:@|\bfor)\s*\Z", re.IGNORECASE)
 
@@ -25,9 +27,11 @@ def statement_prefix(statement: str) -> StatementText:
     return StatementText(text if secret is None else f"{text[: secret.end()]} ...")
 
 
-#: Syntax that sets a password. Replication and CREATE SERVER statements are refused, but are visible until then.
+#: Syntax that sets a password. CREATE SERVER is refused, but is visible until then.
 _SETS_PASSWORDS = re.compile(
-    r"\bidentified\b|\bset\s+password\b|\b(?:master|source)_password\b|\boptions\s*\([^;]*\bpassword\b", re.IGNORECASE
+    r"\bidentified\b|\bset\s+password\b|\b(?:master|source)_password\b|\boptions\s*\([^;]*\bpassword\b"
+    rf"|{SECRET_PROCEDURES}",
+    re.IGNORECASE,
 )
 #: Strings, quoted names and comments; unterminated ones extend to the end. Versioned comments count as SQL.
 _TOKENS, _TOKENS_WITHOUT_ESCAPES = (
@@ -67,6 +71,7 @@ def mask_passwords(statement: str, *, backslash_escapes: bool = True) -> str:
             sets_password = _SETS_PASSWORDS.search(before) is not None
         if text[0] not in "'\"":
             before += " "
+            sets_password = sets_password or re.match(f"`(?:{SECRET_PROCEDURES})", text, re.IGNORECASE) is not None
         elif _SETS_PASSWORDS.search(text) or (
             sets_password and statement[position : position + 1] != "@" and not _ACCOUNT_FOLLOWS.search(before)
         ):

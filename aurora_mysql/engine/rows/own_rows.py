@@ -88,6 +88,17 @@ class OwnRows(dict[Key, tuple[Row, Row | None]]):
             return [row for key, (_, row) in self.items() if row is not None and value_of(key, row) == values]
         return self._rows(self._index(tuple(positions), value_of, ordered=False), (values,))
 
+    def find_one(self, index_name: Hashable, get_values: Callable[[Row], Key], values: Key) -> Row | None:
+        """Return any row for which `get_values` returns `values`, in constant time even if there are many."""
+        if not self:
+            return None
+        keys = self._index(index_name, lambda _, row: get_values(row), ordered=False).keys.get(values)
+        if keys is None:
+            return None
+        key, _ = keys.popitem()  # Iterating would pass over every entry that was deleted before.
+        keys[key] = None
+        return self[key][1]
+
     def valued(self, position: int, low: Any, high: Any) -> list[Row]:
         """Rows whose value at `position` is from `low` to `high`."""
         if len(self) <= _FEW:

@@ -31,7 +31,7 @@ def plan_xa(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if cur.accept_word("RECOVER"):
         return _plan_recover(cur, plan_ctx)
     verb = cur.expect_any(*_OPTIONS)
-    xid = _parse_xid(cur)
+    xid = parse_xid(cur)
     option = next((words for words in _OPTIONS[verb] if cur.accept_word(*words.split())), "")
     cur.expect_end()
     services = plan_ctx.services
@@ -56,7 +56,7 @@ def plan_xa(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return ActionPlan(run)
 
 
-def _parse_xid(cur: TokenCursor) -> Xid:
+def parse_xid(cur: TokenCursor) -> Xid:
     gtrid = _parse_part(cur)
     if not cur.accept_op(","):
         return Xid(gtrid)

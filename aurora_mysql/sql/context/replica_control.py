@@ -71,6 +71,8 @@ class Position:
     unfinished: str = ""
     #: The name of a transaction that the user has asked to skip.
     skipped: str = ""
+    #: The format and the hexadecimal key of the XID that the unfinished transaction prepares.
+    prepared_xid: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -51,7 +51,7 @@ def split_in_mode(sql: str, mode: SqlMode) -> list[Statement]:
     statements = split(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
     if SqlMode.NO_BACKSLASH_ESCAPES in mode and "\\" in sql:
         statements = [
-            statement if _is_parsed_in_mode(statement) else split(escape_backslashes(statement.text, mode))[0]
+            statement if is_parsed_in_mode(statement) else split(escape_backslashes(statement.text, mode))[0]
             for statement in statements
         ]
     if SqlMode.PIPES_AS_CONCAT in mode and "||" in sql:
@@ -65,7 +65,7 @@ def split_in_mode(sql: str, mode: SqlMode) -> list[Statement]:
     return statements
 
 
-def _is_parsed_in_mode(statement: Statement) -> bool:
+def is_parsed_in_mode(statement: Statement) -> bool:
     """Return True if the statement's planner uses its tokens, or reads its text according to the sql_mode."""
     is_program = statement.type in ("CREATE", "ALTER") and names_program(statement.tokens)
     return statement.type in PARAMETERIZED_STATEMENTS or statement.type == "LOAD" or is_program
@@ -115,7 +115,7 @@ def _rewrite_pipes(statement: Statement, mode: SqlMode) -> Statement:
     if "||" not in tokens:
         return statement
     if statement.type not in PARAMETERIZED_STATEMENTS:  # its parser reads the text, not the tokens
-        backslash = SqlMode.NO_BACKSLASH_ESCAPES not in mode or not _is_parsed_in_mode(statement)
+        backslash = SqlMode.NO_BACKSLASH_ESCAPES not in mode or not is_parsed_in_mode(statement)
         return split(pipes_to_concat(statement.text, backslash_escapes=backslash), backslash=backslash)[0]
     statement.tokens[:] = [
         CONCATENATION if token == "||" and index not in statement.literals else token

@@ -10,18 +10,19 @@ import re
 from collections import deque
 
 from aurora_mysql.sql.syntax.lenient_tokens import SLICE_CHARS, scan_tokens
-from aurora_mysql.util.redaction import SECRET
+from aurora_mysql.util.redaction import SECRET, SECRET_PROCEDURES
 
 _SYNTAX_ERROR = 1064
 #: Slices of a long text overlap by this much, so that a phrase at a boundary is found.
 _OVERLAP_CHARS = 1024
 _GAP = r"(?:\s|\\[nrt]|/\*!\d*|\*/|/\*.{0,200}?\*/){1,200}+"
-_ACCOUNT_SQL = rf"(?:create|alter){_GAP}user\b|set{_GAP}password\b|(?:master|source)_password|rds_set_external"
+_ACCOUNT_SQL = rf"(?:create|alter){_GAP}user\b|set{_GAP}password\b|(?:master|source)_password|{SECRET_PROCEDURES}"
 #: SQL with a password inside a string. Prose such as "identified by a witness" doesn't match.
 _SQL_IN_STRING = re.compile(
     rf"""{_ACCOUNT_SQL}|identified{_GAP}(?:with\b|via\b|(?:by|as)(?:{_GAP})?(?:password|0x|[\\'"?]))""", re.I | re.S
 )
 _SECRET_IN_COMMENT = re.compile(rf"{_ACCOUNT_SQL}|identified|passw(?:or)?d", re.I | re.S)
+_SECRET_PROCEDURE = re.compile(rf'[`"]?(?:{SECRET_PROCEDURES})', re.I)
 _NAMES_SECRET = re.compile(r"(?:PASSWORD|PASSWD|AUTHENTICATION_STRING)[`\"]?\Z")
 #: These don't match in an application's list of columns such as `password`, `created_at`.
 _PASSWORD_OUTSIDE_LIST = re.compile(r'pass?w(?!ord[`"]?,)')
@@ -64,7 +65,7 @@ def _may_have_password(text: str) -> bool:
         ("sw" in text and _PASSWORD_OUTSIDE_LIST.search(text) is not None)
         or "identified" in text
         or "authentication_string" in text
-        or "rds_set_external" in text
+        or "rds_" in text
         or ("user" in text and _CREATE_OR_ALTER.search(text) is not None)
         or "grant" in text
     )
@@ -175,10 +176,12 @@ class _Statement:
             self._value_depth = self._value_depth or 0
         self._follow_value(kind, previous, token, is_literal)
         is_value = self.expects_value or self._value_depth is not None
+        if self._errno and self._first == "CALL" and self.masks_strings:
+            return token not in "(,);"  # the call may have failed because the password lacks its quotes
         is_unquoted_value = self._errno == _SYNTAX_ERROR and previous == "="
         is_secret = (is_value and (is_literal or is_unquoted_value)) or (self.masks_strings and is_literal)
         self.expects_value = _NAMES_SECRET.search(token) is not None
-        self.masks_strings = self.masks_strings or token.startswith("RDS_SET_EXTERNAL")
+        self.masks_strings = self.masks_strings or _SECRET_PROCEDURE.match(token) is not None
         return is_secret
 
     def _follow_value(self, kind: str, previous: str, token: str, is_literal: bool) -> None:

@@ -166,6 +166,7 @@ async def _create(run: DdlRun, database: str, name: str, spec: EventSpec, define
     schedule = await _evaluate_schedule(run, spec, creation.created_us)
     event = Event(schema, name, **spec.changes, **schedule, creation=creation)
     event_program(event, is_new=True)
+    event = _disable_if_replicated(run, event)
     if event.status == "ENABLED" and is_expired(event, creation.created_us):
         if not event.preserve:
             return await ok_with_note(run, 1588)
@@ -196,6 +197,7 @@ async def _alter(run: DdlRun, database: str, name: str, spec: EventSpec, definer
     schedule = await _evaluate_schedule(run, spec, now_us) if spec.has_schedule else {}
     changed = dataclasses.replace(event, database=key[0], name=key[1], **spec.changes, **schedule, creation=creation)
     event_program(changed, is_new="body" in spec.changes)
+    changed = _disable_if_replicated(run, changed)
     if spec.has_schedule and changed.status == "ENABLED" and is_expired(changed, now_us):
         if not changed.preserve:
             raise mysql_error(1589)
@@ -203,6 +205,12 @@ async def _alter(run: DdlRun, database: str, name: str, spec: EventSpec, definer
         await ok_with_note(run, 1544)
     await run.commit(CatalogDelta(events={(schema, name): None, key: changed}))
     return Ok(warnings=len(run.ctx.warnings))
+
+
+def _disable_if_replicated(run: DdlRun, event: Event) -> Event:
+    """Keep the scheduler from running an event of a replication source, whose effects arrive as rows."""
+    is_replicated = run.ctx.origin_server_id and event.status == "ENABLED"
+    return dataclasses.replace(event, status="SLAVESIDE_DISABLED") if is_replicated else event
 
 
 def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

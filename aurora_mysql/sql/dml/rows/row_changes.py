@@ -82,15 +82,16 @@ async def replace_row(
     new = await writer.generate(new, ctx, tx)
     if new != old:
         with _undo_on_error(tx) if ignore else _NO_UNDO:
-            await _check_and_update(plan_ctx, writer, ctx, tx, old, new)
+            await check_and_update(plan_ctx, writer, ctx, tx, old, new)
     if triggers.has("AFTER", "UPDATE"):
         await triggers.fire("AFTER", "UPDATE", old, new, ctx, tx)
     return new
 
 
-async def _check_and_update(
+async def check_and_update(
     plan_ctx: PlanContext, writer: TableWriter, ctx: SessionContext, tx: Transaction, old: Row, new: Row
 ) -> None:
+    """Write `new` in place of the locked row `old`, enforcing constraints but firing no triggers."""
     table = writer.table
     for index in writer.unique:
         values = writer.get_index_values(index, new)

@@ -1,0 +1,224 @@
+"""This module applies the source's transactions, and commits the position together with them.
+
+CREATE TABLE ... SELECT and the phases of an XA transaction take several commits. The first marks the transaction as
+`unfinished` in the position, so that a new writer skips the step that is already done.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Literal
+
+from aurora_mysql.binlog.events import Query, XaId
+from aurora_mysql.binlog.wire import BinlogError
+from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.engine.keys import Key
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.prefetching import PrefetchingTransaction
+from aurora_mysql.engine.transaction.state import Mark
+from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
+from aurora_mysql.engine.xa.branch import Xid
+from aurora_mysql.engine.xa.record import XA_TABLE_KEY, define_xa_table
+from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.replication.replica.filters import includes_table, rewrite_database
+from aurora_mysql.replication.replica.logged_statement import build_variables, decode_sql, select_statement
+from aurora_mysql.replication.replica.messages import Images, Part, RowChanges, Savepoint, TableName
+from aurora_mysql.replication.replica.progress import advance
+from aurora_mysql.replication.replica.state_table import StateTable
+from aurora_mysql.replication.replica.table_applier import Searches, TableApplier
+from aurora_mysql.sql.admin.xa import parse_xid
+from aurora_mysql.sql.context.plan import make_runtime_context
+from aurora_mysql.sql.context.replica_control import Position
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.syntax.lexer import TokenCursor
+from aurora_mysql.sql.syntax.password_masking import mask_statement
+from aurora_mysql.sql.syntax.statement import Statement
+
+#: A full disk, a lost quorum, lock conflicts, an interruption, an undecided XA commit and a lost writer role.
+TEMPORARY_ERRORS = frozenset((1114, 1180, 1205, 1213, 1317, 1399, 1836))
+#: The source has validated its rows, so defaults and generated values are computed without strict mode.
+_ROW_VARIABLES = {"sql_mode": "ALLOW_INVALID_DATES", "foreign_key_checks": True}
+_SYNTAX_ERROR = 1064
+_SHOWN_SQL_CHARS = 400
+
+
+class Applier:
+    """Applies batches in order. After an error, `current` is the part that failed, and the caller must roll back."""
+
+    def __init__(self, executor: Executor, ctx: SessionContext, store: StateTable) -> None:
+        self._executor, self._engine, self._ctx, self._store = executor, executor.engine, ctx, store
+        self._tables: dict[TableName, TableApplier] = {}
+        self._tx: PrefetchingTransaction | None = None
+        self._searches: Searches = {}
+        self._savepoints: dict[bytes, Mark] = {}
+        self._has_defined_table = False
+        self._time_slice = TimeSlice(ctx)
+        self.current: Part | None = None
+        ctx.replace_variables(_ROW_VARIABLES)
+
+    def open_table(self, name: TableName) -> Table | Literal[False] | None:
+        """Answer a `TableRequest`."""
+        filters = self._store.state.filters
+        local_name = rewrite_database(filters, name[0]), name[1]
+        if not includes_table(filters, local_name):
+            return False
+        table = self._engine.catalog.table(*local_name)
+        if name in self._tables:
+            if self._tables[name].table is not table:  # The receiver may hold rows for the old definition.
+                raise StalePlanError("a replicated table was changed locally")
+        elif table is not None:
+            plan_ctx = make_runtime_context(self._executor.services, self._ctx)
+            self._tables[name] = TableApplier(table, plan_ctx, self._searches)
+        return table
+
+    async def roll_back(self) -> None:
+        tx, self._tx, self._has_defined_table = self._tx, None, False
+        self._searches.clear()
+        self._savepoints.clear()
+        if tx is not None:
+            await tx.rollback()
+
+    async def apply(self, parts: Sequence[Part]) -> None:
+        if not parts:
+            return
+        if self._is_prepared_already(parts[0]):
+            parts[0].steps.clear()
+        tx = self._tx = self._tx or PrefetchingTransaction(self._engine, self._ctx)
+        self._ctx.origin_server_id = parts[0].server_id
+        await self._prefetch(tx, parts)
+        for number, part in enumerate(parts):
+            self.current, start = part, tx.statement_mark()
+            self._savepoints.setdefault(b"", start)
+            try:
+                await self._apply_part(tx, part)
+            except MySQLError as error:
+                if number and error.errno not in TEMPORARY_ERRORS:
+                    await tx.go_back_to(start)
+                    await self._commit(tx, parts[:number])
+                raise
+        if parts[-1].end_offset:
+            self.current = None
+            await self._commit(tx, parts)
+
+    async def _commit(self, tx: PrefetchingTransaction, parts: Sequence[Part]) -> None:
+        # XA PREPARE has ended its transaction already.
+        await self._save(advance(self._store.state.position, parts), tx if tx.active else None)
+        await self.roll_back()
+
+    async def _save(self, position: Position, tx: PrefetchingTransaction | None = None) -> None:
+        await self._store.save(self._ctx, replace(self._store.state, position=position), tx)
+
+    async def _prefetch(self, tx: PrefetchingTransaction, parts: Sequence[Part]) -> None:
+        by_table: dict[TableName, list[Images]] = {}
+        for step in (step for part in parts for step in part.steps if isinstance(step, RowChanges)):
+            by_table.setdefault(step.table, []).extend(step.images)
+        lookups: dict[tuple[int, str], tuple[Table, Index, list[Key]]] = {}
+        for name, changes in by_table.items():
+            await self._tables[name].prepare(tx, changes)
+            if len(tx.owner.held) > ESCALATION_LOCKS:
+                tx.lock_table_now(self._tables[name].table)
+            for table, index, values in self._tables[name].list_lookups(changes):
+                if await tx.should_prefetch(table, index):
+                    lookups.setdefault((table.id, index.name), (table, index, []))[2].extend(values)
+        for lookup in lookups.values():
+            await tx.prefetch(*lookup)
+
+    async def _apply_part(self, tx: PrefetchingTransaction, part: Part) -> None:
+        for step in part.steps:
+            match step:
+                case RowChanges():
+                    await self._apply_rows(tx, step)
+                case Savepoint(is_rollback=False):
+                    self._savepoints[step.name] = tx.statement_mark()
+                case Savepoint():
+                    if step.name not in self._savepoints:
+                        raise mysql_error(1305, "SAVEPOINT", step.name.decode(errors="replace"))
+                    self._searches.clear()
+                    await tx.go_back_to(self._savepoints[step.name])
+                case XaId():
+                    await self._prepare_xa(tx, part, Xid(step.gtrid, step.bqual, step.format_id))
+                case Query() if step.sql.startswith(b"XA "):
+                    await self._end_xa(part, TokenCursor.from_sql(decode_sql(step, "ascii")))
+                case Query():
+                    await self._apply_statement(tx, part, step)
+
+    async def _apply_rows(self, tx: PrefetchingTransaction, step: RowChanges) -> None:
+        if self._ctx.variables["foreign_key_checks"] != step.checks_foreign_keys:
+            self._ctx.set_variables({"foreign_key_checks": step.checks_foreign_keys})
+        table = self._tables[step.table]
+        try:
+            for before, after in step.images:
+                await table.apply(tx, before, after)
+                if self._time_slice.is_over():
+                    await self._time_slice.yield_now()
+        except BinlogError as error:
+            raise MySQLError(13121, "HY000", str(error)) from None
+
+    def _is_prepared_already(self, part: Part) -> bool:
+        position = self._store.state.position
+        if not position.prepared_xid or position.unfinished != part.name:
+            return False
+        format_id, key = position.prepared_xid.split(":")
+        return self._engine.xa.is_prepared(Xid.from_key(bytes.fromhex(key), int(format_id)))
+
+    async def _prepare_xa(self, tx: PrefetchingTransaction, part: Part, xid: Xid) -> None:
+        registry, stored_xid = self._engine.xa, f"{xid.format_id}:{xid.key.hex()}"
+        registry.attach(xid)
+        try:
+            await self._save(replace(self._store.state.position, unfinished=part.name, prepared_xid=stored_xid))
+            await self._engine.create_internal_table(self._ctx, XA_TABLE_KEY, define_xa_table)
+            await registry.prepare(self._ctx, tx, xid)
+        finally:
+            registry.detach(xid)
+
+    async def _end_xa(self, part: Part, cur: TokenCursor) -> None:
+        cur.expect_word("XA")
+        commits, xid = cur.expect_any("COMMIT", "ROLLBACK") == "COMMIT", parse_xid(cur)
+        position = self._store.state.position
+        if self._engine.xa.is_prepared(xid):
+            await self._save(replace(position, unfinished=part.name))
+            await self._engine.xa.end(self._ctx, xid, commit=commits)
+        elif commits and position.unfinished != part.name:
+            raise mysql_error(1397)
+
+    async def _apply_statement(self, tx: PrefetchingTransaction, part: Part, event: Query) -> None:
+        self._tables.clear()
+        if event.settings.is_uncommitted_alter:
+            return
+        ctx, filters, variables = self._ctx, self._store.state.filters, build_variables(event)
+        sql = decode_sql(event, variables["character_set_client"])
+        try:
+            ctx.replace_variables(variables)
+            ctx.database = rewrite_database(filters, event.database)
+            mode, catalog = ctx.settings.sql_mode, self._engine.catalog
+            if statement := await asyncio.to_thread(select_statement, sql, event, mode, filters, catalog):
+                if event.errno:
+                    raise mysql_error(13117, f"the statement ended with error {event.errno} on the source")
+                if tx.has_writes or self._has_defined_table:
+                    raise mysql_error(13117, "the statement follows other changes in its transaction")
+                await self._run_statement(part, statement)
+        except MySQLError as error:
+            raise _add_statement(error, sql) from None
+        finally:
+            ctx.replace_variables(_ROW_VARIABLES)
+            ctx.schema_changes = ()
+
+    async def _run_statement(self, part: Part, statement: Statement) -> None:
+        position, self._has_defined_table = self._store.state.position, True
+        if position.unfinished == part.name:
+            return
+        position = advance(position, [part]) if part.end_offset else replace(position, unfinished=part.name)
+        self._ctx.schema_changes = [self._store.build_change(position)]
+        await self._executor.run(self._ctx, statement)
+        if not self._ctx.schema_changes:  # Otherwise the statement had nothing to commit.
+            self._store.state = replace(self._store.state, position=position)
+
+
+def _add_statement(error: MySQLError, sql: str) -> MySQLError:
+    """Return `error` with the start of its statement, but without passwords or their hashes."""
+    shown = mask_statement(sql[:_SHOWN_SQL_CHARS], _SYNTAX_ERROR).encode(errors="replace").decode()
+    reason = "This server doesn't support the statement's syntax" if error.errno == _SYNTAX_ERROR else error.message
+    return MySQLError(error.errno, error.sqlstate, f"{reason}. Query: {shown}")

@@ -1,0 +1,132 @@
+"""This module turns a query event into the session variables and the SQL that have the same effect here."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from typing import Any
+
+from aurora_mysql.binlog.charsets import COLLATIONS_BY_ID, find_charset, get_codec
+from aurora_mysql.binlog.events import Query
+from aurora_mysql.binlog.query_settings import (
+    MARIADB_OPTION_EXPLICIT_DEFAULTS,
+    OPTION_NO_FOREIGN_KEY_CHECKS,
+    QuerySettings,
+)
+from aurora_mysql.catalog.collations.charsets import CHARSETS, Collation, get_collation
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.replication.replica.filters import rewrite_database
+from aurora_mysql.replication.replica.statement_scope import StatementScope
+from aurora_mysql.sql.context.replica_control import Filters
+from aurora_mysql.sql.syntax.ddl.printer import quote_account
+from aurora_mysql.sql.syntax.lexer import Token, TokenCursor
+from aurora_mysql.sql.syntax.mode_rewrite import is_parsed_in_mode, split_in_mode
+from aurora_mysql.sql.syntax.sql_mode import SqlMode
+from aurora_mysql.sql.syntax.statement import Statement
+from aurora_mysql.sql.udf.temporal import zone
+
+#: This is the default for utf8mb4 on the servers that don't log theirs: MariaDB, and MySQL before 8.0.
+_UTF8MB4_GENERAL_CI = 45
+#: Replaces the text between two offsets.
+_Edit = tuple[int, int, str]
+
+
+def build_variables(event: Query) -> dict[str, Any]:
+    """Return the variables of the source's session. Raises 1273 or 1298 for a value that is unknown here."""
+    settings = event.settings
+    client, connection, server = map(_find_collation, settings.collation_ids or (_UTF8MB4_GENERAL_CI,) * 3)
+    if settings.time_zone not in (None, "SYSTEM") and zone(settings.time_zone) is None:
+        raise mysql_error(1298, settings.time_zone)
+    explicit_defaults = settings.explicit_defaults_for_timestamp
+    if explicit_defaults is None:
+        explicit_defaults = settings.utf8mb4_collation_id or settings.flags2 & MARIADB_OPTION_EXPLICIT_DEFAULTS
+    increment, offset = settings.auto_increment or (1, 1)
+    return {
+        "sql_mode": settings.sql_mode or "",
+        "time_zone": settings.time_zone or "SYSTEM",
+        "timestamp": event.header.timestamp_s + (settings.microseconds or 0) / 1e6,
+        "foreign_key_checks": not settings.flags2 & OPTION_NO_FOREIGN_KEY_CHECKS,
+        "explicit_defaults_for_timestamp": bool(explicit_defaults),
+        "auto_increment_increment": increment,
+        "auto_increment_offset": offset,
+        "character_set_client": client.charset,
+        "character_set_connection": connection.charset,
+        "collation_connection": connection.name,
+        "character_set_server": server.charset,
+        "collation_server": server.name,
+    }
+
+
+def _find_collation(collation_id: int) -> Collation:
+    """Return a collation. For one that only MariaDB has, return the default of its character set."""
+    if (charset := find_charset(collation_id)) is None:
+        raise mysql_error(1273, collation_id)
+    return COLLATIONS_BY_ID.get(collation_id) or get_collation(CHARSETS[charset].default_collation)
+
+
+def decode_sql(event: Query, charset: str) -> str:
+    return event.sql.decode(get_codec(charset), "surrogateescape")
+
+
+def select_statement(sql: str, event: Query, mode: SqlMode, filters: Filters, catalog: Catalog) -> Statement | None:
+    """Return the statement to run for `event`, whose text is `sql`, or None if it is skipped."""
+    statements = split_in_mode(sql, mode)
+    if not statements:
+        return None
+    if len(statements) > 1:
+        raise mysql_error(1064, "", 1)
+    (statement,) = statements
+    if not is_parsed_in_mode(statement):
+        mode &= ~SqlMode.NO_BACKSLASH_ESCAPES  # Splitting has escaped the backslashes.
+    cur = TokenCursor.from_sql(statement.text, backslash_escapes=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
+    text = StatementScope(cur, rewrite_database(filters, event.database), filters, catalog).select_sql()
+    if text is None:
+        return None
+    if text == statement.text:
+        text = _adapt_sql(text, cur.tokens, event.settings)
+    return statement if text == statement.text else split_in_mode(text, mode)[0]
+
+
+def _adapt_sql(sql: str, tokens: Sequence[Token], settings: QuerySettings) -> str:
+    """Write into `sql` the settings that no session variable can carry."""
+    words, edits = [token.upper for token in tokens], list[_Edit]()
+    if words[:2] == ["CREATE", "TABLE"] and words[-2:] == ["START", "TRANSACTION"]:
+        edits.append((tokens[-2].start, len(sql), ""))  # MySQL appends this for CREATE TABLE ... SELECT.
+    if {"TABLE", "DATABASE", "SCHEMA"}.intersection(words[:2]):
+        collation = _find_collation(settings.utf8mb4_collation_id or _UTF8MB4_GENERAL_CI).name
+        if collation != CHARSETS["utf8mb4"].default_collation:
+            edits += [(at, at, f" COLLATE {collation} ") for at in _find_implicit_collations(tokens)]
+    if settings.invoker is not None:
+        edits += _name_invoker(tokens, words, quote_account(*settings.invoker))
+    for start, end, text in sorted(edits, reverse=True):
+        sql = sql[:start] + text + sql[end:]
+    return sql
+
+
+def _name_invoker(tokens: Sequence[Token], words: list[str], account: str) -> Iterator[_Edit]:
+    if words[:2] == ["ALTER", "EVENT"]:
+        yield tokens[0].end, tokens[0].end, f" DEFINER = {account}"
+    is_account_statement = words[0] in ("GRANT", "REVOKE", "SET") or words[1:2] == ["USER"]
+    for at, word in enumerate(words):
+        if word == "CURRENT_USER" and (is_account_statement or words[1:at] == ["DEFINER", "="]):
+            last = at + 2 if words[at + 1 : at + 3] == ["(", ")"] else at
+            yield tokens[at].start, tokens[last].end, account
+
+
+def _find_implicit_collations(tokens: Sequence[Token]) -> Iterator[int]:
+    """Yield the end of each CHARACTER SET utf8mb4 whose column or list of options names no collation."""
+    clauses: list[list[Token]] = []
+    nested: list[list[Token]] = [[]]
+    for token in tokens:
+        if token.text in (",", ")") and nested:
+            clauses.append(nested.pop())
+        if token.text in (",", "("):
+            nested.append([])
+        elif 0 < len(nested) <= 2 and token.text != "=":  # Anything deeper belongs to an expression.
+            nested[-1].append(token)
+    for clause in clauses + nested:
+        if not any(token.upper in ("COLLATE", "BINARY") for token in clause):
+            for previous, token in pairwise(clause):
+                if previous.upper in ("SET", "CHARSET") and str(token.value).lower() == "utf8mb4":
+                    yield token.end

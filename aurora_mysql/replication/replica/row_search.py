@@ -1,0 +1,63 @@
+"""This module finds rows by their values, for tables whose key is not in the source's row images."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.keys import Key, make_picker
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.prefetching import PrefetchingTransaction
+from aurora_mysql.redo.record import Row
+
+
+class RowSearch:
+    """Matches the columns at `positions` for one transaction, with one table scan for each batch of images."""
+
+    def __init__(self, tx: PrefetchingTransaction, table: Table, positions: tuple[int, ...], time_slice: TimeSlice):
+        self._tx, self._table, self._positions, self._time_slice = tx, table, positions, time_slice
+        self._keys = tx.engine.keys_of(table)
+        self._pick = make_picker(positions)
+        self._is_json = [table.columns[position].type.name == "json" for position in positions]
+        self._lsn = tx.last_lsn(table)
+        #: The committed rows that are not used yet, by their values.
+        self._committed: dict[Key, list[Row]] = {}
+
+    def _get_values(self, row: Row) -> Key:
+        values = self._pick(row)
+        if not any(self._is_json):
+            return values
+        # A document that was copied as text has lost its type tags and the trailing zeros of its decimals.
+        pairs = zip(values, self._is_json, strict=True)
+        return tuple(json.dumps(json.loads(value)) if is_json and value else value for value, is_json in pairs)
+
+    async def prefetch(self, images: Iterable[Row]) -> None:
+        new = {values: image for image in images if (values := self._get_values(image)) not in self._committed}
+        if not new:
+            return
+        wanted = {self._table.columns[at].name: [image[at] for image in new.values()] for at in self._positions}
+        self._committed.update({values: [] for values in new})
+        for row in await self._tx.fetch_candidates(self._table, wanted):
+            if (values := self._get_values(row)) in new:
+                self._committed[values].append(row)
+            if self._time_slice.is_over():
+                await self._time_slice.yield_now()
+
+    async def lock_row(self, image: Row) -> Row | None:
+        """Return one row with the values of `image`, locked. The caller must update or delete it."""
+        tx, table, values = self._tx, self._table, self._get_values(image)
+        if own := tx.own_images(table).find_one(("search", self._positions), self._get_values, values):
+            return own
+        await self.prefetch([image])
+        candidates = self._committed[values]
+        while candidates:
+            row = candidates.pop()
+            if tx.own_row(table, self._keys.row_key(row))[0]:
+                continue
+            key = self._keys.key_values(row)
+            await tx.lock_keys(table, [key])
+            current = row if tx.last_lsn(table) == self._lsn else await tx.get_for_update(table, key)
+            if current is not None and self._get_values(current) == values:
+                return current
+        return None

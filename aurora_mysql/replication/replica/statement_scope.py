@@ -1,0 +1,125 @@
+"""This module finds the objects that a logged statement changes, and decides whether and how the statement runs."""
+
+from __future__ import annotations
+
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.replication.replica.filters import includes_accounts, includes_table
+from aurora_mysql.replication.replica.messages import STATEMENT_FORMAT, TableName
+from aurora_mysql.sql.context.replica_control import Filters
+from aurora_mysql.sql.syntax.ddl.printer import backtick
+from aurora_mysql.sql.syntax.lexer import TokenCursor
+
+_MAINTENANCE = ("FLUSH", "ANALYZE", "OPTIMIZE", "REPAIR")
+_DATABASES, _PROGRAMS, _TABLES = ("DATABASE", "SCHEMA"), ("PROCEDURE", "FUNCTION", "EVENT"), ("TABLE", "TABLES")
+_KINDS = (
+    *_DATABASES, *_PROGRAMS, *_TABLES, "VIEW", "SEQUENCE", "INDEX", "TRIGGER", "USER", "ROLE", "TEMPORARY", "INSTANCE",
+)  # fmt: skip
+_WRITE_MODIFIERS = ("LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "QUICK", "IGNORE", "INTO", "FROM")
+
+
+class StatementScope:
+    """Applies the filters to one statement, whose default database is `database`."""
+
+    def __init__(self, cur: TokenCursor, database: str, filters: Filters, catalog: Catalog) -> None:
+        self._cur, self._database, self._filters, self._catalog = cur, database, filters, catalog
+
+    def select_sql(self) -> str | None:
+        """Return the SQL to run, or None to skip the statement. Raises 13117 for a write to a replicated table."""
+        cur = self._cur
+        if cur.at_end or cur.peek_any(*_MAINTENANCE):
+            return None
+        if cur.peek_any("GRANT", "REVOKE") or cur.peek_word("SET", "PASSWORD") or cur.peek_word("SET", "DEFAULT"):
+            return self._select_account_statement()
+        if verb := cur.accept_any("CREATE", "ALTER", "DROP", "RENAME"):
+            return self._select_definition(verb)
+        if cur.accept_word("TRUNCATE"):
+            cur.accept_word("TABLE")
+            return self._select_for([self._read_name()])
+        target = self._find_write_target()
+        if target is not None and not self._includes(target):
+            return None
+        raise mysql_error(13117, STATEMENT_FORMAT)
+
+    def _includes(self, name: TableName) -> bool:
+        return includes_table(self._filters, name)
+
+    def _select_for(self, names: list[TableName]) -> str | None:
+        return self._cur.sql if any(map(self._includes, names)) else None
+
+    def _select_account_statement(self) -> str | None:
+        return self._cur.sql if includes_accounts(self._filters) else None
+
+    def _select_definition(self, verb: str) -> str | None:
+        cur = self._cur
+        kind = self._skip_to(*_KINDS)
+        has_if_exists = cur.accept_word("IF", "EXISTS")
+        cur.accept_word("IF", "NOT", "EXISTS")
+        if kind is None:
+            return cur.sql  # The executor reports what is not supported.
+        if kind in ("TEMPORARY", "INSTANCE"):
+            return None
+        if kind in ("USER", "ROLE"):
+            return self._select_account_statement()
+        if kind in _DATABASES:
+            has_name = verb != "ALTER" or not cur.peek_any("CHARSET", "ENCRYPTION")
+            return self._select_for([((has_name and cur.accept_ident()) or self._database, "")])
+        if kind in _PROGRAMS:
+            return self._select_for([(self._read_name()[0], "")])
+        if kind == "TRIGGER":
+            return self._select_trigger(verb)
+        if kind == "INDEX":
+            self._skip_to("ON")
+        elif verb == "DROP":
+            return self._select_drop(f"DROP {kind} IF EXISTS" if has_if_exists else f"DROP {kind}")
+        sql = self._select_for(self._read_changed_tables(verb))
+        if sql and verb == "CREATE" and kind == "TABLE" and self._skip_to("SELECT"):
+            raise mysql_error(13117, STATEMENT_FORMAT)
+        return sql
+
+    def _select_trigger(self, verb: str) -> str | None:
+        database, name = self._read_name()
+        if verb == "CREATE":
+            self._skip_to("ON")
+            return self._select_for([(database, self._read_name()[1])])
+        trigger = self._catalog.triggers.get((database, name))
+        return None if trigger is None else self._select_for([(database, trigger.table)])
+
+    def _select_drop(self, start: str) -> str | None:
+        names = filter(self._includes, self._cur.parse_list(self._read_name))
+        listed = ", ".join(".".join(map(backtick, name)) for name in names)
+        return f"{start} {listed}" if listed else None
+
+    def _read_changed_tables(self, verb: str) -> list[TableName]:
+        """Return the statement's table and new names, so that a rename into a replicated table is never skipped."""
+        cur, names = self._cur, [self._read_name()]
+        while verb == "RENAME" and (cur.accept_word("TO") or cur.accept_op(",")):
+            names.append(self._read_name())
+        while verb == "ALTER" and self._skip_to("RENAME", "TABLE"):
+            if not cur.peek_any("COLUMN", "INDEX", "KEY"):
+                cur.accept_any("TO", "AS")
+                names.append(self._read_name())
+        return names
+
+    def _find_write_target(self) -> TableName | None:
+        """Return the table of a write to one table, or None for any other statement."""
+        cur = self._cur
+        if not (verb := cur.accept_any("INSERT", "REPLACE", "UPDATE", "DELETE")):
+            return None
+        while cur.accept_any(*_WRITE_MODIFIERS):
+            pass
+        name = self._read_name()
+        is_only = verb in ("INSERT", "REPLACE") or cur.at_end or cur.peek_any("SET", "WHERE", "ORDER", "LIMIT")
+        return name if is_only else None
+
+    def _read_name(self) -> TableName:
+        first = self._cur.expect_ident_or_keyword()  # The source may reserve fewer words.
+        return (first, self._cur.expect_ident()) if self._cur.accept_op(".") else (self._database, first)
+
+    def _skip_to(self, *words: str) -> str | None:
+        """Move past the next of `words` and return it, or return None at the end."""
+        while not self._cur.at_end:
+            if word := self._cur.accept_any(*words):
+                return word
+            self._cur.next()
+        return None

@@ -1,0 +1,160 @@
+"""This module applies row images to one table. It enforces unique and foreign keys, and fires no triggers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+
+from aurora_mysql.binlog.json_patch import JsonPatch
+from aurora_mysql.binlog.row_reader import MISSING
+from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.engine.keys import Key, make_normalizer, make_picker
+from aurora_mysql.engine.rows.irregular_values import Irregular
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.prefetching import PrefetchingTransaction
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.redo.record import Row
+from aurora_mysql.replication.replica.messages import Images
+from aurora_mysql.replication.replica.row_search import RowSearch
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.dml.rows import foreign_keys
+from aurora_mysql.sql.dml.rows.row_changes import check_and_update
+from aurora_mysql.sql.dml.rows.table_writer import TableWriter
+
+#: The searches of a transaction, by table id and the positions that they compare.
+Searches = dict[tuple[int, tuple[int, ...]], RowSearch]
+#: A unique index, and the values that will be looked up in it.
+Lookups = tuple[Table, Index, Iterable[Key]]
+
+
+class TableApplier:
+    """Applies changes to one definition of a table. Its methods raise StalePlanError once that has changed."""
+
+    def __init__(self, table: Table, plan_ctx: PlanContext, searches: Searches) -> None:
+        self.table, self._plan_ctx, self._searches = table, plan_ctx, searches
+        self._ctx, self._engine = plan_ctx.ctx, plan_ctx.engine
+        self._keys = self._engine.keys_of(table)
+        types = [column.type.name for column in table.columns]
+        self._has_json = "json" in types
+        self._dates = [at for at, name in enumerate(types) if name in ("date", "datetime", "timestamp")]
+        self._has_virtual = any(column.generated and not column.generated_stored for column in table.columns)
+        self._has_constraints = bool(table.foreign_keys) or any(
+            index.declared_unique and index is not table.key_index for index in table.indexes
+        )
+
+    @cached_property
+    def _writer(self) -> TableWriter:
+        writer = TableWriter(self.table, self._plan_ctx)
+        writer.checks.clear()  # The source has evaluated them, under the settings of the session that wrote the row.
+        return writer
+
+    def list_lookups(self, changes: Sequence[Images]) -> Iterable[Lookups]:
+        """Yield the lookups that `changes` will need in this table and its parents."""
+        table = self.table
+        for index in self._writer.unique:
+            yield table, index, self._list_values(changes, index.columns, table, index)
+        for key in table.foreign_keys:
+            parent = self._engine.catalog.table(key.ref_database, key.ref_table)
+            if parent is not None and parent.key_index is not None and parent.key_columns == key.ref_columns:
+                yield parent, parent.key_index, self._list_values(changes, key.columns, parent, parent.key_index)
+
+    def _list_values(
+        self, changes: Sequence[Images], names: Sequence[str], table: Table, index: Index
+    ) -> Iterable[Key]:
+        pick = make_picker([self.table.position[name.lower()] for name in names])
+        distinct = {pick(image) for images in changes for image in images if image is not None}
+        normalize = make_normalizer(table, index.columns)
+        yield from (normalize(values) for values in distinct if MISSING not in values and None not in values)
+
+    async def prepare(self, tx: PrefetchingTransaction, changes: Sequence[Images]) -> None:
+        """Do the work that all of `changes` share."""
+        await tx.use_table(self.table)
+        if not self._keys.has_hidden_key:
+            await tx.find_duplicated_keys(self.table)
+            return
+        if not self._engine.auto_increment.is_checked(self.table):
+            await tx.check_counters(self.table)
+        by_search: dict[RowSearch, list[Row]] = {}
+        for before, _ in changes:
+            if before is not None:
+                by_search.setdefault(self._get_search(tx, before), []).append(before)
+        for search, images in by_search.items():
+            await search.prefetch(images)
+
+    def _get_search(self, tx: PrefetchingTransaction, image: Row) -> RowSearch:
+        table = self.table
+        positions = tuple(
+            at for at, value in enumerate(image) if value is not MISSING and not table.columns[at].generated
+        )
+        if not positions:
+            raise mysql_error(1032, f"{table.database}.{table.name}")
+        if (table.id, positions) not in self._searches:
+            self._searches[table.id, positions] = RowSearch(tx, table, positions, TimeSlice(self._ctx))
+        return self._searches[table.id, positions]
+
+    async def apply(self, tx: PrefetchingTransaction, before: Row | None, after: Row | None) -> None:
+        table = self.table
+        old = None if before is None else await self._lock_row(tx, before)
+        if after is None:
+            assert old is not None
+            await foreign_keys.cascade_to_children(self._plan_ctx, self._ctx, tx, table, old, None)
+            tx.delete(table, old)
+            return
+        if self._has_json or self._has_virtual or MISSING in after:
+            after = await self._complete(tx, old, after)
+        for position in self._dates:
+            if isinstance(after[position], ZeroDate):
+                self._engine.irregular_values.add(table.id, Irregular.DATES)
+        if old is None:
+            await self._insert(tx, after)
+        else:
+            await check_and_update(self._plan_ctx, self._writer, self._ctx, tx, old, after)
+
+    async def _lock_row(self, tx: PrefetchingTransaction, image: Row) -> Row:
+        table, key = self.table, self._keys.key_values(image)
+        if MISSING in key:
+            row = await self._get_search(tx, image).lock_row(image)
+        else:
+            row = tx.lock_row_now(table, key)[1] or await tx.get_for_update(table, key)
+        if row is None:
+            raise mysql_error(1032, f"{table.database}.{table.name}")
+        return row
+
+    async def _insert(self, tx: PrefetchingTransaction, row: Row) -> None:
+        table, writer = self.table, self._writer
+        if self._has_constraints or not tx.insert_now(table, row):
+            await tx.lock_table(table, "IX")
+            if conflict := await writer.find_conflict(tx, row):
+                raise writer.build_duplicate_error(conflict[0], row)
+            await foreign_keys.require_parents(self._plan_ctx, self._ctx, tx, table, row)
+            await tx.enter_gap(table, row)
+            tx.insert(table, row)
+        if writer.auto_position is not None and row[writer.auto_position] is not None:
+            self._engine.auto_increment.bump(table, row[writer.auto_position])
+
+    async def _complete(self, tx: PrefetchingTransaction, old: Row | None, image: Row) -> Row:
+        """Fill in what an image lacks: from the old row or the defaults, and by computing generated columns."""
+        writer, row = self._writer, list(image)
+        for position, value in enumerate(image):
+            if value is MISSING:
+                row[position] = None if old is None else old[position]
+            elif isinstance(value, JsonPatch):
+                row[position] = value.apply(None if old is None else old[position])
+        if old is None:
+            await self._fill_defaults(tx, row, image)
+        for position, expression in writer.generated:
+            if image[position] is MISSING or not writer.columns[position].generated_stored:
+                row[position] = self._convert(position, await expression.evaluate(tuple(row), (), self._ctx, tx))
+        return tuple(row)
+
+    async def _fill_defaults(self, tx: PrefetchingTransaction, row: list[object], image: Row) -> None:
+        columns = self._writer.columns
+        omitted = [at for at, column in enumerate(columns) if image[at] is MISSING and not column.generated]
+        # An expression may read the constant default of a later column.
+        for at in sorted(omitted, key=lambda at: columns[at].default_is_expr):
+            default = await self._writer.compute_default(columns[at], tuple(row), self._ctx, tx, lenient=True)
+            row[at] = self._convert(at, default)
+
+    def _convert(self, position: int, value: object) -> object:
+        return None if value is None else self._writer.get_converters(self._ctx)[position](value, 1, self._ctx.warn)
