@@ -38,9 +38,9 @@ class PrefetchingTransaction(Transaction):
     async def should_prefetch(self, table: Table, index: Index) -> bool:
         """Return True if each lookup in a unique index would take a DuckDB query, and a batch can replace those."""
         await self.use_table(table)
-        if await self._engine.row_store.load(self._get_stored(table)):
-            if index is table.key_index or IndexColumns.of_unique(table, index) is not None:
-                return False
+        is_loaded = await self._engine.row_store.load(self._get_stored(table))
+        if is_loaded and (index is table.key_index or IndexColumns.of_unique(table, index) is not None):
+            return False
         return all(part.length is None and _is_comparable(table, part.column) for part in index.parts)
 
     async def prefetch(self, table: Table, index: Index, values: Sequence[Key]) -> None:

@@ -31,8 +31,6 @@ MAX_TRANSACTION_ROWS, MAX_TRANSACTION_BYTES = 2_000_000, 1 << 30
 #: The writer unpickles a batch of this size in a few milliseconds.
 _BATCH_ROWS, _BATCH_BYTES = 1000, 512 << 10
 _MAX_READERS = 4096
-#: MySQL 9.6 sets this flag of a rows event if it has logged the cascaded rows too.
-_CASCADES_LOGGED = 0x10
 _SAVEPOINT, _ROLLBACK_TO = b"SAVEPOINT ", b"ROLLBACK TO "
 
 
@@ -170,7 +168,7 @@ class Assembler:
         if transaction.is_skipped or (reader := self._get_reader(table_map)) is None:
             return
         images = list(reader.read(event))
-        checks = not event.flags & (events.NO_FOREIGN_KEY_CHECKS | _CASCADES_LOGGED)
+        checks = not event.flags & (events.NO_FOREIGN_KEY_CHECKS | events.CASCADES_LOGGED)
         for start in range(0, len(images), _BATCH_ROWS):
             step = RowChanges((table_map.database, table_map.name), images[start : start + _BATCH_ROWS], checks)
             self._add_step(transaction, step, len(step.images), 0 if start else len(event.images))

@@ -12,7 +12,7 @@ from aurora_mysql.binlog.gtid import GtidSet, MariadbGtid, MariadbPosition
 from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.replication.replica.messages import Gtid, Part
-from aurora_mysql.sql.context.replica_control import Failure, Position, Until
+from aurora_mysql.sql.context.replica_control import Failure, Position, Until, parse_file_number
 
 _MARIADB_POSITION = re.compile(r"\s*\d+-\d+-\d+\s*(?:,|\Z)")
 _MAX_MESSAGE_CHARS = 700
@@ -68,13 +68,13 @@ class StopCondition:
 
     def __init__(self, until: Until) -> None:
         self._until, self._before, self._after = until, Gtids.parse(until.before_gtids), Gtids.parse(until.after_gtids)
-        if until.file and _parse_file_number(until.file) < 0:
+        if until.file and parse_file_number(until.file) < 0:
             raise mysql_error(1277)
 
     def is_reached(self, file: str, offset: int, applied: Gtids) -> bool:
         until = self._until
         if until.file:
-            return (_parse_file_number(file), offset) >= (_parse_file_number(until.file), until.offset)
+            return (parse_file_number(file), offset) >= (parse_file_number(until.file), until.offset)
         if until.before_gtids:
             has_any = self._before.mysql.subtract(applied.mysql) != self._before.mysql
             return has_any or any(map(applied.mariadb.contains, self._before.mariadb.gtids))
@@ -88,11 +88,6 @@ class StopCondition:
         if isinstance(gtid, MariadbGtid):
             return gtid in self._before.mariadb.gtids
         return gtid is not None and self._before.mysql.contains(*gtid)
-
-
-def _parse_file_number(file: str) -> int:
-    match = re.search(r"\.([0-9]{1,10})\Z", file)
-    return int(match[1]) if match else -1
 
 
 def describe_failure(error: MySQLError, part: Part | None) -> Failure:

@@ -5,6 +5,7 @@ All dataclasses but :class:`Activity` are stored by field name (replication/repl
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
@@ -14,6 +15,12 @@ if TYPE_CHECKING:
 
 #: The offset of the first event in a binary log file.
 FIRST_OFFSET = 4
+
+
+def parse_file_number(file: str) -> int:
+    """Return the number in the name of a binary log file, or -1."""
+    match = re.search(r"\.([0-9]{1,10})\Z", file)
+    return int(match[1]) if match else -1
 
 
 @dataclass(frozen=True, slots=True)

@@ -131,7 +131,7 @@ def _build_creator_grants(
     level = routine_level(kind, name)
     accounts = frozenset(((user.user, user.host),))
     missing = [p for p in sorted(ROUTINE_PRIVILEGES) if not has_privilege(catalog, accounts, p, schema, level)]
-    if not missing or not run.services.variables.get("automatic_sp_privileges", run.ctx):
+    if not missing or run.ctx.origin_server_id or not run.services.variables.get("automatic_sp_privileges", run.ctx):
         return {}
     key = (user.user, user.host, schema, level)
     return {key: merge_grant(catalog, key[:2], key[2:], PrivilegeList(frozenset(missing), frozenset(), False))}

@@ -7,6 +7,7 @@ from aurora_mysql.sql.functions.scalar import (  # noqa: F401
     digests,
     encoding,
     formatting,
+    gtids,
     information,
     intervals,
     json,

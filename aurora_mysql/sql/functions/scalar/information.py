@@ -177,8 +177,22 @@ def _translate_sleep(translator: ExpressionTranslator, args: list[TypedSql]) -> 
     return "CAST(0 AS BIGINT)"
 
 
+def translate_session_call(
+    translator: ExpressionTranslator,
+    run: Callable[[Any, SessionContext, list[Any]], Awaitable[Any]],
+    args: list[TypedSql],
+) -> str:
+    """Return SQL for the integer result of `run`. It runs once before the query, unless it depends on the row."""
+    builder, arguments = translator.builder, [translator.expand_shared(arg.sql) for arg in args]
+    if any(map(referenced_tables, arguments)):
+        return session_row_call(builder, run, args)
+    index = len(builder.calls)
+    builder.calls.append(SessionCall(index, run, [builder.finish(f"SELECT {sql}") for sql in arguments]))
+    return f"CAST({builder.param(lambda ctx, tx: ctx.call_results.get(index))} AS BIGINT)"
+
+
 def _lock_function(name: str, arity: int, call: Callable[..., Any]) -> None:
-    """Register `call(engine, ctx, *arguments)`. It runs once before the query, unless it depends on the row."""
+    """Register `call(engine, ctx, *arguments)`."""
 
     async def run(engine: Any, ctx: SessionContext, values: list[Any]) -> Any:
         result = call(engine, ctx, *values)
@@ -186,12 +200,7 @@ def _lock_function(name: str, arity: int, call: Callable[..., Any]) -> None:
 
     @_action(name, arity=arity)
     def function(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-        builder, arguments = translator.builder, [translator.expand_shared(arg.sql) for arg in args]
-        if any(map(referenced_tables, arguments)):
-            return session_row_call(builder, run, args)
-        index = len(builder.calls)
-        builder.calls.append(SessionCall(index, run, [builder.finish(f"SELECT {sql}") for sql in arguments]))
-        return f"CAST({builder.param(lambda ctx, tx: ctx.call_results.get(index))} AS BIGINT)"
+        return translate_session_call(translator, run, args)
 
 
 _lock_function("get_lock", 2, named_locks.get_lock)
