@@ -47,6 +47,13 @@ _MAX_CHARACTERS = 32_768
 _MAX_LOOKBEHIND = 200
 _HEX = re.compile(r"\b0x[0-9a-f]+", re.IGNORECASE)
 SECRET = "<secret>"
+_SOURCE_SECRET = re.compile(rf"\b(?:(?:master|source)_pas+w\w*|{SECRET_PROCEDURES})", re.IGNORECASE)
+
+
+def quote_without_source_password(sql: str, start: int, length: int) -> str:
+    """Return a piece of a statement with a syntax error. It ends where a replication source's password may begin."""
+    match = _SOURCE_SECRET.search(sql, max(start - _MAX_CHARACTERS, 0), start + length)
+    return sql[start : start + length] if match is None else f"{sql[start : match.end()]} {SECRET}".lstrip()
 
 
 def mask_passwords(statement: str, *, backslash_escapes: bool = True) -> str:

@@ -387,7 +387,7 @@ def test_kills_on_both_sides(follower: Follower) -> None:
 def test_a_clone_does_not_resume(follower: Follower, tmp_path: Path) -> None:
     follower.query("START REPLICA")
     with closing(Cluster(tmp_path, readers=0)) as clone:
-        result = follower.cluster.cli("clone", "--to", str(clone.data_dir))
+        result = follower.cluster.cli("clone", "--target-dir", str(clone.data_dir))
         assert result.returncode == 0, result.stderr
         clone.start()
         status = Follower(clone, follower.source).read_status()

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.replica_control import ReplicaControl, Until
@@ -15,10 +15,8 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.replication.replica_changes import change_source, get_control, reset_position, reset_source
 from aurora_mysql.sql.replication.replica_status import plan_status
 from aurora_mysql.sql.syntax.lexer import TokenCursor
-from aurora_mysql.util.redaction import SECRET
 
 _ADMIN = "REPLICATION_SLAVE_ADMIN"
-_SYNTAX_ERROR = 1064
 _Parser = Callable[[TokenCursor], Any]
 
 
@@ -100,17 +98,9 @@ def _plan_action(
 
 
 def _plan_change_source(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    try:
-        cur.expect_word("TO")
-        options = _parse_options(cur)
-        _parse_end(cur)
-    except MySQLError as error:
-        if error.errno != _SYNTAX_ERROR:
-            raise
-        # The usual message quotes the rest of the statement, which may contain the password.
-        words = [token.upper for token in cur.tokens[: cur.position + 1]]
-        known = [word for word in words if word.replace("MASTER_", "SOURCE_") in _OPTIONS]
-        raise mysql_error(_SYNTAX_ERROR, " ".join([*known[-1:], SECRET]), 1) from None
+    cur.expect_word("TO")
+    options = _parse_options(cur)
+    _parse_end(cur)
     return _plan_action(plan_ctx, lambda control, ctx: control.change(ctx, partial(change_source, options=options)))
 
 

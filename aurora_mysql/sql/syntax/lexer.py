@@ -19,6 +19,7 @@ from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.syntax.keywords import RESERVED
 from aurora_mysql.sql.syntax.long_tokens import SLICE_CHARS, string_end, string_slices
+from aurora_mysql.util.redaction import quote_without_source_password
 
 #: An integer that is out of range for every column type.
 _TOO_LARGE: int = 10**MAX_WIDE_DIGITS
@@ -125,7 +126,7 @@ class Token:
 def syntax_error(sql: str, position: int) -> MySQLError:
     """Build error 1064 for `position` in `sql`, quoting the remaining text and the line number as MySQL does."""
     line = sql.count("\n", 0, position) + 1
-    return mysql_error(1064, sql[position : position + NEAR_CHARACTERS], line)
+    return mysql_error(1064, quote_without_source_password(sql, position, NEAR_CHARACTERS), line)
 
 
 def tokenize(sql: str, *, ansi_quotes: bool = False, backslash_escapes: bool = True) -> list[Token]:
