@@ -9,7 +9,7 @@ import ssl
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import pymysql
 
@@ -39,13 +39,14 @@ class SourceConnection:
             tls, public_key = _build_tls_context(source) if source.ssl else None, _read_public_key(source)
         except (OSError, ValueError) as error:
             raise mysql_error(13117, f"the TLS settings or the public key can't be used: {error}") from None
-        # PyMySQL has no public way to send a replication command or to read its answer.
-        self._client: Any = pymysql.connect(
+        client = pymysql.connect(
             host=source.host, port=source.port, user=source.user, password=source.password.encode(),
             bind_address=source.bind or None, ssl=tls, ssl_disabled=tls is None, server_public_key=public_key,
             connect_timeout=_LOGIN_TIMEOUT_S, read_timeout=_LOGIN_TIMEOUT_S, write_timeout=_LOGIN_TIMEOUT_S,
             autocommit=True,
         )  # fmt: skip
+        # PyMySQL has no public way to send a replication command or to read its answer.
+        self._client = cast(Any, client)
         self._socket: socket.socket = self._client._sock
         self._is_mariadb = "mariadb" in self._client.get_server_info().lower()
         self._unread, self._packet = bytearray(), bytearray()

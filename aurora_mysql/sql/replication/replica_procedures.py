@@ -17,6 +17,7 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.replica_control import ReplicaControl, ReplicaState, Until
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.replication.replica_changes import change_source, get_control, reset_source
+from aurora_mysql.util.redaction import SECRET
 
 _MAX_MATERIAL_CHARS = 1 << 20
 _SOURCE_READ_ERRORS = (1236, 13114)
@@ -122,7 +123,8 @@ def _plan_call(name: str, body: _Body, parameters: Sequence[str], arguments: lis
                 return int(value) != 0
             return int(value) if parameter in _INTEGERS else to_text(value)
         except (MySQLError, ValueError, TypeError):
-            raise invalid from None  # The original message may quote the password.
+            # The original message may quote a password that lacks its quotes. Digests omit only syntax errors.
+            raise (mysql_error(1064, SECRET, 1) if parameter == "password" else invalid) from None
 
     async def call(ctx: SessionContext) -> None:
         values = {key: await read_argument(ctx, key, text) for key, text in zip(parameters, arguments, strict=True)}
