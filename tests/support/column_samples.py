@@ -129,7 +129,8 @@ def _build_documents(kind: str) -> dict[str, list[str]]:
     if kind != "mariadb":
         documents += [
             "JSON_ARRAY(1.50, -12345678901234567890123456789012345678901234567890.123)",
-            "JSON_ARRAY(DATE'2024-02-29', TIME'-700:59:58.000001', TIMESTAMP'9999-12-31 23:59:59.999999')",
+            # MySQL 8.0 itself stores other hours for a TIME of many days.
+            "JSON_ARRAY(DATE'2024-02-29', TIME'-23:59:58.000001', TIMESTAMP'9999-12-31 23:59:59.999999')",
             f"JSON_OBJECT('bytes', X'{'00FF' * 50}')",
         ]
     return {"JSON": documents}
