@@ -12,13 +12,15 @@ from itertools import repeat
 from typing import Any
 
 from aurora_mysql.catalog.duckdb_schema import duckdb_type
-from aurora_mysql.catalog.model import DELTA_KINDS, INTERNAL_DATABASE, Catalog, CatalogDelta, Table
+from aurora_mysql.catalog.model import BINLOG_STATE_KEY, DELTA_KINDS, INTERNAL_DATABASE, Catalog, CatalogDelta, Table
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange, diff_rows
+from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED
 
 #: Holds tables while a backtrack restores them. Clients can't use this name in USE or GRANT.
 SCRATCH_DATABASE = "#backtrack"
-#: A backtrack drops the leftovers of an interrupted one, and the XA transactions that were prepared at the target time.
+#: A backtrack drops the leftovers of an interrupted one, the XA transactions that were prepared at the target time,
+#: the binary log and the position in a replication source.
 _NOT_RESTORED = (SCRATCH_DATABASE, INTERNAL_DATABASE)
 
 _UNKNOWN: Any = object()
@@ -87,7 +89,7 @@ class RedoDiff:
         for change in commit.changes:
             self.rows += len(change.upserts) + len(change.deletes)
             definition = self._present.get(change.table_id)
-            if definition is not None:
+            if definition is not None and definition.database != INTERNAL_DATABASE:
                 self._feed_rows(definition, change)
         if commit.schema is not None:
             before = commit.schema.before
@@ -145,7 +147,7 @@ def plan_tables(past: Catalog, present: Catalog) -> TablePlan:
         else:
             missing.append(table)
     ids = set(kept)
-    surplus = [table for table in present.tables.values() if table.id not in ids]
+    surplus = [table for key, table in present.tables.items() if table.id not in ids and key != BINLOG_STATE_KEY]
     return TablePlan(tuple(kept), tuple(missing), tuple(surplus))
 
 
@@ -161,7 +163,10 @@ def catalog_change(past: Catalog, present: Catalog, filled: Mapping[int, Table])
         for key, table in past.tables.items()
         if table.database not in _NOT_RESTORED
     }
-    return present.difference(replace(past, tables=tables))
+    if BINLOG_STATE_KEY in present.tables:
+        tables[BINLOG_STATE_KEY] = present.tables[BINLOG_STATE_KEY]
+    variables = {**past.globals, **{name: present.globals.get(name) for name in ALWAYS_PERSISTED}}
+    return present.difference(replace(past, tables=tables, globals=variables))
 
 
 def keep_login(past: Catalog, present: Catalog, user: str) -> Catalog:

@@ -23,6 +23,8 @@ FUNCTIONAL_PREFIX = "!hidden!"
 
 #: The database of the server's own tables. CREATE DATABASE refuses the name, and no privilege covers it.
 INTERNAL_DATABASE = "#internal "
+#: The table that keeps the binary log's numbers from being reused. Its AUTO_INCREMENT counter is the next GTID.
+BINLOG_STATE_KEY = (INTERNAL_DATABASE, "binlog_state")
 
 #: The kinds of an index over the elements of a JSON array. Neither sets `Index.unique`, which is about whole values.
 MULTI_VALUED, UNIQUE_MULTI_VALUED = "MULTI_VALUED", "UNIQUE_MULTI_VALUED"

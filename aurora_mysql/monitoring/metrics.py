@@ -17,7 +17,9 @@ from aurora_mysql.storage.quorum.layout import CopyState, VolumeStatus
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.engine import Engine
+    from aurora_mysql.sql.context.binary_log import BinaryLog
     from aurora_mysql.sql.context.process_list import ProcessList
+    from aurora_mysql.sql.context.replica_control import ReplicaControl
     from aurora_mysql.storage.volume.volume import Volume
 
 STATES = ("starting", "available", "promoting", "stopping")
@@ -125,6 +127,18 @@ def collect_reader(lag_ms: float | None, lag_records: int) -> Sequence[Family]:
     return (
         gauge("replica_lag_seconds", lag_ms / 1000, "AuroraReplicaLag: time until a commit is visible here."),
         behind,
+    )
+
+
+def collect_replication(binlog: BinaryLog, replica: ReplicaControl) -> Sequence[Family]:
+    """Return the writer's metrics for its binary log and for following an external source."""
+    lag_s = -1 if replica.lag_s is None else replica.lag_s
+    return (
+        gauge("binlog_bytes", binlog.size_bytes, "SumBinaryLogSize: size of the binary log, before compression."),
+        gauge("binlog_pending_transactions", binlog.pending_transactions, "Commits that the binary log still lacks."),
+        gauge(
+            "binlog_replica_lag_seconds", lag_s, "AuroraBinlogReplicaLag: lag behind the source; -1 if not connected."
+        ),
     )
 
 

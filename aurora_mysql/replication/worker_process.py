@@ -13,6 +13,8 @@ import sys
 import threading
 from typing import Any
 
+from aurora_mysql.encryption.core_dumps import disable_core_dumps
+from aurora_mysql.util.redaction import redacted_traceback
 from aurora_mysql.util.subprocesses import module_command
 
 _LENGTH = struct.Struct("<Q")
@@ -71,6 +73,9 @@ class ParentPipe:
 
     def __init__(self) -> None:
         signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C reaches the whole process group
+        # The process handles rows in plain text, also in an encrypted cluster.
+        disable_core_dumps()
+        sys.excepthook = lambda _, error, __: sys.stderr.write(redacted_traceback(error) + "\n")
         threading.Thread(target=_exit_with_parent, daemon=True).start()
 
     def send(self, message: object) -> None:

@@ -47,6 +47,8 @@ class BacktrackRunner:
             raise ControlError(f"{instance.spec.id} is not the writer")
         if self._running is not None and not self._running.done():
             raise ControlError("a backtrack is already running")
+        if instance.replication is not None and instance.replication.replica.is_running:
+            raise ControlError("this cluster follows an external source; run STOP REPLICA first")
         now_us = time.time_ns() // 1000
         until_us = parse_instant(to, now_us)
         begin_us = now_us - round(instance.config.backtrack_window_s * 1e6)
@@ -72,7 +74,10 @@ class BacktrackRunner:
 
     async def _run(self, backtrack: Backtrack, until_us: int) -> BacktrackState:
         try:
-            return await backtrack.run(until_us)
+            state = await backtrack.run(until_us)
+            if self._instance.replication is not None:
+                await self._instance.replication.replica.reload()
+            return state
         except AuroraError as error:
             log.warning("the backtrack failed: %s", error)
             raise

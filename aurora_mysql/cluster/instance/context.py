@@ -24,6 +24,7 @@ from aurora_mysql.errors import (
     UnappliableError,
 )
 from aurora_mysql.query_logs.service import QueryLogs
+from aurora_mysql.replication.service import Replication
 from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.storage.checkpoints.retention import Retention, log_floor_lsn
@@ -88,6 +89,7 @@ class InstanceContext:
         self.garbage_collector = GarbageCollector()
         self.disk_faults = FaultInjector()
         self.receiver: Receiver | None = None
+        self.replication: Replication | None = None
         self.query_logs: QueryLogs | None = None
         self.cipher = redo_cipher(root, self.state.cluster_id)
         layout = default_layout(directory.root)
@@ -154,6 +156,11 @@ class InstanceContext:
         if floor_lsn:
             log.warning("the redo limit is reached: redo before LSN %d will be discarded", floor_lsn)
         return floor_lsn
+
+    async def find_binlog_floor(self) -> int | None:
+        """Return the oldest LSN to keep for the binary log, within `redo_limit_bytes`, or None if the log is off."""
+        needed_lsn = None if self.replication is None else self.replication.binlog.needed_lsn
+        return None if needed_lsn is None else max(needed_lsn, await asyncio.to_thread(self._log_floor))
 
     def _on_engine_failure(self, error: Exception) -> None:
         """Exit because the engine has failed. The next start rebuilds from a checkpoint and the log."""

@@ -48,6 +48,7 @@ from aurora_mysql.errors import (
     mysql_error,
 )
 from aurora_mysql.query_logs.service import QueryLogs
+from aurora_mysql.replication.service import Replication
 from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.session.routing.read_offload import ReadOffloadClient, ReadServer
 from aurora_mysql.sql.context.process_list import ProcessList
@@ -257,6 +258,7 @@ class Instance(InstanceContext):
         self.query_logs = services.query_logs = QueryLogs(services, build_log_options(self))
         executor = self._executor = Executor(services)
         self._scheduler = EventScheduler(executor)
+        self.replication = Replication(executor, reader.first_lsn)
         self._server = SqlServer(executor, services, build_server_options(self.directory, config, self.root))
         self._parameters = GroupParameters(self._server, self.spec.id)
         self.managed.watch("parameters", self._parameters.apply)
@@ -301,8 +303,9 @@ class Instance(InstanceContext):
 
     async def _release_writer_role(self) -> None:
         """Give up the writer role: reject new commits, resolve those in flight, and close the volume."""
-        if self._scheduler is not None:
-            await self._scheduler.stop()
+        for service in (self._scheduler, self.replication):
+            if service is not None:
+                await service.stop()
         if self._engine is not None:
             self._engine.become_reader()
             self._engine.on_durable = None

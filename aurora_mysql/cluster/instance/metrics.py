@@ -128,6 +128,8 @@ class InstanceMetrics:
             return ()
         chunks = ChunkScrubStatus() if scrubber is None else scrubber.status()
         families = [*metrics.collect_followers(stream.followers), *metrics.collect_volume(volume, chunks)]
+        if instance.replication is not None:
+            families += metrics.collect_replication(instance.replication.binlog, instance.replication.replica)
         backup_stats = self._backup_probe.poll({"past": self._read_backup_stats}).get("past")
         if backup_stats is not None:
             window_s = instance.config.backtrack_window_s

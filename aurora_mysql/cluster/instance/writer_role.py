@@ -122,6 +122,8 @@ class WriterTerm:
                 ring.close()
             journal_threads.close()
             raise
+        if instance.replication is not None:
+            instance.replication.binlog.update_capture()  # sessions can commit from the next await on
         return cls(instance, volume, ring, journal_threads, lease)
 
     async def serve(self) -> None:
@@ -137,6 +139,8 @@ class WriterTerm:
         if not instance.engine.catalog.users:
             await self.reset_administrator()
         await self._create_built_in_roles()
+        if instance.replication is not None:
+            instance.replication.start(self.volume.read)
         self.chunk_scrubber.start()
         self._disk_watch = asyncio.create_task(self._watch_disk_space(), name="watch-room")
         if self.lease is not None:
@@ -246,6 +250,7 @@ class WriterTerm:
         # A connected reader may have to resume from the log at its current position.
         followers = self.stream.followers.values()
         followed_lsn = min((follower.visible_lsn + 1 for follower in followers), default=self.volume.vdl + 1)
+        followed_lsn = min(followed_lsn, await self._instance.find_binlog_floor() or followed_lsn)
         durable_lsn = await asyncio.to_thread(self._instance.checkpoints.durable_lsn)
         tail_lsn = min(durable_lsn + 1, followed_lsn)
         await asyncio.to_thread(self.volume.collect, min(below_lsn, followed_lsn), tail_lsn)

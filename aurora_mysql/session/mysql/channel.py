@@ -27,6 +27,9 @@ _NET_ERROR_ON_WRITE = 1160
 class Channel(PacketChannel):
     """A client connection that runs commands. `Connection` adds the session."""
 
+    #: True if the peer is the router or a reader that forwards a client's commands.
+    is_link = False
+
     def __init__(self, server: ServerState, proxied: ProxiedClient | None = None) -> None:
         super().__init__(server.settings, server.services.status, server.handshakes, proxied)
         self.server = server

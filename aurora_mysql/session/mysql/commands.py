@@ -6,9 +6,12 @@ import asyncio
 import re
 import time
 from collections.abc import Callable, Coroutine
+from functools import partial
 from typing import Any
 
+from aurora_mysql.binlog.commands import COM_REGISTER_SLAVE
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.session.mysql import binlog_dump
 from aurora_mysql.session.mysql.change_user import change_user
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.native_session import NativeSession
@@ -73,6 +76,8 @@ class CommandHandler(ResponseWriter):
             0x1B: self._set_option,
             0x1C: self.statements.fetch,
             0x1F: self._reset_connection,
+            COM_REGISTER_SLAVE: partial(binlog_dump.register_replica, self),
+            **dict.fromkeys(binlog_dump.DUMP_COMMANDS, partial(binlog_dump.start_dump, self)),
         }
 
     # --- lifecycle ---

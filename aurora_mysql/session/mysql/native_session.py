@@ -116,6 +116,8 @@ class NativeSession:
         ctx, tracker = self._handler.ctx, self._handler.tracker
         if skips or ctx.transaction is not None or ctx.killed or not ctx.has_plain_ids:
             return False
+        if not ctx.variables.get("sql_log_bin", True) and self._services.variables.global_value("log_bin"):
+            return False  # the core commits the transactions of several sessions as one
         return tracker is None or not tracker.has_changes
 
     def _open(self, table: Shortcuts) -> _native.Session:

@@ -14,6 +14,7 @@ from aurora_mysql.catalog.model import User
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.session.executor_api import ExecutorLike
+from aurora_mysql.session.mysql.binlog_dump import DUMP_COMMANDS
 from aurora_mysql.session.mysql.connection import FIREWALL_REFUSALS, Connection, ConnectionOwner, Forwarding
 from aurora_mysql.session.mysql.protocol.constants import STATUS_IN_TRANS
 from aurora_mysql.session.mysql.transfer_gate import TransferGate
@@ -239,7 +240,9 @@ class SqlServer(ConnectionOwner):
             for other in [other for other in self.other_sessions.values() if other.is_idle]:
                 other.disconnect(mysql_error(1053))
             for connection in list(self._sessions.values()):
-                if not (connection.busy or (self.is_transferring and connection.is_receiving)):
+                if connection.handler is not None and connection.handler.ctx.command in DUMP_COMMANDS.values():
+                    connection.disconnect()  # the command never ends, and the replica reconnects
+                elif not (connection.busy or (self.is_transferring and connection.is_receiving)):
                     self.try_release_session(connection)
             if not self._has_clients or self.loop.time() >= deadline_s:
                 break

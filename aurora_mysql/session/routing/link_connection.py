@@ -49,6 +49,8 @@ _READER_ACCESS = (Access.READ, Access.BEGIN_READ_ONLY, Access.END)
 class LinkConnection(Connection):
     """Runs the commands that arrive on a link, and reports the session's changes after each of them."""
 
+    is_link = True
+
     def __init__(self, server: ConnectionOwner, proxied: ProxiedClient, policy: ReadPolicy) -> None:
         super().__init__(server, proxied)
         self._policy, self._services = policy, server.services

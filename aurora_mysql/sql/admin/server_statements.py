@@ -82,7 +82,7 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.accept_any("LOCAL", "NO_WRITE_TO_BINLOG")
     words: set[str] = set()
     logs: set[str] = set()
-    read_lock = False
+    read_lock = rotates_binlog = False
     named: list[tuple[str, str]] = []
     while True:
         log_kind = cur.accept_any(*_LOG_KINDS)
@@ -104,6 +104,7 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
                 read_lock = True
         elif word == "LOGS":
             logs.update(_LOG_KINDS[log_kind] if log_kind else LOG_NAMES)
+            rotates_binlog |= log_kind in (None, "BINARY")
         words.add(word)
         plan_ctx.require(_FLUSH_PRIVILEGES.get(word, "RELOAD"))
         if not cur.accept_op(","):
@@ -119,6 +120,8 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             await table_locks.acquire_global_read_lock(plan_ctx.engine, ctx)
         if logs:
             await _flush_logs(plan_ctx, ctx, logs)
+        if rotates_binlog and (binlog := plan_ctx.services.active_binlog) is not None:
+            await binlog.rotate(ctx)
         if words & {"PRIVILEGES", "USER_RESOURCES"}:
             plan_ctx.services.logins.reset_hourly_counts()
         if "PRIVILEGES" in words:

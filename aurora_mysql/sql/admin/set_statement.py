@@ -11,13 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_charset, get_collation
 from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.admin.roles import check_mandatory
 from aurora_mysql.sql.context.plan import FastWrite, Plan, PlanContext, ResultCallback
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.variable_definitions import RESTRICTED
+from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED, RESTRICTED
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.routines.variables import query_values
 from aurora_mysql.sql.syntax.lexer import TokenCursor
@@ -74,6 +75,9 @@ class SetPlan:
             else:
                 values.append(setting.word if setting.param_index is None else params[setting.param_index])
         for setting, value in zip(self._settings, values, strict=True):
+            if (setting.kind, setting.name) == ("global", "gtid_purged") and self._services.replica is not None:
+                await self._services.replica.set_purged(ctx, "" if value is None else to_text(value))
+                continue
             if setting.kind.startswith("persist"):
                 await self._persist(ctx, setting, value)
                 continue
@@ -109,6 +113,8 @@ class SetPlan:
         await self._services.engine.commit_schema(ctx, CatalogDelta(globals={setting.name: persisted}), ())
         if setting.kind == "persist":
             variables.set(setting.name, value, ctx, "global")
+        if setting.name == "log_bin" and self._services.binlog is not None:
+            await self._services.binlog.apply_setting(ctx)
 
     def _assign(self, ctx: SessionContext, setting: _Assignment, value: Any) -> None:
         if setting.kind == "user":
@@ -185,6 +191,8 @@ def _parse_assignment(cur: TokenCursor, plan_ctx: PlanContext) -> tuple[str, str
 def _parse_system_assignment(cur: TokenCursor, plan_ctx: PlanContext, scope: str, name: str) -> tuple[str, str, str]:
     if scope == "local":
         scope = "session"
+    elif scope == "global" and name.lower() in ALWAYS_PERSISTED:
+        scope = "persist"
     if scope != "session":
         plan_ctx.require("SYSTEM_VARIABLES_ADMIN")
         if name.lower() == "mandatory_roles":
@@ -248,7 +256,7 @@ def plan_reset_persist(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
                 raise mysql_error(3615, name)
             ctx.warn("Warning", 3615, mysql_error(3615, name).message)
             return None
-        removed = [name] if name else list(persisted)
+        removed = [name] if name else [key for key in persisted if key not in ALWAYS_PERSISTED]
         if removed:
             await plan_ctx.engine.commit_schema(ctx, CatalogDelta(globals=dict.fromkeys(removed)), ())
         return None

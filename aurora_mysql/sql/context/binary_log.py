@@ -36,6 +36,10 @@ class BinaryLog(Protocol):
 
     def get_purged_gtids(self) -> str: ...
 
+    async def apply_setting(self, ctx: SessionContext) -> None:
+        """Wait until a change of log_bin has taken effect."""
+        ...
+
     async def read_status(self, ctx: SessionContext) -> LogStatus:
         """Wait until the log has every committed transaction, and describe it."""
         ...

@@ -11,11 +11,9 @@ _TABLE = """
     basedir /
     bind_address *
     binlog_cache_size 32768
-    binlog_expire_logs_seconds 2592000
     concurrent_insert AUTO
     delay_key_write ON
     disabled_storage_engines
-    enforce_gtid_consistency OFF
     expire_logs_days 0
     ft_max_word_len 84
     ft_min_word_len 4
@@ -49,7 +47,6 @@ _TABLE = """
     log_queries_not_using_indexes OFF
     log_replica_updates OFF
     log_slave_updates OFF
-    max_binlog_size 1073741824
     max_connect_errors 100
     offline_mode OFF
     open_files_limit 1048576

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
+from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
 from aurora_mysql.sql.context.cluster_view import ClusterView
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from aurora_mysql.engine.transaction.transaction import Transaction
     from aurora_mysql.sql.context.binary_log import BinaryLog
     from aurora_mysql.sql.context.read_offload import ReadOffloader
+    from aurora_mysql.sql.context.replica_control import ReplicaControl
     from aurora_mysql.sql.context.session import SessionContext
     from aurora_mysql.sql.context.system_variables import SystemVariables
     from aurora_mysql.sql.result import Result
@@ -176,6 +178,7 @@ class InstanceServices:
     connection_events: ConnectionEvents = field(default_factory=ConnectionEvents)
     query_logs: LogControl | None = None
     binlog: BinaryLog | None = None
+    replica: ReplicaControl | None = None
     buckets: BucketAccess = field(default_factory=BucketAccess)
     #: The names of the authentication plugins. The server replaces the default with those of its registry.
     auth_plugins: Collection[str] = PASSWORD_PLUGINS
@@ -192,6 +195,11 @@ class InstanceServices:
     @property
     def active_binlog(self) -> BinaryLog | None:
         return self.binlog if self.binlog is not None and self.binlog.is_active else None
+
+    def add_replicated_gtids(self, own: str) -> str:
+        """Return a set of this cluster's GTIDs together with those that it has applied from a source."""
+        replicated = "" if self.replica is None else self.replica.executed_gtids()
+        return str(GtidSet.parse(f"{own},{replicated}")) if own and replicated else own or replicated
 
     def flush_digests(self) -> DigestSummary:
         """Return the digests, after adding all statements that have ended."""

@@ -85,6 +85,10 @@ class SystemVariables:
             "aurora_duckdb_threads": lambda: engine.options.duckdb_threads,
         }
 
+    def compute_with(self, name: str, compute: Callable[[], Value]) -> None:
+        """Make clients read a variable from `compute`. :meth:`global_value` still returns the assigned value."""
+        self._computed[name] = compute
+
     def watch(self, callback: Callable[[], None]) -> None:
         """Call `callback` after each SET GLOBAL, and as soon as a SET PERSIST reaches this instance."""
         self._watchers.append(callback)
@@ -99,6 +103,8 @@ class SystemVariables:
         self._forwards_by_default = forwards_writes and READ_CONSISTENCY not in parameters
         if self._forwards_by_default:
             parameters = {**parameters, READ_CONSISTENCY: "SESSION"}
+        if "binlog_format" in parameters:  # this parameter turns the binary log on and off in Aurora
+            parameters = {"log_bin": parameters["binlog_format"] != "OFF", **parameters}
         previous, self._parameters = self._parameters, parameters
         for name in (previous.keys() | parameters.keys()) & VARIABLES.keys():
             if previous.get(name) != parameters.get(name) and name not in self._persisted:

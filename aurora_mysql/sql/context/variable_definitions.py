@@ -14,6 +14,10 @@ Scope = Literal["global", "session", "both"]
 SERVER_VERSION = "8.0.39"
 #: The variable that turns write forwarding on, and says how fresh the reads of a reader must be.
 READ_CONSISTENCY = "aurora_replica_read_consistency"
+#: These variables must survive a failover, so SET GLOBAL persists them, and a backtrack keeps them.
+ALWAYS_PERSISTED = (
+    "log_bin", "server_id", "gtid_mode", "binlog_row_metadata", "binlog_expire_logs_seconds", "max_binlog_size",
+)  # fmt: skip
 DEFAULT_SQL_MODE = (
     "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,"
     "NO_ENGINE_SUBSTITUTION"
@@ -70,6 +74,20 @@ def _number(effect: Effect, default: int, low: int = 0, high: int = 2**64 - 1, s
 
 
 VARIABLES: dict[str, Variable] = {
+    # replication
+    "log_bin": Variable(APPLIED, False, "global"),
+    "sql_log_bin": Variable(APPLIED, True, "session"),
+    "server_id": _number(APPLIED, 1, 1, 2**32 - 1, "global"),
+    "gtid_mode": Variable(APPLIED, "ON", "global", choices=("OFF", "ON")),
+    "gtid_executed": _fixed(""),
+    "gtid_purged": Variable(APPLIED, "", "global"),
+    "enforce_gtid_consistency": Variable(HARMLESS, "OFF", "global", choices=("OFF", "ON", "WARN")),
+    "binlog_checksum": _fixed("CRC32"),
+    "binlog_row_metadata": Variable(APPLIED, "MINIMAL", "global", choices=("MINIMAL", "FULL")),
+    "binlog_expire_logs_seconds": _number(APPLIED, 30 * 86_400, 0, 2**32 - 1, "global"),
+    "max_binlog_size": _number(APPLIED, 128 << 20, 4096, 1 << 30, "global"),
+    "log_replica_updates": _fixed(True),
+    "log_slave_updates": _fixed(True),
     # identity
     "version": _fixed(SERVER_VERSION),
     "version_comment": _fixed(f"aurora-mysql {__version__}"),
@@ -85,7 +103,6 @@ VARIABLES: dict[str, Variable] = {
     "socket": _fixed(""),
     "protocol_compression_algorithms": _fixed("zlib,zstd,uncompressed"),
     "skip_networking": _fixed(False),
-    "log_bin": _fixed(False),
     "have_ssl": _fixed("YES"),
     "have_openssl": _fixed("YES"),
     "have_query_cache": _fixed("NO"),
@@ -103,9 +120,6 @@ VARIABLES: dict[str, Variable] = {
     "innodb_autoinc_lock_mode": _fixed(2),
     "explicit_defaults_for_timestamp": Variable(APPLIED, True),
     "default_authentication_plugin": _fixed("caching_sha2_password"),
-    "gtid_mode": _fixed("OFF"),
-    "gtid_executed": _fixed(""),
-    "gtid_purged": Variable(HARMLESS, "", "global"),
     "report_host": _fixed(""),
     "activate_all_roles_on_login": Variable(APPLIED, False, "global"),
     "automatic_sp_privileges": Variable(APPLIED, True, "global"),
@@ -214,7 +228,6 @@ VARIABLES: dict[str, Variable] = {
     "regexp_time_limit": _number(APPLIED, 32, 0, 2**31 - 1, "global"),
     "super_read_only": _fixed(False),
     "require_secure_transport": _fixed(False),
-    "server_id": _fixed(1),
     "session_track_gtids": Variable(IGNORED, "OFF", choices=("OFF", "OWN_GTID", "ALL_GTIDS")),
     "session_track_schema": Variable(APPLIED, True),
     "session_track_state_change": Variable(APPLIED, False),
@@ -227,7 +240,6 @@ VARIABLES: dict[str, Variable] = {
     "sql_auto_is_null": Variable(APPLIED, False),
     "sql_big_selects": Variable(HARMLESS, True),
     "sql_buffer_result": Variable(HARMLESS, False),
-    "sql_log_bin": Variable(HARMLESS, True, "session"),
     "sql_log_off": Variable(APPLIED, False),
     "sql_mode": Variable(APPLIED, DEFAULT_SQL_MODE),
     "sql_notes": Variable(APPLIED, True),

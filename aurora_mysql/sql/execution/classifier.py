@@ -48,14 +48,15 @@ _LOCAL = frozenset(("KILL", "DEALLOCATE", "GET", "SIGNAL", "UNLOCK"))
 #: Reserved words that begin a write inside WITH or a stored function, and functions whose state is on the writer.
 _WRITE_WORDS = frozenset(
     ("update", "delete", "call", "create", "drop", "lock", "kill", "outfile", "dumpfile", "uuid_short",
-     "get_lock", "release_lock", "release_all_locks", "is_free_lock", "is_used_lock")
+     "get_lock", "release_lock", "release_all_locks", "is_free_lock", "is_used_lock",
+     "wait_for_executed_gtid_set", "source_pos_wait", "master_pos_wait")
 )  # fmt: skip
 #: These are string functions when a parenthesis follows.
 _WRITE_WORDS_OR_FUNCTIONS = frozenset(("insert", "replace"))
 _WRITE_PAIRS = frozenset((("for", "share"), ("set", "password"), ("default", "role")))
 _PERSIST = frozenset(("persist", "persist_only"))
-#: Drivers read these to test for a writable server.
-_WRITABLE_CHECKS = frozenset(("read_only", "super_read_only"))
+#: Drivers read these to test for a writable server, or for what the writer has replicated.
+_WRITER_STATE = frozenset(("read_only", "super_read_only", "gtid_executed"))
 #: A longer token is a literal.
 _MAX_NAME_CHARS = 140
 _MAX_CACHED = 2048
@@ -165,8 +166,8 @@ def _is_per_instance(reference: str) -> bool:
     """Return True if ``@@reference`` reads a value that SET GLOBAL may have changed on the writer alone."""
     scope, _, name = reference.rpartition(".")
     variable = VARIABLES.get(name)
-    if variable is None or name in _WRITABLE_CHECKS:
-        return name in _WRITABLE_CHECKS or not name  # an empty name is followed by a quoted one
+    if variable is None or name in _WRITER_STATE:
+        return name in _WRITER_STATE or not name  # an empty name is followed by a quoted one
     return variable.dynamic and "global" in (scope, variable.scope)
 
 

@@ -7,27 +7,26 @@ from collections.abc import Sequence
 from aurora_mysql.catalog.model import routine_level
 from aurora_mysql.sql.admin.rds_configuration import parse_arguments
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.replication import source_statements
+from aurora_mysql.sql.replication import replica_statements, source_statements
+from aurora_mysql.sql.replication.replica_procedures import PROCEDURES
 from aurora_mysql.sql.syntax.lexer import TokenCursor
 
-_PLANNERS = {**source_statements.PLANNERS}
-PROCEDURES = {}
+_PLANNERS = replica_statements.PLANNERS | source_statements.PLANNERS
 _MAX_WORDS = max(map(len, _PLANNERS))
 
 
 def try_plan_replication(words: Sequence[str], text: str, plan_ctx: PlanContext) -> Plan | None:
     """Plan the statement that starts with the upper-case `words`, or return None if it is not about replication."""
     if words[0] == "CALL":
-        return _try_plan_call(_open_cursor(text, 1, plan_ctx), plan_ctx)
+        return _try_plan_call(_open_cursor(text, 1), plan_ctx)
     for count in range(min(len(words), _MAX_WORDS), 1, -1):
         if (planner := _PLANNERS.get(tuple(words[:count]))) is not None:
-            return planner(_open_cursor(text, count, plan_ctx), plan_ctx)
+            return planner(_open_cursor(text, count), plan_ctx)
     return None
 
 
-def _open_cursor(text: str, position: int, plan_ctx: PlanContext) -> TokenCursor:
-    settings = plan_ctx.settings
-    cur = TokenCursor.from_sql(text, ansi_quotes=settings.ansi_quotes, backslash_escapes=settings.backslash_escapes)
+def _open_cursor(text: str, position: int) -> TokenCursor:
+    cur = TokenCursor.from_sql(text)
     cur.position = position
     return cur
 

@@ -8,15 +8,18 @@ from aurora_mysql.catalog.account_controls import DEFAULT_LIFETIME, UNBOUNDED, A
 from aurora_mysql.catalog.model import User
 
 
-def format_account_options(user: User) -> str:
-    """Return the clauses of CREATE USER that follow the credentials."""
+def format_account_options(user: User, *, with_defaults: bool = False) -> str:
+    """Return the clauses of CREATE USER that follow the credentials. `with_defaults` includes limits that are 0."""
     controls = read_controls(user)
-    limits = _format_nonzero(
-        MAX_CONNECTIONS_PER_HOUR=controls.max_connections_per_hour, MAX_USER_CONNECTIONS=controls.max_user_connections
+    limits = _format_limits(
+        with_defaults,
+        MAX_CONNECTIONS_PER_HOUR=controls.max_connections_per_hour,
+        MAX_USER_CONNECTIONS=controls.max_user_connections,
     )
     days = controls.lifetime_days
     lifetime = {DEFAULT_LIFETIME: " DEFAULT", 0: " NEVER"}.get(days, f" INTERVAL {days} DAY")
-    lockout = _format_nonzero(
+    lockout = _format_limits(
+        with_defaults,
         FAILED_LOGIN_ATTEMPTS=controls.failed_login_attempts,
         PASSWORD_LOCK_TIME="UNBOUNDED" if controls.lock_days == UNBOUNDED else controls.lock_days,
     )
@@ -35,5 +38,5 @@ def format_user_attributes(controls: AccountControls) -> str | None:
     return json.dumps({"Password_locking": policy})
 
 
-def _format_nonzero(**options: int | str) -> str:
-    return "".join(f" {name} {value}" for name, value in options.items() if value)
+def _format_limits(with_defaults: bool, **options: int | str) -> str:
+    return "".join(f" {name} {value}" for name, value in options.items() if value or with_defaults)

@@ -290,24 +290,6 @@ def _triggers(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
 _LOG_EVENTS = ["Log_name", ("Pos", _BIG), "Event_type", ("Server_id", _BIG), ("End_log_pos", _BIG), "Info"]
 
 
-def _replica_columns(replica: str, source: str) -> list[str]:
-    """Return the columns of SHOW REPLICA STATUS or SHOW SLAVE STATUS. Neither statement ever returns a row."""
-    return f"""
-        {replica}_IO_State {source}_Host {source}_User {source}_Port Connect_Retry {source}_Log_File
-        Read_{source}_Log_Pos Relay_Log_File Relay_Log_Pos Relay_{source}_Log_File {replica}_IO_Running
-        {replica}_SQL_Running Replicate_Do_DB Replicate_Ignore_DB Replicate_Do_Table Replicate_Ignore_Table
-        Replicate_Wild_Do_Table Replicate_Wild_Ignore_Table Last_Errno Last_Error Skip_Counter
-        Exec_{source}_Log_Pos Relay_Log_Space Until_Condition Until_Log_File Until_Log_Pos
-        {source}_SSL_Allowed {source}_SSL_CA_File {source}_SSL_CA_Path {source}_SSL_Cert {source}_SSL_Cipher
-        {source}_SSL_Key Seconds_Behind_{source} {source}_SSL_Verify_Server_Cert Last_IO_Errno Last_IO_Error
-        Last_SQL_Errno Last_SQL_Error Replicate_Ignore_Server_Ids {source}_Server_Id {source}_UUID
-        {source}_Info_File SQL_Delay SQL_Remaining_Delay {replica}_SQL_Running_State {source}_Retry_Count
-        {source}_Bind Last_IO_Error_Timestamp Last_SQL_Error_Timestamp {source}_SSL_Crl {source}_SSL_Crlpath
-        Retrieved_Gtid_Set Executed_Gtid_Set Auto_Position Replicate_Rewrite_DB Channel_Name
-        {source}_TLS_Version {source}_public_key_path Get_{source}_public_key Network_Namespace
-    """.split()
-
-
 _PLANNERS: dict[tuple[str, ...], Callable[[TokenCursor, PlanContext, str], Plan]] = {
     ("DATABASES",): _databases,
     ("SCHEMAS",): _databases,
@@ -327,8 +309,6 @@ _PLANNERS: dict[tuple[str, ...], Callable[[TokenCursor, PlanContext, str], Plan]
     ("PRIVILEGES",): _static_planner(["Privilege", "Context", "Comment"], lambda: PRIVILEGES),
     ("PLUGINS",): _plugins,
     ("RELAYLOG", "EVENTS"): _static_planner(_LOG_EVENTS, privilege="REPLICATION SLAVE"),
-    ("REPLICA", "STATUS"): _static_planner(_replica_columns("Replica", "Source"), privilege="REPLICATION CLIENT"),
-    ("SLAVE", "STATUS"): _static_planner(_replica_columns("Slave", "Master"), privilege="REPLICATION CLIENT"),
     **{
         ("PROFILE", word): _unsupported_planner("SHOW PROFILE of a type")
         for word in ("ALL", "BLOCK", "CONTEXT", "CPU", "IPC", "MEMORY", "PAGE", "SOURCE", "SWAPS")

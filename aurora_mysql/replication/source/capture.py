@@ -1,0 +1,82 @@
+"""Number the writer's commits with GTIDs, and queue their redo for the encoder."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.client_session import ClientSession
+from aurora_mysql.engine.commit_log import InFlight
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.redo.record import Commit, TableChange
+from aurora_mysql.replication.source.layout import ANNOTATION_ROW, Annotation, pack_state_row
+from aurora_mysql.replication.source.messages import RedoRecord
+from aurora_mysql.replication.source.statement_text import describe_schema_change
+from aurora_mysql.sql.context.session import SessionContext
+
+#: If more redo than this waits for the encoder, the queue is dropped and the redo is read from the volume.
+MAX_QUEUED_BYTES = 32 << 20
+
+
+class CommitCapture:
+    """Implements the commit log's `BinlogHooks`.
+
+    A logged commit carries the next GTID as the counter of the state table, so every instance knows it. A commit that
+    fails leaves a gap in the numbers, which the encoder fills with empty transactions.
+    """
+
+    def __init__(self, engine: Engine, state_table: Table, wakeup: asyncio.Event) -> None:
+        self._engine, self._table_id, self._wakeup = engine, state_table.id, wakeup
+        self._next_gtid = engine.auto_increment.peek(state_table)
+        self._records: list[RedoRecord] | None = None
+        self._queued_bytes = 0
+
+    def annotate(self, commit: Commit, ctx: ClientSession) -> None:
+        assert isinstance(ctx, SessionContext)
+        if not ctx.variables.get("sql_log_bin", True):
+            commit.gtid_count = 0
+            return
+        annotation = None
+        if commit.schema is not None:
+            annotation = describe_schema_change(ctx, commit.schema.delta, has_rows=self._has_user_rows(commit))
+            commit.gtid_count = 0
+        elif ctx.origin_server_id and self._has_user_rows(commit):
+            annotation = Annotation(ctx.origin_server_id)
+        if annotation is not None:
+            commit.gtid_count = len(annotation.statements) + annotation.has_rows
+            row = pack_state_row(ANNOTATION_ROW, annotation)
+            commit.changes = [*commit.changes, TableChange(self._table_id, [row])]
+
+    def assign_gtids(self, commit: Commit) -> None:
+        count = self._has_user_rows(commit) if commit.gtid_count is None else commit.gtid_count
+        if count:
+            self._next_gtid += count
+            commit.counters[self._table_id] = self._next_gtid
+
+    def _has_user_rows(self, commit: Commit) -> bool:
+        catalog = self._engine.catalog
+        for change in commit.changes:
+            table = catalog.tables_by_id.get(change.table_id)  # None if this commit creates the table
+            if table is None or table.database in catalog.databases:
+                return True
+        return False
+
+    def add_durable(self, items: Sequence[InFlight]) -> None:
+        for item in items:
+            commit = item.commit
+            if self._table_id not in commit.counters and commit.schema is None:
+                continue
+            self._wakeup.set()
+            if self._records is None:
+                return
+            for lsn, part in enumerate(item.parts, commit.lsn - len(item.parts) + 1):
+                self._records.append(RedoRecord(lsn, commit.epoch, lsn == commit.lsn, part))
+                self._queued_bytes += len(part)
+            if self._queued_bytes > MAX_QUEUED_BYTES:
+                self._records = None
+
+    def take_records(self) -> list[RedoRecord] | None:
+        """Return the records that were queued since the last call, or None if some are missing."""
+        records, self._records, self._queued_bytes = self._records, [], 0
+        return records

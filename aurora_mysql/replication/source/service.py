@@ -1,0 +1,236 @@
+"""Run the binary log on the writer as the variable log_bin says, and answer the sessions' requests for it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import AsyncGenerator, Callable
+from functools import partial
+
+from aurora_mysql.catalog.model import BINLOG_STATE_KEY
+from aurora_mysql.engine.time_slice import ensure_task
+from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.redo.record import Row
+from aurora_mysql.replication.source import store
+from aurora_mysql.replication.source.capture import CommitCapture
+from aurora_mysql.replication.source.dump import Dump, refuse_dump
+from aurora_mysql.replication.source.event_list import list_events
+from aurora_mysql.replication.source.layout import CHUNK_TABLE_KEY, LogState, format_gtids
+from aurora_mysql.replication.source.writer import LogWriter, ReadRedo
+from aurora_mysql.sql.context.binary_log import LogStatus
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+
+log = logging.getLogger(__name__)
+
+_FIRST_RETRY_S, _MAX_RETRY_S = 0.25, 30.0
+#: After this many failures without progress, sessions get an error instead of waiting.
+_MAX_SILENT_FAILURES = 3
+
+
+class BinlogService:
+    """Implements `BinaryLog`. While the log is off, it has no process and takes no part in commits."""
+
+    def __init__(self, services: InstanceServices, read_first_lsn: Callable[[], int]) -> None:
+        self._services, self._engine, self._read_first_lsn = services, services.engine, read_first_lsn
+        self._cluster_id = services.cluster.cluster_id
+        self._task: asyncio.Task[None] | None = None
+        self._capture: CommitCapture | None = None
+        self._writer: LogWriter | None = None
+        #: Wakes the task that writes the log.
+        self._wakeup = asyncio.Event()
+        #: Wakes the waiting sessions.
+        self._changed = asyncio.Event()
+        self._failures = 0
+        self._failed_lsn = 0
+        services.variables.watch(self._wakeup.set)
+
+    # -- lifecycle --------------------------------------------------------------------------------------------------
+
+    def start(self, read_redo: ReadRedo) -> None:
+        self._task = asyncio.create_task(self._run(read_redo), name="binlog")
+
+    async def stop(self) -> None:
+        task, self._task = self._task, None
+        if task is not None:
+            task.cancel()
+            await asyncio.wait([task])
+        self._notify()
+
+    @property
+    def _exists(self) -> bool:
+        return CHUNK_TABLE_KEY in self._engine.catalog.tables
+
+    def update_capture(self) -> None:
+        """Number all commits from now on if the log exists. A new writer calls this before its first commit."""
+        if not self._exists:
+            self._capture = self._writer = None
+        elif self._capture is None:
+            self._capture = CommitCapture(self._engine, self._engine.catalog.tables[BINLOG_STATE_KEY], self._wakeup)
+        self._engine.commit_log.binlog = self._capture
+        self._notify()
+
+    async def _run(self, read_redo: ReadRedo) -> None:
+        while True:
+            try:
+                await self._step(read_redo)
+            except StalePlanError:
+                log.info("a backtrack has discarded the binary log")
+            except Exception:
+                log.exception("failed to write the binary log; trying again")
+                self._failures, self._failed_lsn = self._failures + 1, self.needed_lsn or 0
+                self._notify()
+                await asyncio.sleep(min(_FIRST_RETRY_S * self._failures**2, _MAX_RETRY_S))
+
+    async def _step(self, read_redo: ReadRedo) -> None:
+        """Create, discard or write the log, or wait for a change of log_bin."""
+        engine = self._engine
+        self._wakeup.clear()
+        self.update_capture()
+        if self._capture is None:
+            await (store.create_log(engine, self._cluster_id) if self.is_active else self._wakeup.wait())
+            return
+        await store.wait_for_earlier_commits(engine)
+        state = await store.load_state(engine) if self.is_active else None
+        if state is None or not await self._can_continue(state):
+            await store.discard_log(engine)
+            return
+        if state.progress.next_gtid == self._next_gtid:  # nothing is pending, so older redo may be gone
+            state = LogState(state.progress._replace(lsn=engine.visible_lsn), state.files)
+        await engine.apply_queue.wait(engine.visible_lsn)  # the catalog follows a schema change only after this
+        stored = store.LogStore(engine, state, self._handle_write)
+        self._writer = LogWriter(self._services, stored, self._capture, read_redo, self._wakeup)
+        self._notify()
+        await self._writer.run()
+
+    async def _can_continue(self, state: LogState) -> bool:
+        progress = state.progress
+        if progress.cluster_id != self._cluster_id:
+            log.info("starting a new binary log, because this cluster is a copy of another one")
+            return False
+        if progress.next_gtid < self._next_gtid and progress.lsn + 1 < await asyncio.to_thread(self._read_first_lsn):
+            log.error("starting a new binary log, because the redo after LSN %d is gone", progress.lsn)
+            return False
+        return True
+
+    def _handle_write(self) -> None:
+        if self._failures and (self.needed_lsn != self._failed_lsn or not self.pending_transactions):
+            self._failures = 0
+        self._notify()
+
+    def _notify(self) -> None:
+        self._changed.set()
+        self._changed.clear()
+
+    # -- state ------------------------------------------------------------------------------------------------------
+
+    @property
+    def is_active(self) -> bool:
+        return self._task is not None and bool(self._services.variables.global_value("log_bin"))
+
+    @property
+    def _state(self) -> LogState | None:
+        """The state of the log, or None until clients can read it."""
+        writer = self._writer
+        is_readable = writer is not None and writer.store.is_current and writer.store.state.files
+        return writer.store.state if writer is not None and is_readable else None
+
+    @property
+    def _next_gtid(self) -> int:
+        table = self._engine.catalog.tables.get(BINLOG_STATE_KEY)
+        return 1 if table is None else self._engine.auto_increment.peek(table)
+
+    @property
+    def needed_lsn(self) -> int | None:
+        """The oldest redo that the log still needs, or None if there is no log."""
+        if not self._exists:
+            return None
+        return 1 if self._writer is None else self._writer.store.state.progress.lsn + 1
+
+    @property
+    def size_bytes(self) -> int:
+        return 0 if (state := self._state) is None else state.progress.end_offset - state.files[0].start_offset
+
+    @property
+    def pending_transactions(self) -> int:
+        return 0 if (state := self._state) is None else self._next_gtid - state.progress.next_gtid
+
+    def get_executed_gtids(self) -> str:
+        return format_gtids(self._cluster_id, self._next_gtid)
+
+    def get_purged_gtids(self) -> str:
+        if not self._exists:
+            return self.get_executed_gtids()
+        return "" if (state := self._state) is None else format_gtids(self._cluster_id, state.files[0].first_gtid)
+
+    # -- sessions' requests -----------------------------------------------------------------------------------------
+
+    async def _wait_for_change(self, ctx: SessionContext, timeout_s: float | None = None) -> None:
+        if ctx.kill_query:
+            raise mysql_error(1317)
+        ctx.on_kill.append(self._notify)
+        try:
+            await ensure_task()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(timeout_s):
+                    await self._changed.wait()
+        finally:
+            ctx.on_kill.remove(self._notify)
+
+    async def _wait_until(self, ctx: SessionContext, is_done: Callable[[LogWriter, LogState], bool]) -> LogWriter:
+        while self._writer is None or self._state is None or not is_done(self._writer, self._state):
+            if not self.is_active:
+                raise mysql_error(1381)
+            if self._failures >= _MAX_SILENT_FAILURES:
+                raise MySQLError(1598, "HY000", "The binary log can't be written at the moment; see the server's log")
+            await self._wait_for_change(ctx)
+        return self._writer
+
+    async def _catch_up(self, ctx: SessionContext) -> LogWriter:
+        next_gtid = self._next_gtid
+        return await self._wait_until(ctx, lambda _, state: state.progress.next_gtid >= next_gtid)
+
+    async def apply_setting(self, ctx: SessionContext) -> None:
+        if self.is_active:
+            await self._catch_up(ctx)
+        while self._task is not None and not self.is_active and self._exists and not self._failures:
+            await self._wait_for_change(ctx)
+
+    async def read_status(self, ctx: SessionContext) -> LogStatus:
+        state = (await self._catch_up(ctx)).store.state
+        files = [(file.name, state.get_size(file)) for file in state.files]
+        is_encrypted = self._engine.options.root_key is not None
+        return LogStatus(files, format_gtids(self._cluster_id, state.progress.next_gtid), is_encrypted)
+
+    async def rotate(self, ctx: SessionContext) -> None:
+        state = (await self._catch_up(ctx)).store.state
+        await self._change_files(ctx, min_last=state.files[-1].number + 1)
+
+    async def purge(self, ctx: SessionContext, *, to_file: str | None = None, before_us: int = 0) -> None:
+        state = (await self._wait_until(ctx, lambda *_: True)).store.state
+        kept = state.find_file_at(before_us) if to_file is None else state.find_file(to_file)
+        if kept is None:
+            raise MySQLError(1373, "HY000", "Target log not found in binlog index")
+        await self._change_files(ctx, min_first=kept.number)
+
+    async def _change_files(self, ctx: SessionContext, *, min_first: int = 0, min_last: int = 0) -> None:
+        def request(writer: LogWriter, state: LogState) -> bool:
+            writer.request_files(min_first=min_first, min_last=min_last)  # repeated, since the writer may be new
+            return state.files[0].number >= min_first and state.files[-1].number >= min_last
+
+        await self._wait_until(ctx, request)
+
+    async def list_events(self, ctx: SessionContext, file: str, position: int) -> AsyncGenerator[list[Row], None]:
+        async for rows in list_events((await self._catch_up(ctx)).store, file, position):
+            if ctx.kill_query:
+                raise mysql_error(1317)
+            yield rows
+
+    async def dump(self, ctx: SessionContext, command: bytes) -> AsyncGenerator[list[bytes], None]:
+        if not self.is_active:
+            raise refuse_dump("Binary log is not open. Connect to the cluster endpoint, and SET PERSIST log_bin = ON")
+        stored = (await self._catch_up(ctx)).store
+        dump = Dump(stored, ctx, command, self._services.variables, partial(self._wait_for_change, ctx))
+        async for events in dump.run():
+            yield events

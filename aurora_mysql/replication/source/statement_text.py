@@ -1,0 +1,114 @@
+"""Choose the text and settings with which a schema or account statement is logged.
+
+The client's text is logged, unless it contains a password or would have another result on a replica.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from typing import Any
+
+from aurora_mysql.catalog.model import INTERNAL_DATABASE, CatalogDelta, User
+from aurora_mysql.replication.source.layout import Annotation
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.show.accounts import format_account_options
+from aurora_mysql.sql.show.create_statements import create_table_text
+from aurora_mysql.sql.syntax.ddl.columns import quote_string
+from aurora_mysql.sql.syntax.ddl.printer import backtick
+from aurora_mysql.sql.syntax.lexer import Token, tokenize
+from aurora_mysql.sql.syntax.sql_mode import SqlMode
+
+_LOGGED_VERBS = frozenset(("CREATE", "ALTER", "DROP", "RENAME", "TRUNCATE", "GRANT", "REVOKE", "SET"))
+_PASSWORD_STATEMENTS = (["CREATE", "USER"], ["ALTER", "USER"], ["SET", "PASSWORD"])
+#: A DEFINER clause comes before the first of these words.
+_AFTER_DEFINER = frozenset(("SQL", "VIEW", "PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"))
+_LOGGED_VARIABLES = (
+    "collation_connection", "collation_server", "time_zone", "foreign_key_checks", "auto_increment_increment",
+    "auto_increment_offset", "explicit_defaults_for_timestamp",
+)  # fmt: skip
+
+
+def describe_schema_change(ctx: SessionContext, delta: CatalogDelta, *, has_rows: bool) -> Annotation | None:
+    """Describe the session's running statement, or return None if replicas must not repeat the change."""
+    text, mode = ctx.ddl_text, ctx.settings.sql_mode
+    if not _defines_program(delta):
+        mode &= ~SqlMode.NO_BACKSLASH_ESCAPES  # `split_in_mode` has escaped the backslashes
+    tokens = tokenize(text, backslash_escapes=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
+    words = [token.upper for token in tokens if token.kind == "word"]
+    if not words or words[0] not in _LOGGED_VERBS or delta.globals:
+        return None
+    if any(database == INTERNAL_DATABASE for database, _ in delta.tables):
+        return None
+    settings = _capture_settings(ctx) | {"sql_mode": str(mode), "changes_database": bool(delta.databases)}
+    statements = _generate_statements(ctx, words, delta, has_rows=has_rows)
+    if statements is not None:
+        settings |= {"sql_mode": "", "foreign_key_checks": False, "explicit_defaults_for_timestamp": True}
+    elif _needs_definer(words, delta):
+        statements = [(ctx.database, _add_definer(text, tokens, ctx.user))]
+    else:
+        # Replicas filter a statement about a database by that database.
+        statements = [(next(iter(delta.databases), ctx.database), text)]
+    encoded = tuple((database, sql.encode(errors="surrogateescape")) for database, sql in statements)
+    return Annotation(ctx.origin_server_id, encoded, has_rows and words[:2] == ["CREATE", "TABLE"], settings)
+
+
+def _capture_settings(ctx: SessionContext) -> dict[str, Any]:
+    began_s = time.time() if ctx.statement_time is None else ctx.statement_time.timestamp()
+    return {
+        **{name: ctx.get_variable(name) for name in _LOGGED_VARIABLES},
+        "time_us": round((ctx.variables.get("timestamp") or began_s) * 1_000_000),
+        "invoker": (ctx.user.user, ctx.user.host),
+    }
+
+
+def _generate_statements(
+    ctx: SessionContext, words: list[str], delta: CatalogDelta, *, has_rows: bool
+) -> list[tuple[str, str]] | None:
+    """Return statements that are generated from the changed definitions, or None if the client's text will do."""
+    if words[:2] in _PASSWORD_STATEMENTS:
+        users = [user for user in delta.users.values() if user is not None]
+        is_new, sets_roles = words[0] == "CREATE", words[0] == "ALTER" and "ROLE" in words
+        if sets_roles and "IDENTIFIED" not in words:
+            return None
+        return [(ctx.database, _format_account(user, is_new=is_new)) for user in users]
+    if words[0] == "TRUNCATE":  # PostgreSQL's takes several tables
+        return [(database, f"TRUNCATE TABLE {backtick(name)}") for database, name in delta.tables]
+    if words[:2] in (["DROP", "TABLE"], ["DROP", "TABLES"]):  # the text may also name temporary tables
+        return [(database, f"DROP TABLE IF EXISTS {backtick(name)}") for database, name in delta.tables]
+    if words[:2] == ["CREATE", "TABLE"]:
+        is_derived = has_rows or not {"SELECT", "LIKE", "TABLE"}.isdisjoint(words[2:])
+        if is_derived or ctx.get_variable("sql_generate_invisible_primary_key"):
+            tables = [table for table in delta.tables.values() if table is not None]
+            return [(table.database, create_table_text(table, ctx.settings.tzinfo)) for table in tables]
+    return None
+
+
+def _format_account(user: User, *, is_new: bool) -> str:
+    verb = "CREATE USER IF NOT EXISTS" if is_new else "ALTER USER IF EXISTS"
+    credentials = f"IDENTIFIED WITH {quote_string(user.plugin)} AS {quote_string(user.auth_string)}"
+    roles = ", ".join(_quote_account(*role) for role in user.default_roles)
+    default_roles = f" DEFAULT ROLE {roles}" if is_new and roles else ""
+    options = format_account_options(user, with_defaults=True)
+    return f"{verb} {_quote_account(user.user, user.host)} {credentials}{default_roles} {options}"
+
+
+def _quote_account(user: str, host: str) -> str:
+    return f"{backtick(user)}@{backtick(host)}"
+
+
+def _defines_program(delta: CatalogDelta) -> bool:
+    return not delta.tables and any([*delta.routines.values(), *delta.triggers.values(), *delta.events.values()])
+
+
+def _needs_definer(words: list[str], delta: CatalogDelta) -> bool:
+    return words[0] == "CREATE" and (bool(delta.views) or _defines_program(delta))
+
+
+def _add_definer(text: str, tokens: Sequence[Token], user: User) -> str:
+    for token in tokens:
+        if token.upper == "DEFINER":
+            break
+        if token.upper in _AFTER_DEFINER:
+            return f"{text[: token.start]} DEFINER={_quote_account(user.user, user.host)} {text[token.start :]}"
+    return text

@@ -1,0 +1,141 @@
+"""Keep the binary log in two internal tables, which makes it as durable, replicated and encrypted as the data."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Callable, Sequence
+
+from aurora_mysql.catalog.duckdb_schema import drop_table_statements
+from aurora_mysql.catalog.model import BINLOG_STATE_KEY, CatalogDelta, Table
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.xa.prepared import NoSession
+from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
+from aurora_mysql.replication.source import layout
+from aurora_mysql.replication.source.layout import Chunk, LogFile, LogState, Progress
+
+#: The newest chunks stay in memory, so that replicas that keep up need no query.
+_CACHE_BYTES, _CACHE_CHUNKS = 16 << 20, 4096
+#: A read returns the chunks of this many bytes of the log.
+_READ_BYTES = 4 << 20
+_DELETED_PER_COMMIT = 5000
+
+
+class LogStore:
+    """One log, from its start until it is discarded. Methods raise StalePlanError after that."""
+
+    def __init__(self, engine: Engine, state: LogState, on_change: Callable[[], None]) -> None:
+        self.state = state
+        #: The LSN of this store's last commit.
+        self.last_lsn = 0
+        self._engine, self._on_change = engine, on_change
+        self._state_table = engine.catalog.tables[BINLOG_STATE_KEY]
+        self._table = engine.catalog.tables[layout.CHUNK_TABLE_KEY]
+        self._cache: list[Chunk] = []
+        self._cached_bytes = 0
+
+    @property
+    def is_current(self) -> bool:
+        return self._engine.catalog.tables.get(layout.CHUNK_TABLE_KEY) is self._table
+
+    async def write(self, chunks: Sequence[Chunk], state: LogState) -> None:
+        """Commit chunks together with a state. Clients don't see the chunks beyond the state's end."""
+        rows = [layout.pack_state_row(layout.PROGRESS_ROW, state.progress)]
+        if state.files != self.state.files:
+            rows.append(layout.pack_state_row(layout.FILES_ROW, state.files))
+        inserts = [TableChange(self._table.id, [tuple(chunk) for chunk in chunks], (), RowsBefore())] if chunks else []
+        await self._commit([*inserts, TableChange(self._state_table.id, rows)])
+        self._cache += chunks
+        self._cached_bytes += sum(len(chunk.data) for chunk in chunks)
+        while self._cached_bytes > _CACHE_BYTES or len(self._cache) > _CACHE_CHUNKS:
+            self._cached_bytes -= len(self._cache.pop(0).data)
+        self.state = state
+        self._on_change()
+
+    async def delete_unfinished(self) -> None:
+        """Delete the chunks of a transaction that an earlier encoder didn't finish."""
+        while await self._delete_some("start_offset >= $1", self.state.progress.end_offset):
+            pass
+
+    async def delete_some_purged(self) -> bool:
+        """Delete some chunks of purged files, and return True if there may be more."""
+        return await self._delete_some("start_offset < $1", self.state.files[0].start_offset)
+
+    async def _delete_some(self, condition: str, offset: int) -> bool:
+        clauses = f"WHERE {condition} LIMIT {_DELETED_PER_COMMIT}"
+        if keys := await _select(self._engine, self._table, "start_offset", clauses, offset):
+            await self._commit([TableChange(self._table.id, (), keys)])
+        return len(keys) == _DELETED_PER_COMMIT
+
+    async def _commit(self, changes: Sequence[TableChange]) -> None:
+        """Commit past the global read lock, whose holder may be waiting for the log's position."""
+        engine = self._engine
+        await engine.apply_queue.wait_for_capacity()
+        lock_holder = engine.begin(NoSession(), isolation="READ-COMMITTED", autocommit=True)
+        try:
+            await lock_holder.use_table(self._table)
+            log = engine.commit_log
+        except BaseException:
+            lock_holder.discard()
+            raise
+        self.last_lsn = await log.commit(Commit(changes=changes), lock_holder.discard, ignores_size_limit=True)
+
+    async def read(self, offset: int, end_offset: int) -> list[Chunk]:
+        """Return the first few chunks between two offsets. Purged chunks are missing."""
+        end_offset = min(end_offset, offset + _READ_BYTES)
+        if index := bisect_right(self._cache, offset, key=lambda chunk: chunk.start_offset):
+            return [chunk for chunk in self._cache[index - 1 :] if chunk.start_offset < end_offset]
+        clauses = "WHERE end_offset > $1 AND start_offset < $2"
+        rows = await _select(self._engine, self._table, ", ".join(Chunk._fields), clauses, offset, end_offset)
+        return sorted(Chunk(*row) for row in rows)
+
+    async def find_offset_before(self, gtid: int) -> int:
+        """Return the start of the last chunk that begins at or before the transaction `gtid`."""
+        clauses, end_offset = "WHERE next_gtid <= $1 AND start_offset < $2", self.state.progress.end_offset
+        rows = await _select(self._engine, self._table, "coalesce(max(start_offset), 0)", clauses, gtid, end_offset)
+        return int(rows[0][0])
+
+
+async def wait_for_earlier_commits(engine: Engine) -> None:
+    """Wait until all commits in flight are visible, including those whose clients have timed out."""
+    await engine.commit_log.commit(Commit())
+
+
+async def load_state(engine: Engine) -> LogState | None:
+    """Return the state of the current or last log, or None if there never was one."""
+    table = engine.catalog.tables.get(BINLOG_STATE_KEY)
+    rows = [] if table is None else await _select(engine, table, "id, data", "")
+    values = {row[0]: layout.unpack_state_row(row) for row in rows}
+    if layout.PROGRESS_ROW not in values:
+        return None
+    return LogState(Progress(*values[layout.PROGRESS_ROW]), tuple(LogFile(*file) for file in values[layout.FILES_ROW]))
+
+
+async def create_log(engine: Engine, cluster_id: str) -> None:
+    """Start an empty log. The caller must begin to capture commits before it awaits anything."""
+    session = NoSession()
+    table = await engine.create_internal_table(session, BINLOG_STATE_KEY, layout.define_state_table)
+    await wait_for_earlier_commits(engine)
+    earlier = await load_state(engine)
+    # A skipped GTID counts as purged, so the replicas of an earlier log get an error instead of missing changes.
+    next_gtid = engine.auto_increment.peek(table) + (earlier is not None)
+    file_number = 0 if earlier is None else earlier.progress.file_number
+    lsn = await engine.commit_log.commit(Commit(counters={table.id: next_gtid}))
+    progress = Progress(cluster_id, lsn, next_gtid, file_number, 0)
+    rows = [layout.pack_state_row(layout.PROGRESS_ROW, progress), layout.pack_state_row(layout.FILES_ROW, ())]
+    session.schema_changes = [TableChange(table.id, rows)]
+    await engine.create_internal_table(session, layout.CHUNK_TABLE_KEY, layout.define_chunk_table)
+
+
+async def discard_log(engine: Engine) -> None:
+    if (table := engine.catalog.tables.get(layout.CHUNK_TABLE_KEY)) is not None:
+        delta = CatalogDelta(tables={layout.CHUNK_TABLE_KEY: None})
+        await engine.commit_schema(NoSession(), delta, drop_table_statements([table]), lock=[table])
+
+
+async def _select(engine: Engine, table: Table, columns: str, clauses: str, *params: int) -> Sequence[Row]:
+    transaction = engine.begin(NoSession(), isolation="READ-COMMITTED", read_only=True, autocommit=True)
+    try:
+        sql = f"SELECT {columns} FROM {table.physical_name} {clauses}"
+        return (await transaction.query(sql, params, tables=[table])).rows
+    finally:
+        await transaction.rollback()
