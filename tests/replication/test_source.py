@@ -22,18 +22,25 @@ from aurora_mysql.binlog.commands import (
 )
 from aurora_mysql.binlog.decoder import EventDecoder
 from aurora_mysql.binlog.gtid import GtidSet
-from aurora_mysql.util.subprocesses import module_command
-from tests.support.cluster import PASSWORD, Cluster, wait_for
+from aurora_mysql.encryption.local_key import create_key_file
+from tests.support.cluster import PASSWORD, ROOT, Cluster, wait_for
 from tests.support.source_servers import find_mysql_program, run_source
+
+
+def read_manual_statements():
+    return re.findall(r"```sql\n(.*?)```", (ROOT / "docs" / "binlog.md").read_text(), re.DOTALL)
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     directory = tmp_path_factory.mktemp("source")
-    subprocess.run(module_command("aurora_mysql.cluster.cli", "key", "create", f"{directory}/key"), check=True)
+    create_key_file(directory / "key")
     with closing(Cluster(directory, readers=1, config=f"[encryption]\nkey = 'local:{directory}/key'\n")) as cluster:
         cluster.start()
-        cluster.query("SET PERSIST log_bin = ON")
+        cluster.query(f"CREATE USER native IDENTIFIED WITH mysql_native_password BY '{PASSWORD}'")
+        cluster.query("GRANT REPLICATION SLAVE ON *.* TO native")
+        for sql in read_manual_statements()[0].split(";")[:-1]:
+            cluster.query(sql)
         yield cluster
         cluster.assert_clean_logs()
 
@@ -51,18 +58,19 @@ def run(cluster, mysql):
     executed = cluster.query("SELECT @@gtid_executed")[0][0]
     for sql in ("RESET REPLICA", "DROP DATABASE IF EXISTS d", "RESET MASTER", f"SET GLOBAL gtid_purged = '{executed}'"):
         mysql.query(sql)
-    mysql.query(f"CHANGE REPLICATION SOURCE TO {describe_source(cluster)}, SOURCE_AUTO_POSITION=1, SOURCE_SSL=1")
-    mysql.query("START REPLICA")
+    host, port = cluster.endpoints["cluster"]
+    for sql in read_manual_statements()[1].replace("3306", str(port)).replace("CLUSTER", host).split(";")[:-1]:
+        mysql.query(sql)
     cluster.query("CREATE DATABASE d")
     with closing(cluster.connect(database="d", autocommit=True)) as connection:
         yield lambda *statements: [connection.cursor().execute(sql) for sql in statements]
     mysql.query("STOP REPLICA")
 
 
-def describe_source(cluster):
+def describe_source(cluster, user):
     host, port = cluster.endpoints["cluster"]
     return (
-        f"SOURCE_HOST='{host}', SOURCE_PORT={port}, SOURCE_USER='admin', SOURCE_PASSWORD='{PASSWORD}', "
+        f"SOURCE_HOST='{host}', SOURCE_PORT={port}, SOURCE_USER='{user}', SOURCE_PASSWORD='{PASSWORD}', "
         "SOURCE_CONNECT_RETRY=1"
     )
 
@@ -186,7 +194,7 @@ def test_schema_changes_have_the_same_effect_on_a_replica(cluster, mysql, run):
         "CREATE EVENT e ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO DELETE FROM t",
         "CREATE TABLE r (n INT) PARTITION BY RANGE (n) "
         "(PARTITION x VALUES LESS THAN (5), PARTITION y VALUES LESS THAN (9))",
-        *("INSERT INTO r VALUES (1), (7)", "ALTER TABLE r DROP PARTITION x", "ALTER DATABASE CHARSET latin1"),
+        *("INSERT INTO r VALUES (1), (7)", "ALTER TABLE r DROP PARTITION x", "ALTER DATABASE d CHARSET latin1"),
         *("SET sql_generate_invisible_primary_key = 1", "CREATE TABLE k (s TEXT)", "INSERT INTO k VALUES ('é')"),
     )
     mysql.query("CREATE USER IF NOT EXISTS admin")
@@ -268,7 +276,7 @@ def test_files_are_rotated_purged_and_expired(cluster, mysql, run):
     for request in (GtidDump(9, GtidSet([(uuid, 1, last - 1)])), PositionDump(9, files[-4][0])):
         with pytest.raises(pymysql.Error, match="1236"):
             list(dump(cluster, request))
-    run("SET GLOBAL binlog_expire_logs_seconds = 1")
+    run("CALL mysql.rds_set_configuration('binlog retention hours', NULL)", "SET GLOBAL binlog_expire_logs_seconds = 1")
     wait_for(lambda: cluster.query("SELECT @@gtid_purged = @@gtid_executed")[0][0], 20, "the files to expire")
     run("SET GLOBAL binlog_expire_logs_seconds = DEFAULT", "DELETE FROM t LIMIT 1")
     assert_replicated(cluster, mysql)
@@ -321,7 +329,8 @@ def test_a_replica_without_gtids_follows_by_position(cluster, tmp_path, kind):
     for sql in ("DROP DATABASE IF EXISTS d", "SET GLOBAL gtid_mode = OFF"):
         cluster.query(sql)
     file, position = cluster.query("SHOW MASTER STATUS")[0][:2]
-    source = f"{describe_source(cluster)}, SOURCE_LOG_FILE='{file}', SOURCE_LOG_POS={position}, SOURCE_SSL=1"
+    user = "native" if kind == "mariadb" else "admin"
+    source = f"{describe_source(cluster, user)}, SOURCE_LOG_FILE='{file}', SOURCE_LOG_POS={position}, SOURCE_SSL=1"
     change = f"CHANGE REPLICATION SOURCE TO {source}"
     try:
         with run_source(kind, tmp_path, "--loose-gtid-mode=OFF") as replica:
@@ -336,3 +345,14 @@ def test_a_replica_without_gtids_follows_by_position(cluster, tmp_path, kind):
             assert_replicated(cluster, replica)
     finally:
         cluster.query("SET GLOBAL gtid_mode = ON")
+
+
+def test_a_clone_starts_a_log_of_its_own(cluster, tmp_path):
+    with closing(Cluster(tmp_path, readers=0)) as clone:
+        done = cluster.cli("clone", "--into", str(clone.data_dir))
+        assert done.returncode == 0, done.stderr
+        clone.start()
+        assert len(clone.query("SHOW BINARY LOGS")) == 1
+        clone.query("CREATE DATABASE cloned")
+        sources = [(event.source,) for event in dump(clone, PositionDump(0)) if isinstance(event, events.Gtid)]
+        assert sources == clone.query("SELECT @@server_uuid") != cluster.query("SELECT @@server_uuid")

@@ -33,7 +33,8 @@ class CommitCapture:
         self._queued_bytes = 0
 
     def annotate(self, commit: Commit, ctx: ClientSession) -> None:
-        assert isinstance(ctx, SessionContext)
+        if not isinstance(ctx, SessionContext):
+            return
         if not ctx.variables.get("sql_log_bin", True):
             commit.gtid_count = 0
             return

@@ -178,13 +178,16 @@ class BinlogService:
         finally:
             ctx.on_kill.remove(self._notify)
 
+    async def _wait_for_progress(self, ctx: SessionContext) -> None:
+        if self._failures >= _MAX_SILENT_FAILURES:
+            raise MySQLError(1598, "HY000", "The binary log can't be written at the moment; see the server's log")
+        await self._wait_for_change(ctx)
+
     async def _wait_until(self, ctx: SessionContext, is_done: Callable[[LogWriter, LogState], bool]) -> LogWriter:
         while self._writer is None or self._state is None or not is_done(self._writer, self._state):
             if not self.is_active:
                 raise mysql_error(1381)
-            if self._failures >= _MAX_SILENT_FAILURES:
-                raise MySQLError(1598, "HY000", "The binary log can't be written at the moment; see the server's log")
-            await self._wait_for_change(ctx)
+            await self._wait_for_progress(ctx)
         return self._writer
 
     async def _catch_up(self, ctx: SessionContext) -> LogWriter:
@@ -192,10 +195,11 @@ class BinlogService:
         return await self._wait_until(ctx, lambda _, state: state.progress.next_gtid >= next_gtid)
 
     async def apply_setting(self, ctx: SessionContext) -> None:
+        self._failures = 0
         if self.is_active:
             await self._catch_up(ctx)
-        while self._task is not None and not self.is_active and self._exists and not self._failures:
-            await self._wait_for_change(ctx)
+        while self._task is not None and not self.is_active and self._exists:
+            await self._wait_for_progress(ctx)
 
     async def read_status(self, ctx: SessionContext) -> LogStatus:
         state = (await self._catch_up(ctx)).store.state

@@ -1,0 +1,58 @@
+"""The conversion of redo to binary log events, without a server."""
+
+import random
+
+import pytest
+import zstandard
+
+from aurora_mysql.binlog import events
+from aurora_mysql.binlog.decoder import EventDecoder
+from aurora_mysql.catalog.model import BINLOG_STATE_KEY, Catalog, Column, ColumnType, Index, IndexPart, Table
+from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.redo.codec import encode_commit
+from aurora_mysql.redo.record import Commit, RowsBefore, TableChange, diff_rows
+from aurora_mysql.replication.source.encoder import LogEncoder
+from aurora_mysql.replication.source.layout import Progress, define_state_table
+from aurora_mysql.replication.source.messages import Batch, LogOptions, RedoRecord
+from aurora_mysql.replication.source.row_order import order_rows
+
+COLUMNS = tuple(Column(name, ColumnType("int")) for name in ("id", "a", "b"))
+INDEXES = tuple(Index(name, (IndexPart(c.name),), True) for name, c in zip(("PRIMARY", "a", "b"), COLUMNS, strict=True))
+TABLE = Table(1, "d", "t", COLUMNS, INDEXES)
+
+
+def make_rows(generator):
+    return {row[0]: row for row in zip(*(generator.sample(range(8), 6) for _ in COLUMNS), strict=True)}
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_no_step_of_the_row_order_violates_a_unique_key(seed):
+    generator = random.Random(seed)
+    rows, wanted = make_rows(generator), make_rows(generator)
+    deleted = [row for key, row in rows.items() if key not in wanted]
+    before = RowsBefore([diff_rows(rows[key], row) if key in rows else None for key, row in wanted.items()], deleted)
+    change = TableChange(1, list(wanted.values()), [row[:1] for row in deleted], before)
+    for old, new in order_rows(TableKeys(TABLE), [change]):
+        if old is not None:
+            assert rows.pop(old[0]) == old
+        if new is not None:
+            assert not any(row[column] == new[column] for row in rows.values() for column in range(3))
+            rows[new[0]] = new
+    assert rows == wanted
+
+
+def test_the_gtids_of_failed_commits_become_empty_transactions():
+    catalog = Catalog(tables={("d", "t"): TABLE, BINLOG_STATE_KEY: define_state_table(2)})
+    outputs, options = [], LogOptions(1, False, 1 << 20)
+    encoder = LogEncoder(catalog, Progress("11111111-2222-3333-4444-555555555555", 0, 1, 0, 0), None, outputs.append)
+    (payload,) = encode_commit(Commit(changes=[TableChange(1, [(1, 2, 3)], (), RowsBefore())], counters={2: 4}))
+    encoder.encode(Batch([], options, rotates=True))
+    encoder.encode(Batch([RedoRecord(7, 1, True, payload)], options))
+    data = b"".join(zstandard.decompress(chunk.data) for output in outputs for chunk in output.chunks)
+    decoder, decoded, position = EventDecoder(), [], events.FIRST_POSITION
+    while position < len(data):
+        decoded += decoder.decode(data[position : position + events.HEADER.unpack_from(data, position)[3]])
+        position = decoded[-1].header.end_position
+    kinds = [event.number if isinstance(event, events.Gtid) else type(event).__name__ for event in decoded[2:]]
+    assert kinds == [1, "Query", "Query", 2, "Query", "Query", 3, "Query", "Ignored", "Rows", "Xid"]
+    assert outputs[-1].progress[1:] == (7, 4, 1, len(data))
