@@ -77,7 +77,7 @@ def test_rows(follower: Follower, image: str) -> None:
         DELETE FROM audit; ROLLBACK TO S; UPDATE audit SET e = 'x'; COMMIT;
         SET foreign_key_checks = 0; DELETE FROM parent WHERE id >= 3; INSERT INTO child VALUES (99);
         INSERT INTO parent (id, name) VALUES (4, 'a'); UPDATE parent SET n = 3, name = 'A';
-        FLUSH BINARY LOGS
+        DROP TRIGGER log; FLUSH BINARY LOGS
     """)
     follower.assert_equal()
     status = follower.read_status()
@@ -241,7 +241,8 @@ def test_an_idle_source_reports_its_position_and_local_changes_are_survived(foll
     follower.catch_up()
     follower.query("CREATE INDEX local ON app.t (n)")
     with follower.cluster.connect(database="app") as connection, connection.cursor() as cursor:
-        cursor.executemany("INSERT INTO t VALUES (%s, 0)", range(10, 50))  # The lighter transaction is the victim.
+        # The lighter transaction becomes the victim of the deadlock.
+        cursor.executemany("INSERT INTO t VALUES (%s, 0)", [(n,) for n in range(10, 50)])
         cursor.execute("UPDATE t SET n = 5 WHERE id = 2")
         follower.write("UPDATE t SET n = 1")
         wait_for(lambda: follower.query("SELECT * FROM performance_schema.data_lock_waits"), 25, "the lock wait")

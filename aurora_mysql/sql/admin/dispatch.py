@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import unsupported
 from aurora_mysql.sql.admin import grants, roles, server_statements, users
 from aurora_mysql.sql.admin.alter_instance import plan_alter_instance
 from aurora_mysql.sql.admin.checksum import plan_checksum
 from aurora_mysql.sql.admin.set_statement import plan_reset_persist, plan_set
 from aurora_mysql.sql.admin.xa import plan_xa
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.syntax.lexer import TokenCursor, tokenize
+from aurora_mysql.sql.syntax.lexer import TokenCursor, syntax_error, tokenize
 
 _ROLE_PLANNERS = {"CREATE": roles.plan_create_role, "DROP": roles.plan_drop_role}
 _ACCOUNT_PLANNERS = {
@@ -61,7 +61,7 @@ def plan_admin(text: str, plan_ctx: PlanContext) -> Plan:
         return _ROLE_PLANNERS[keyword](cur, plan_ctx)
     if keyword in _ACCOUNT_PLANNERS:
         if not cur.accept_word("USER"):
-            raise mysql_error(1064, text[:80], 1)
+            raise syntax_error(text, 0)
         return _ACCOUNT_PLANNERS[keyword](cur, plan_ctx)
     if keyword in _PLANNERS:
         return _PLANNERS[keyword](cur, plan_ctx)

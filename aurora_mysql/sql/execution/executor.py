@@ -41,6 +41,7 @@ from aurora_mysql.sql.syntax.column_names import format_literals, literal_texts,
 from aurora_mysql.sql.syntax.fingerprint import parameterize
 from aurora_mysql.sql.syntax.grammar.statements import check_parameters
 from aurora_mysql.sql.syntax.insert_rows import try_read_rows
+from aurora_mysql.sql.syntax.lexer import syntax_error
 from aurora_mysql.sql.syntax.portability.scan import find_form_warnings
 from aurora_mysql.sql.syntax.portability.window import FormWarning
 from aurora_mysql.sql.syntax.statement import PARAMETERIZED_STATEMENTS, Statement, bind, literal_kinds
@@ -101,7 +102,7 @@ class Executor(SessionOperations):
         for statement in statements:
             check_parameters(statement)
         if len(statements) > 1 and not ctx.multi_statements:
-            raise mysql_error(1064, statements[1].text[:80], 1)
+            raise syntax_error(statements[1].text, 0)
         only = sql if len(statements) == 1 else None
         self.services.status["Questions"] += len(statements) - 1  # the session has counted the command
         for statement in statements:
@@ -398,12 +399,12 @@ class Executor(SessionOperations):
         long = len(sql) > LONG_SQL_THRESHOLD
         statements = await self.planning.split_in_thread(ctx, sql) if long else self.planning.split(ctx, sql)
         if len(statements) != 1:
-            raise mysql_error(1065) if not statements else mysql_error(1064, statements[1].text[:80], 1)
+            raise mysql_error(1065) if not statements else syntax_error(statements[1].text, 0)
         statement = statements[0]
         if statement.type in ("PREPARE", "EXECUTE", "DEALLOCATE", "USE", "LOAD", "LOCK", "RESIGNAL", "GET"):
             raise mysql_error(1295)
         if not can_be_prepared(statement.type):
-            raise mysql_error(1064, statement.text[:80], 1)
+            raise syntax_error(statement.text, 0)
         prepared = Prepared(sql, statement, statement.param_count)
         if statement.type in PARAMETERIZED_STATEMENTS or statement.type in ("SHOW", "DESCRIBE", "DESC", "EXPLAIN"):
             probe = statement

@@ -238,10 +238,10 @@ def split(
             edits.append((start, offset, " " * (offset - start)))
         else:
             if text in "'\"`" or (text == "/" and sql.startswith("/*", start)):
-                raise mysql_error(1064, sql[start : start + 80], sql.count("\n", 0, start) + 1)
+                raise syntax_error(sql, start)
             if kind == "raw" and text[0] in "xX" and len(text) % 2 == 0:
                 # x'...' requires an even number of digits.
-                raise mysql_error(1064, sql[start : start + 80], sql.count("\n", 0, start) + 1)
+                raise syntax_error(sql, start)
             if text == "(" and not tokens:
                 current.type = "("
             tokens.append(text)
