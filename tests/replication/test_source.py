@@ -181,7 +181,11 @@ def test_schema_changes_have_the_same_effect_on_a_replica(cluster, mysql, run):
         "ALTER TABLE t ADD g INT AS (id * 2) STORED, MODIFY s VARCHAR(20)",
         *("SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES'", r"""ALTER TABLE "t" ADD b CHAR(5) DEFAULT 'a\'"""),
         *(r"CREATE FUNCTION f() RETURNS TEXT DETERMINISTIC RETURN 'a\'", "SET sql_mode = DEFAULT"),
-        *("CREATE TEMPORARY TABLE tmp (n INT)", "INSERT INTO tmp VALUES (1)", "CREATE TABLE a LIKE tmp"),
+        *(
+            "CREATE TEMPORARY TABLE tmp (n INT, b BLOB DEFAULT (x'') INVISIBLE)",
+            "INSERT INTO tmp VALUES (1)",
+            "CREATE TABLE a LIKE tmp",
+        ),
         *(
             "CREATE TABLE b SELECT *, RAND() r FROM tmp",
             "CREATE TABLE c SELECT * FROM tmp WHERE 0",
@@ -349,7 +353,7 @@ def test_a_replica_without_gtids_follows_by_position(cluster, tmp_path, kind):
 
 def test_a_clone_starts_a_log_of_its_own(cluster, tmp_path):
     with closing(Cluster(tmp_path, readers=0)) as clone:
-        done = cluster.cli("clone", "--into", str(clone.data_dir))
+        done = cluster.cli("clone", "--target-dir", str(clone.data_dir))
         assert done.returncode == 0, done.stderr
         clone.start()
         assert len(clone.query("SHOW BINARY LOGS")) == 1

@@ -121,6 +121,8 @@ class Authenticator:
         target = real if real is not None else self._make_decoy(request.user)
         plugin = self.plugins.get_plugin(target.plugin)
         assert plugin is not None
+        # A client that lacks the greeting's plugin, such as a MariaDB replica, sends nothing until it gets a challenge.
+        new_exchange |= request.plugin != self.default_plugin and not request.auth_response
         scramble, response = await _negotiate_plugin(io, request, plugin, scramble, new_exchange=new_exchange)
         info = LoginInfo(
             username=request.user,
