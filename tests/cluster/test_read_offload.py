@@ -196,6 +196,7 @@ def test_offload_port_requires_token(cluster: Cluster) -> None:
         try:
             request = {"token": "none", "sql": "SELECT 1", "lsn": 0, "version": 0, "params": [], "tokens": []}
             writer.write(encode_frame(REQUEST, {**request, "tables": [], "columns": [], "binary": False}))
+            writer.write_eof()
             async with asyncio.timeout(10):
                 return await stream.read()
         except OSError:

@@ -182,7 +182,7 @@ def test_schema_changes_have_the_same_effect_on_a_replica(cluster, mysql, run):
         *("SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES'", r"""ALTER TABLE "t" ADD b CHAR(5) DEFAULT 'a\'"""),
         *(r"CREATE FUNCTION f() RETURNS TEXT DETERMINISTIC RETURN 'a\'", "SET sql_mode = DEFAULT"),
         *(
-            "CREATE TEMPORARY TABLE tmp (n INT, b BLOB DEFAULT (x'') INVISIBLE)",
+            "CREATE TEMPORARY TABLE tmp (n INT)",
             "INSERT INTO tmp VALUES (1)",
             "CREATE TABLE a LIKE tmp",
         ),

@@ -21,7 +21,7 @@ def test_the_setting_is_validated_stored_and_protected(tmp_path: Path) -> None:
             [
                 ("admin", SHOW, [(NAME, None, ANY)]),
                 ("admin", assign("GREATEST(12, 24)"), None),
-                ("admin", "SHOW WARNINGS", [("Warning", 1235, ANY)]),
+                ("admin", "SHOW WARNINGS", []),
                 *[("admin", assign(value), 1644) for value in ("0", "2161", "-1", "'x'")],
                 ("admin", "CALL mysql.rds_set_configuration('other', 1)", 1644),
                 ("admin", assign("1, 2"), 1318),

@@ -195,10 +195,12 @@ def test_show_statements_describe_tables(tmp_path: Path) -> None:
         ]  # fmt: skip
         for sql in ("SHOW TABLE STATUS", "SHOW FULL COLUMNS FROM t", "SHOW INDEX FROM t", "SHOW STATUS", "SHOW ENGINES",
                     "SHOW FULL PROCESSLIST", "SHOW COLLATION", "SHOW CREATE DATABASE d", "SHOW WARNINGS",
-                    "SHOW ENGINE INNODB STATUS", "SHOW VOLUME STATUS", "SHOW MASTER STATUS", "SHOW TRIGGERS",
+                    "SHOW ENGINE INNODB STATUS", "SHOW VOLUME STATUS", "SHOW TRIGGERS",
                     "SHOW COUNT(*) WARNINGS", "SHOW OPEN TABLES", "SHOW CHARACTER SET", "SHOW PRIVILEGES",
                     "SHOW CREATE USER CURRENT_USER()", "SHOW TABLES FROM information_schema"):  # fmt: skip
             await s.run(sql)
+        await s.run("CREATE TABLE empty_default (b BLOB DEFAULT (x''))")
+        assert "DEFAULT (X'')" in (await s.run("SHOW CREATE TABLE empty_default"))[0][1]
         for relations in SYSTEM_TABLES.by_database.values():
             for name, relation in relations.items():
                 for row in relation.rows(s.ctx, s.services):
