@@ -17,8 +17,8 @@ from aurora_mysql.catalog.model import ColumnType, Table
 
 TABLE_ID_BYTES = 6
 _MAX_COLUMNS = 4096
-#: The only flag says that the lengths of BIT columns are exact.
-_FLAGS = b"\1\0"
+# These are the flags of a table map.
+_EXACT_BIT_LENGTHS, _GENERATED_PRIMARY_KEY = 0x1, 0x4
 
 # These are the kinds of optional metadata.
 _SIGNEDNESS, _DEFAULT_COLLATION, _COLLATIONS, _NAMES, _SET_MEMBERS, _ENUM_MEMBERS, _GEOMETRY_KINDS = range(1, 8)
@@ -58,7 +58,7 @@ def _select(formats: Sequence[ColumnFormat], types: Collection[FieldType]) -> li
 
 def decode_table_map(body: bytes, is_mariadb: bool) -> TableMap:
     cursor = Cursor(body)
-    table_id, _flags = cursor.read_int(TABLE_ID_BYTES), cursor.read(len(_FLAGS))
+    table_id, _flags = cursor.read_int(TABLE_ID_BYTES), cursor.read_int(2)
     database, _, name, _ = cursor.read_name(), cursor.read(1), cursor.read_name(), cursor.read(1)
     codes, metadata = cursor.read_sized(), Cursor(cursor.read_sized())
     if not 0 < len(codes) <= _MAX_COLUMNS:
@@ -108,14 +108,23 @@ def encode_table_map(table: Table, table_id: int, *, full_metadata: bool) -> byt
     formats = [choose_format(column.type) for column in table.user_columns]
     codes, metadata = zip(*map(pack_format, formats), strict=True)
     nullable = sum(column.nullable << number for number, column in enumerate(table.user_columns))
+    flags = _EXACT_BIT_LENGTHS | (_GENERATED_PRIMARY_KEY if _has_generated_primary_key(table) else 0)
     parts = [
-        table_id.to_bytes(TABLE_ID_BYTES, "little") + _FLAGS,
+        table_id.to_bytes(TABLE_ID_BYTES, "little") + flags.to_bytes(2, "little"),
         pack_name(table.database) + b"\0" + pack_name(table.name) + b"\0",
         pack_sized(bytes(codes)) + pack_sized(b"".join(metadata)),
         nullable.to_bytes(count_bitmap_bytes(len(formats)), "little"),
     ]
     optional = _pack_optional_metadata(table, formats, full_metadata)
     return b"".join(parts + [bytes((kind,)) + pack_sized(value) for kind, value in optional if value])
+
+
+def _has_generated_primary_key(table: Table) -> bool:
+    """Return True if MySQL regards the key as generated. Without the flag, a replica assumes that only it has one."""
+    first = table.columns[0]
+    is_row_id = (first.name.lower(), first.type.name, first.type.unsigned) == ("my_row_id", "bigint", True)
+    is_primary = table.primary is not None and table.key_positions == (0,)
+    return is_row_id and is_primary and first.auto_increment and first.invisible
 
 
 def _pack_optional_metadata(table: Table, formats: list[ColumnFormat], is_full: bool) -> Iterator[tuple[int, bytes]]:
