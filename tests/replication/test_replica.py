@@ -270,6 +270,18 @@ def test_tls_verifies_the_source(follower: Follower) -> None:
     follower.assert_equal()
 
 
+def test_batched_lookups_find_duplicates(follower: Follower) -> None:
+    follower.query("START REPLICA")
+    follower.write("CREATE TABLE t (id INT PRIMARY KEY, day DATE UNIQUE, name TEXT, UNIQUE (name(2)))")
+    follower.catch_up()
+    follower.query("INSERT INTO app.t VALUES (1, '2020-01-01', 'abc')")
+    assert follower.query("SELECT STDDEV(id) FROM app.t") == [(0,)]  # This moves the row into the column store.
+    follower.write("INSERT INTO t VALUES (2, '2020-01-01', NULL); INSERT INTO t VALUES (3, NULL, 'ABX')")
+    for index in ("t.day", "t.name"):
+        assert f"for key '{index}'" in follower.wait_until_stopped()["Last_Error"]
+        follower.query("CALL mysql.rds_skip_repl_error")
+
+
 def test_a_missing_log_stops_replication(follower: Follower) -> None:
     follower.change("SOURCE_AUTO_POSITION = 0, SOURCE_LOG_FILE = 'binlog.000900'")
     follower.query("START REPLICA")

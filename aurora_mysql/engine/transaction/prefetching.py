@@ -9,8 +9,8 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.catalog.duckdb_schema import duckdb_type, key_column_name, quote
-from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.duckdb_schema import duckdb_type, key_column_name, prefix_key_expression, quote
+from aurora_mysql.catalog.model import Column, Index, Table
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_type
@@ -41,12 +41,11 @@ class PrefetchingTransaction(Transaction):
         is_loaded = await self._engine.row_store.load(self._get_stored(table))
         if is_loaded and (index is table.key_index or IndexColumns.of_unique(table, index) is not None):
             return False
-        return all(part.length is None and _is_comparable(table, part.column) for part in index.parts)
+        return all(_is_comparable(table, part.column) for part in index.parts)
 
     async def prefetch(self, table: Table, index: Index, values: Sequence[Key]) -> None:
         """Fetch the rows with the normalized `values` in a unique index, in place of those that were fetched before."""
-        wanted = {key_column_name(table, name): [value[n] for value in values] for n, name in enumerate(index.columns)}
-        stored, rows = await self._fetch_applied(table, partial(_fetch_matching, table, wanted, "="))
+        stored, rows = await self._fetch_applied(table, partial(self._fetch_by_index, table, index, values))
         keys, recent, is_key = stored.keys, stored.unapplied.index_rows(), index is table.key_index
         get_value = keys.row_key if is_key else keys.unique[index.name]
         applied = {get_value(row): row for row in rows if keys.row_key(row) not in recent}
@@ -54,11 +53,27 @@ class PrefetchingTransaction(Transaction):
         found = {value: find_recent(value) or applied.get(value) for value in values}
         self._fetched[table.id, index.name] = self.last_lsn(table), found
 
+    def _fetch_by_index(
+        self, table: Table, index: Index, values: Sequence[Key], cursor: duckdb.DuckDBPyConnection
+    ) -> list[Row]:
+        is_irregular, arrays = self._engine.irregular_values.has_strings(table.id), {}
+        for number, part in enumerate(index.parts):
+            column, name = _get_column(table, part.column), key_column_name(table, part.column)
+            wanted, stored = [value[number] for value in values], f"t.{quote(name)}"
+            if part.length is not None:
+                stored = prefix_key_expression(table, column, part.length, wanted, "t", is_irregular=is_irregular)
+            arrays[stored] = arrow_array(wanted, arrow_type(column.type) if name == column.name else pa.string())
+        return _fetch_matching(table, arrays, "=", cursor)
+
     async def fetch_candidates(self, table: Table, wanted: Mapping[str, Sequence[Any]]) -> list[Row]:
         """Return at least the committed rows that equal one of the rows whose columns are in `wanted`."""
         await self.use_table(table)
         await self.wait_until_applied(table)
-        comparable = {name: values for name, values in wanted.items() if _is_comparable(table, name)}
+        comparable = {
+            f"t.{quote(name)}": arrow_array(values, arrow_type(_get_column(table, name).type))
+            for name, values in wanted.items()
+            if _is_comparable(table, name)
+        }
         return await self._with_cursor(partial(_fetch_matching, table, comparable, "IS NOT DISTINCT FROM"))
 
     def _get_fetched(self, table: Table, index: Index | None) -> Mapping[Key, Row | None]:
@@ -76,23 +91,24 @@ class PrefetchingTransaction(Transaction):
         return () if (row := fetched[value]) is None else (row,)
 
 
+def _get_column(table: Table, name: str) -> Column:
+    return table.columns[table.position[name.lower()]]
+
+
 def _is_comparable(table: Table, name: str) -> bool:
-    column_type = table.columns[table.position[name.lower()]].type
+    column_type = _get_column(table, name).type
     return column_type.name != "json" and duckdb_type(column_type) != _WIDE_DECIMAL
 
 
 def _fetch_matching(
-    table: Table, wanted: Mapping[str, Sequence[Any]], operator: str, cursor: duckdb.DuckDBPyConnection
+    table: Table, arrays: Mapping[str, Any], operator: str, cursor: duckdb.DuckDBPyConnection
 ) -> list[Row]:
+    """Fetch the rows in which the SQL expressions that name the `arrays` have the values at one position of them."""
     sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM vol.main.{table.physical_name} t"
-    if not wanted:
+    if not arrays:
         return fetch_all(cursor.execute(sql))
-    arrays = {}
-    for name, values in wanted.items():
-        column = table.column(name)  # None for a column of collation keys
-        arrays[name] = arrow_array(values, pa.string() if column is None else arrow_type(column.type))
-    condition = " AND ".join(f"t.{quote(name)} {operator} k.{quote(name)}" for name in wanted)
-    cursor.register("aurora_wanted_rows", pa.table(arrays))
+    condition = " AND ".join(f"{stored} {operator} k.k{number}" for number, stored in enumerate(arrays))
+    cursor.register("aurora_wanted_rows", pa.table({f"k{n}": array for n, array in enumerate(arrays.values())}))
     try:
         return fetch_all(cursor.execute(f"{sql} SEMI JOIN aurora_wanted_rows k ON {condition}"))
     finally:

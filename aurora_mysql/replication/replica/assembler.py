@@ -144,7 +144,8 @@ class Assembler:
             self._end(transaction, event.header, None if sql == b"COMMIT" else Savepoint(b"", is_rollback=True))
         elif sql.startswith((_SAVEPOINT, _ROLLBACK_TO)):
             name = sql.removeprefix(_SAVEPOINT).removeprefix(_ROLLBACK_TO).strip(b'`"').lower()
-            self._add_step(transaction, Savepoint(b"`%s`" % name, sql.startswith(_ROLLBACK_TO)), 1, len(sql))
+            transaction.part.steps.append(Savepoint(b"`%s`" % name, sql.startswith(_ROLLBACK_TO)))
+            self._count_change(transaction, len(sql))
         else:
             self._get_reader.cache_clear()
             if not transaction.has_begun:
@@ -167,11 +168,17 @@ class Assembler:
         table_map = event.table_map
         if transaction.is_skipped or (reader := self._get_reader(table_map)) is None:
             return
-        images = list(reader.read(event))
+        name, size_bytes = (table_map.database, table_map.name), len(event.images)
         checks = not event.flags & (events.NO_FOREIGN_KEY_CHECKS | events.CASCADES_LOGGED)
-        for start in range(0, len(images), _BATCH_ROWS):
-            step = RowChanges((table_map.database, table_map.name), images[start : start + _BATCH_ROWS], checks)
-            self._add_step(transaction, step, len(step.images), 0 if start else len(event.images))
+        for images in reader.read(event):
+            steps = transaction.part.steps
+            last = steps[-1] if steps else None
+            if isinstance(last, RowChanges) and last.table == name and last.checks_foreign_keys == checks:
+                last.images.append(images)
+            else:
+                steps.append(RowChanges(name, [images], checks))
+            self._count_change(transaction, size_bytes)
+            size_bytes = 0
 
     def _build_reader(self, table_map: TableMap) -> RowReader | None:
         """Return the reader of a table's rows, or None if the table is not replicated."""
@@ -184,14 +191,14 @@ class Assembler:
         except BinlogError as error:
             raise MySQLError(13146, "HY000", str(error)) from None
 
-    def _add_step(self, transaction: _Transaction, step: Step, rows: int, size_bytes: int) -> None:
-        transaction.part.steps.append(step)
-        transaction.rows += rows
+    def _count_change(self, transaction: _Transaction, size_bytes: int) -> None:
+        """Enforce the limits after a row or savepoint was added, and send a batch that is full."""
+        transaction.rows += 1
         transaction.size_bytes += size_bytes
         if transaction.rows > MAX_TRANSACTION_ROWS or transaction.size_bytes > MAX_TRANSACTION_BYTES:
             limits = f"{MAX_TRANSACTION_ROWS} row changes or {MAX_TRANSACTION_BYTES >> 20} MiB"
             raise MySQLError(1197, "HY000", f"The transaction has more than {limits}")
-        self._unsent_rows += rows
+        self._unsent_rows += 1
         self._unsent_bytes += size_bytes
         if self._unsent_rows >= _BATCH_ROWS or self._unsent_bytes >= _BATCH_BYTES:
             if self._complete:

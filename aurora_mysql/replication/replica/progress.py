@@ -57,7 +57,9 @@ def set_gtids(position: Position, text: str) -> Position:
     """Replace the applied GTIDs, or add to them if `text` starts with a plus sign."""
     text = text.strip()
     new = Gtids.parse(text.removeprefix("+"))
-    old = Gtids(position.gtids, position.mariadb_gtids) if text.startswith("+") else Gtids()
+    if not text.startswith("+"):
+        position = Position(position.file, position.offset)
+    old = Gtids(position.gtids, position.mariadb_gtids)
     later = [gtid for gtid in new.mariadb.gtids if not old.mariadb.contains(gtid)]
     mariadb = reduce(MariadbPosition.advance, later, old.mariadb)
     return replace(position, gtids=str(old.mysql.union(new.mysql)), mariadb_gtids=str(mariadb))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import time
 from collections.abc import Callable
 from contextlib import closing
@@ -22,9 +23,12 @@ from aurora_mysql.sql.context.replica_control import Failure
 
 #: After catching up, the receiver lets transactions accumulate for this long, so that they share a commit.
 _GROUPING_S = 0.02
+#: A batch has fewer objects than this, so it is freed before the garbage collector would scan it.
+_GC_THRESHOLD = 50_000
 
 
 def main() -> None:
+    gc.set_threshold(_GC_THRESHOLD)
     pipe = ParentPipe()
     while True:
         request: Request = pipe.receive()

@@ -43,13 +43,15 @@ class SourceConnection:
             host=source.host, port=source.port, user=source.user, password=source.password.encode(),
             bind_address=source.bind or None, ssl=tls, ssl_disabled=tls is None, server_public_key=public_key,
             connect_timeout=_LOGIN_TIMEOUT_S, read_timeout=_LOGIN_TIMEOUT_S, write_timeout=_LOGIN_TIMEOUT_S,
-            autocommit=True,
+            autocommit=True, init_command="SET time_zone = '+00:00'",
         )  # fmt: skip
         # PyMySQL has no public way to send a replication command or to read its answer.
         self._client = cast(Any, client)
         self._socket: socket.socket = self._client._sock
         self._is_mariadb = "mariadb" in self._client.get_server_info().lower()
-        self._unread, self._packet = bytearray(), bytearray()
+        self._unread = bytearray()
+        #: The full packets of an event that has not ended yet.
+        self._pieces: list[bytes] = []
 
     def close(self) -> None:
         if self._client.open:
@@ -110,21 +112,25 @@ class SourceConnection:
         data = self._socket.recv(_READ_BYTES)
         if not data:
             raise ConnectionError("the source closed the connection")
-        unread, packet = self._unread, self._packet
-        unread += data
-        while len(unread) >= _HEADER_BYTES + (length := int.from_bytes(unread[:3], "little")):
-            packet += unread[_HEADER_BYTES : _HEADER_BYTES + length]
-            del unread[: _HEADER_BYTES + length]
-            if len(packet) > _MAX_EVENT_BYTES:
-                raise mysql_error(13117, "the source sent an event of more than 1 GiB")
-            if length == _FULL_PACKET_BYTES:
+        self._unread += data
+        if len(self._unread) < _HEADER_BYTES + int.from_bytes(self._unread[:3], "little"):
+            return
+        data, start = bytes(self._unread), 0
+        while (end := start + _HEADER_BYTES + int.from_bytes(data[start : start + 3], "little")) <= len(data):
+            packet, start = data[start + _HEADER_BYTES : end], end
+            if len(packet) == _FULL_PACKET_BYTES:
+                self._pieces.append(packet)
+                if len(self._pieces) * _FULL_PACKET_BYTES > _MAX_EVENT_BYTES:
+                    raise mysql_error(13117, "the source sent an event of more than 1 GiB")
                 continue
-            if not packet.startswith(_EVENT_PACKET):
-                if packet.startswith(_ERROR_PACKET):
-                    pymysql.err.raise_mysql_exception(bytes(packet))
+            if self._pieces:
+                packet, self._pieces = b"".join([*self._pieces, packet]), []
+            if packet[:1] != _EVENT_PACKET:
+                if packet[:1] == _ERROR_PACKET:
+                    pymysql.err.raise_mysql_exception(packet)
                 raise ConnectionError("the source ended the stream")
-            yield bytes(packet[1:])
-            packet.clear()
+            yield packet[1:]
+        del self._unread[:start]
 
 
 def _read_public_key(source: SourceSettings) -> bytes | None:

@@ -65,13 +65,17 @@ class TableApplier:
         pick = make_picker([self.table.position[name.lower()] for name in names])
         distinct = {pick(image) for images in changes for image in images if image is not None}
         normalize = make_normalizer(table, index.columns)
-        yield from (normalize(values) for values in distinct if MISSING not in values and None not in values)
+        yield from (
+            normalize(index.truncate_to_prefixes(values))
+            for values in distinct
+            if MISSING not in values and None not in values
+        )
 
     async def prepare(self, tx: PrefetchingTransaction, changes: Sequence[Images]) -> None:
         """Do the work that all of `changes` share."""
         await tx.use_table(self.table)
         if not self._keys.has_hidden_key:
-            await tx.find_duplicated_keys(self.table)
+            self._has_constraints |= await tx.find_duplicated_keys(self.table)
             return
         if not self._engine.auto_increment.is_checked(self.table):
             await tx.check_counters(self.table)
@@ -108,8 +112,17 @@ class TableApplier:
                 self._engine.irregular_values.add(table.id, Irregular.DATES)
         if old is None:
             await self._insert(tx, after)
-        else:
+        elif not (self._needs_no_checks(old, after) and tx.update_now(table, old, after)):
             await check_and_update(self._plan_ctx, self._writer, self._ctx, tx, old, after)
+
+    def _needs_no_checks(self, old: Row, new: Row) -> bool:
+        table, auto = self.table, self._writer.auto_position
+        return (
+            not self._has_constraints
+            and self._keys.key_values(old) == self._keys.key_values(new)
+            and (auto is None or old[auto] == new[auto])
+            and (table.database, table.name) not in self._engine.catalog.referencing
+        )
 
     async def _lock_row(self, tx: PrefetchingTransaction, image: Row) -> Row:
         table, key = self.table, self._keys.key_values(image)
