@@ -24,18 +24,18 @@ from aurora_mysql.cluster.commands.key import KeyCommands
 from aurora_mysql.cluster.commands.logs import LogCommands
 from aurora_mysql.cluster.commands.machines import FleetCommands, add_node_options, parse_node_options
 from aurora_mysql.cluster.commands.manager import ManagerCommands
+from aurora_mysql.cluster.commands.migrate import MigrateCommands, insert_default_action
 from aurora_mysql.cluster.commands.reload import reload_security_groups
 from aurora_mysql.cluster.commands.service import ServiceCommands, separate_client_arguments
 from aurora_mysql.cluster.commands.start import initialise, start
 from aurora_mysql.cluster.commands.status import format_status
-from aurora_mysql.cluster.commands.subcommands import CONFIG_HELP, DATA_DIR_HELP
+from aurora_mysql.cluster.commands.subcommands import CONFIG_HELP, DATA_DIR_HELP, parse_duration
 from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE, take_token
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.process.status import fetch_unsupervised_status
 from aurora_mysql.cluster.router.registry import fetch_router_status
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_file import load_config
-from aurora_mysql.cluster.state.config_values import parse_amount
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.postgresql_ports import check_postgresql_change
 from aurora_mysql.errors import AuroraError, ConfigError, KeyUnavailableError
@@ -53,7 +53,9 @@ def main(arguments: list[str] | None = None) -> int:
     """Run a command and return its exit code: 0 success, 1 failure, 2 usage error, 5 encryption key unavailable."""
     keep_files_private()
     arguments = (sys.argv[1:] if arguments is None else arguments) or ["help"]
-    options = _build_parser().parse_args(separate_client_arguments(join_relative_times(arguments)))
+    options = _build_parser().parse_args(
+        separate_client_arguments(join_relative_times(insert_default_action(arguments)))
+    )
     options.command_line = arguments
     try:
         result: int = options.run(options)
@@ -127,6 +129,7 @@ def _build_parser() -> argparse.ArgumentParser:
     FleetCommands(_load_config, _call_supervisor).add_to(command)
     CopyCommands(_call_supervisor).add_to(command)
     BackupCommands(_load_config, _call_supervisor).add_to(command)
+    MigrateCommands(_load_config).add_to(command)
     KeyCommands(_load_config).add_to(command)
     LogCommands(_load_config).add_to(command)
     ManagerCommands(_load_config).add_to(command)
@@ -136,13 +139,8 @@ def _build_parser() -> argparse.ArgumentParser:
 
 
 def _add_wait_option(parser: argparse.ArgumentParser) -> None:
-    def duration(text: str) -> float:
-        if not (seconds := parse_amount(text, "s")):
-            raise argparse.ArgumentTypeError(f'{text!r} is not a duration such as "30s" or "10m"')
-        return seconds
-
     text = "how long to wait for a cluster that starts in the background (default: %(default)s)"
-    parser.add_argument("--wait", dest="wait_s", type=duration, default="10m", metavar="TIME", help=text)
+    parser.add_argument("--wait", dest="wait_s", type=parse_duration, default="10m", metavar="TIME", help=text)
 
 
 def _add_creation_options(parser: argparse.ArgumentParser) -> None:

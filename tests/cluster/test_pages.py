@@ -29,28 +29,18 @@ pytestmark = [
 INSTALLING_PAGES = ["README.md", "docs/install.md"]
 #: Pages that start and stop their own clusters, in the order of a first use.
 PAGES = [*INSTALLING_PAGES, "docs/tutorial.md", "docs/postgresql.md"]
+#: The migration guide needs a MySQL server, so tests/migration runs it.
 #: Pages that assume a running cluster. The first two need all instances up, so they precede those that fail over.
 GUIDES = [
     "upgrades",
     "monitoring",
     "routing",
-    "migrating",
     "analytics",
     "backups",
     "security",
     "connecting",
     "high-availability",
 ]
-#: Commands that create what a guide expects its reader to have.
-PRECONDITIONS = {
-    "migrating": """
-        aurora-mysql client -- -e "CREATE DATABASE crm; CREATE TABLE crm.customer (id INT PRIMARY KEY, name TEXT);
-            INSERT INTO crm.customer VALUES (1, 'Ann')"
-        MYSQL_PWD=$(cat data/admin-password) mysqldump -h 127.0.0.1 -P 3306 -u admin --single-transaction \\
-            --routines --events --databases crm > crm.sql
-        aurora-mysql client -- -e "DROP DATABASE crm"
-    """,
-}
 #: How long a block may take on a busy machine.
 TIMEOUT_S = 120.0
 #: The home directory that appears in the documented output.
@@ -72,10 +62,10 @@ class SimulatedUser:
         self._environment = _environment(home)
         self._terminals: list[Terminal] = []
 
-    def follow(self, page: Path, setup: str = "") -> None:
-        """Run `setup`, then the examples of `page`. Raise AssertionError if a result is not as documented."""
+    def follow(self, page: Path) -> None:
+        """Run the examples of `page`. Raise AssertionError if a result is not as documented."""
         first = second = self._terminal()
-        for block in (Block(page, 0, setup, "", ""), *blocks(page)):
+        for block in blocks(page):
             if block.mark == "foreground":
                 if first is second:
                     second = self._terminal()
@@ -193,4 +183,4 @@ def user_with_cluster(reader: SimulatedUser) -> Iterator[SimulatedUser]:
 @pytest.mark.parametrize("guide", GUIDES)
 def test_guide_works_on_a_running_cluster(user_with_cluster: SimulatedUser, guide: str) -> None:
     """The guides use the installation that the pages above have made."""
-    user_with_cluster.follow(ROOT / "docs" / f"{guide}.md", PRECONDITIONS.get(guide, ""))
+    user_with_cluster.follow(ROOT / "docs" / f"{guide}.md")

@@ -59,6 +59,11 @@ def strip_tags(document: str) -> str:
     return document.replace(TAG_UNIT, "")
 
 
+def find_string_tag(token: str) -> JsonTag | None:
+    """Return the type whose values are printed like the quoted string `token`, if there is one."""
+    return next((tag for tag, form in _FORMS.items() if form.fullmatch(token)), None)
+
+
 def parse_tagged(document: str) -> Any:
     """Parse a document that is known to be valid. Tagged values become Decimal and :class:`TaggedString` objects."""
     return _DECODER.decode(_TAGGED.sub(_to_object, document))

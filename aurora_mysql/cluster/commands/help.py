@@ -55,6 +55,15 @@ EXAMPLES = {
         "snapshot import /mnt/backup/nightly",
         "snapshot delete nightly",
     ),
+    "migrate": (
+        "migrate check mysql://migration@db.example.com",
+        "migrate start mysql://migration@db.example.com/shop --ssl-mode required",
+        "migrate status",
+        "migrate compare",
+        "migrate cutover --way-back 10.0.0.1",
+        "migrate revert",
+        "migrate finish",
+    ),
     "copy": ("copy replace 3 --path /mnt/new-disk/copy", "copy cancel"),
     "key": (
         "key create /etc/aurora/shop.key",

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql.cluster.state.config_values import parse_amount
+
 CONFIG_HELP = "configuration file (default: conf/cluster.toml, if present)"
 DATA_DIR_HELP = "data directory (default: data_dir in the configuration, or ./data)"
 
@@ -20,6 +22,13 @@ def add_action(actions: Any, name: str, text: str, run: Any = None) -> argparse.
     sub.add_argument("--config", type=Path, default=argparse.SUPPRESS, help=CONFIG_HELP)
     sub.add_argument("--data-dir", type=Path, default=argparse.SUPPRESS, help=DATA_DIR_HELP)
     return sub
+
+
+def parse_duration(text: str) -> float:
+    """Convert an option's value to seconds."""
+    if not (seconds := parse_amount(text, "s")):
+        raise argparse.ArgumentTypeError(f'{text!r} is not a duration such as "30s" or "10m"')
+    return seconds
 
 
 def walk_commands(parser: argparse.ArgumentParser, name: str = "") -> Iterator[tuple[str, argparse.ArgumentParser]]:

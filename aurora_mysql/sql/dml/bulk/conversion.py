@@ -89,7 +89,7 @@ def try_convert_array(column: Column, values: Any, convert: Converter, *, utc: b
         if stored is None and is_number and pc.count_distinct(values).as_py() * _MIN_REPEATS <= len(values):
             return _convert_distinct(values, convert, kind)
         return stored
-    if values.type == pa.binary() and not pa.types.is_binary(kind):
+    if values.type == pa.binary() and not pa.types.is_binary(kind) and column.type.name != "bit":
         return None
     parse = _PARSERS.get(column.type.name)
     parsed = None
@@ -278,6 +278,12 @@ def _parse_bytes(column: Column, texts: Any, kind: Any) -> Any:
     return values if max_length is not None and pc.max(pc.binary_length(values)).as_py() <= max_length else None
 
 
+def _parse_fixed_bytes(column: Column, texts: Any, kind: Any) -> Any:
+    values = pc.cast(texts, kind)
+    length = 1 if column.type.length is None else column.type.length
+    return values if _is_in_range(pc.binary_length(values), length, length) else None
+
+
 def _parse_dates(column: Column, texts: Any, kind: Any) -> Any:
     if pc.min_max(pc.binary_length(texts)).as_py() != {"min": 10, "max": 10}:
         return None
@@ -313,6 +319,7 @@ _PARSERS: dict[str, Callable[[Column, Any, Any], Any]] = {
     "datetime": _parse_datetimes,
     "timestamp": _parse_datetimes,
     "date": _parse_dates,
+    "binary": _parse_fixed_bytes,
     **dict.fromkeys(_TEXT_NAMES, _parse_strings),
     **{name: _parse_bytes for name in ("varbinary", "tinyblob", "blob", "mediumblob", "longblob")},
 }

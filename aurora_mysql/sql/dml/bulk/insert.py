@@ -36,6 +36,8 @@ class ColumnInserter(RowInserter):
 
     #: If set, receives the columns instead of the transaction.
     put_columns: PutColumns | None = None
+    #: Once a batch has locked the table, smaller ones are vectorized too. Their lookups would load the row store.
+    _has_inserted_columns = False
 
     @property
     def can_vectorize(self) -> bool:
@@ -54,7 +56,7 @@ class ColumnInserter(RowInserter):
         """
         count = len(inputs[0]) if inputs else 0
         changes = self.rules.update is not None or self.rules.replace
-        if count < BULK_ROW_THRESHOLDS[self.tx.autocommit or changes] or not self.can_vectorize:
+        if count < self._get_min_rows(self.tx.autocommit or changes) or not self.can_vectorize:
             return False
         loop, writer = asyncio.get_running_loop(), self.writer
         await self._check_counters()
@@ -67,7 +69,7 @@ class ColumnInserter(RowInserter):
         conflict_index = self._find_conflict_index(arrays)
         if conflict_index is not None:
             return await self._try_upsert_columns(arrays, count, conflict_index)
-        if count < BULK_ROW_THRESHOLDS[self.tx.autocommit]:
+        if count < self._get_min_rows(self.tx.autocommit):
             return False
         ids: list[int] = []
         auto = writer.auto_position
@@ -84,11 +86,15 @@ class ColumnInserter(RowInserter):
             return False
         self.number += count
         self.affected += count
+        self._has_inserted_columns = True
         if ids:
             self.first_id = self.first_id or ids[0]
         elif auto is not None:
             self._record_explicit_ids(arrays[auto])
         return True
+
+    def _get_min_rows(self, is_lock_brief: bool) -> int:
+        return 1 if self._has_inserted_columns else BULK_ROW_THRESHOLDS[is_lock_brief]
 
     def _find_conflict_index(self, arrays: Sequence[Any]) -> Index | None:
         """Return the one unique index in which new rows can conflict, or None if there are none or several."""

@@ -11,7 +11,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import csv
 
-from aurora_mysql.sql.dml.files.delimited import Delimiters, unescape_field
+from aurora_mysql.sql.dml.files.delimited import ESCAPES, Delimiters
 
 #: Bytes that can substitute for a field terminator that Arrow does not accept.
 _SUBSTITUTE_BYTES = [bytes([code]) for code in (*range(0x1F, 0x1B, -1), *range(1, 9))]
@@ -54,7 +54,7 @@ class ColumnReader:
     def read_columns(self, block: bytes) -> list[Any] | None:
         """Split `block`, which ends with a line terminator, into Arrow arrays. Return None if it needs `LineReader`."""
         escapes = bool(self._escape) and self._escape in block
-        if escapes and self._escaped_terminator.search(block):
+        if escapes and self._escaped_terminator.search(block.replace(self._escape * 2, b"")):
             return None
         quotes = bool(self._quote) and self._quote in block
         canonical = self._normalize_terminators(block, quotes)
@@ -129,23 +129,24 @@ class ColumnReader:
             return None
         return [column.combine_chunks() for column in table.columns]
 
-    def _unescape_columns(self, columns: list[Any], block: bytes) -> list[Any] | None:
+    def _unescape_columns(self, columns: list[Any], block: bytes) -> list[Any]:
         if not self._quote and block.count(self._escape) == sum(column.null_count for column in columns):
             return columns  # every escape was a \N
-        result = []
-        for i, column in enumerate(columns):
-            has_escape = pc.match_substring(column, self._escape if i in self._binary else self._delimiters.escaped)
-            if not pc.any(has_escape, min_count=0).as_py():
-                result.append(column)
-            elif i in self._binary:
-                return None
-            else:
-                null, texts = self._delimiters.escaped + "N", column.filter(has_escape).to_pylist()
-                values = [None if text == null else unescape_field(text, self._delimiters.escaped) for text in texts]
-                result.append(
-                    pc.replace_with_mask(column, pc.fill_null(has_escape, False), pa.array(values, pa.string()))
-                )
-        return result
+        return [self._unescape_column(column) for column in columns]
+
+    def _unescape_column(self, column: Any) -> Any:
+        escape = self._escape
+        data = column.buffers()[2].to_pybytes()
+        if escape not in data:
+            return column
+        # Between doubled escape characters, each remaining one begins a sequence.
+        lists = pc.split_pattern(column, escape * 2)
+        parts = lists.values
+        for letter, value in (*ESCAPES.items(), ("", "")):
+            if (sequence := escape + letter.encode()) in data:
+                parts = pc.replace_substring(parts, sequence, value)
+        values = pc.binary_join(pa.ListArray.from_arrays(lists.offsets, parts), pa.scalar(escape, column.type))
+        return pc.if_else(pc.equal(column, pa.scalar(escape + b"N", column.type)), None, values)
 
     def _has_simple_quotes(self, lines: bytes, field_end: bytes) -> bool:
         """Return True if the quotes alternate between opening at a field's start and closing at its end."""

@@ -17,7 +17,7 @@ from aurora_mysql.sql.result_types import NUM
 Field = str | None
 
 _TEMPORAL = (7, 10, 11, 12)
-_ESCAPES = {"0": "\0", "b": "\b", "n": "\n", "r": "\r", "t": "\t", "Z": "\x1a"}
+ESCAPES = {"0": "\0", "b": "\b", "n": "\n", "r": "\r", "t": "\t", "Z": "\x1a"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,11 +42,6 @@ class Delimiters:
         field_end, line_end = self.field_end, self.line_end
         straddles = any(line_end.startswith(field_end[at:]) for at in range(1, len(field_end)))
         return bool(line_end) and not straddles and line_end not in field_end[1:]
-
-
-def unescape_field(text: str, escape: str) -> str:
-    """Resolve the sequences in `text` that begin with the `escape` character."""
-    return re.sub(f"{re.escape(escape)}([\\s\\S])", lambda m: _ESCAPES.get(m.group(1), m.group(1)), text)
 
 
 class LineReader:
@@ -196,7 +191,7 @@ class LineReader:
     def _resolve_escapes(self, body: str) -> str:
         if self._unescape is None or self._delimiters.escaped not in body:
             return body
-        return self._unescape.sub(lambda m: _ESCAPES.get(m.group(1), m.group(1)), body)
+        return self._unescape.sub(lambda m: ESCAPES.get(m.group(1), m.group(1)), body)
 
 
 def is_text_column(column: ResultColumn) -> bool:

@@ -119,6 +119,12 @@ def test_random_blocks_match_line_reader(delimiters: Delimiters) -> None:
     assert read > 200
 
 
+def test_escaped_bytes_are_read_as_columns() -> None:
+    columns = ColumnReader(TABS, 1, [0]).read_columns(b"\xff\\0\\\\n\\n\\\\\n\\N\n\\\\N\n")
+    assert columns is not None
+    assert columns[0].to_pylist() == [b"\xff\0\\n\n\\", None, b"\\N"]
+
+
 def test_supported_delimiters_are_recognized() -> None:
     assert all(map(ColumnReader.supports, KINDS.values()))
     for d in (

@@ -1,0 +1,154 @@
+"""Copy accounts with their password hashes, roles and privileges. The cluster's own accounts are never changed."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+from pymysql.constants import ER
+
+from aurora_mysql.migration.client import Client, StatementError, quote_name
+from aurora_mysql.migration.inventory import compute_digest
+from aurora_mysql.migration.output import Finding
+from aurora_mysql.migration.state import State
+
+WAY_BACK_USER = "aurora_way_back"
+_INTERNAL_USERS = ("mysql.sys", "mysql.session", "mysql.infoschema", "mariadb.sys", "rdsadmin", WAY_BACK_USER)
+_NAME = r"`(?:[^`]|``)*`"
+#: MariaDB repeats an account's login options in its first grant.
+_LOGIN_OPTIONS = re.compile(rf"^(GRANT [^`]* ON \*\.\* TO {_NAME}@{_NAME}).*?( WITH GRANT OPTION|$).*", re.S)
+_DEFAULT_ROLES = re.compile(rf" DEFAULT ROLE ((?:{_NAME}@{_NAME},?)+)(?= REQUIRE )")
+_PRIVILEGE_LIST = re.compile(r"GRANT ([\w ,]+?)( ON [*`].*)", re.S)
+
+
+@dataclass(frozen=True, slots=True)
+class Account:
+    """An account or role. `statements` give it its privileges and roles."""
+
+    user: str
+    host: str
+    definition: str
+    statements: list[str]
+    has_password: bool
+
+    @property
+    def sql_name(self) -> str:
+        return _quote_account(self.user, self.host)
+
+    def warn(self, text: str, advice: str) -> Finding:
+        return Finding(f"account {self.user}@{self.host} {text}", advice, is_problem=False)
+
+
+def _quote_account(user: str, host: str) -> str:
+    return f"{quote_name(user)}@{quote_name(host)}"
+
+
+def _read_accounts(source: Client) -> list[Account]:
+    if not source.is_mariadb:
+        source.run("SET print_identified_with_as_hex = OFF")
+    rows = source.run("SELECT user, host, authentication_string <> '' FROM mysql.user ORDER BY 1, 2")
+    return [_read_account(source, user, host, flag == "1") for user, host, flag in rows if user not in _INTERNAL_USERS]
+
+
+def _read_account(source: Client, user: str, host: str, has_password: bool) -> Account:
+    is_role = source.is_mariadb and not host
+    name = quote_name(user) if is_role else _quote_account(user, host)
+    definition = f"CREATE ROLE {name}" if is_role else source.fetch_value(f"SHOW CREATE USER {name}")
+    statements = [_convert_grant(grant) for (grant,) in source.run(f"SHOW GRANTS FOR {name}")]
+    if roles := _DEFAULT_ROLES.search(definition):  # they may not exist yet
+        definition = definition.replace(roles[0], "")
+        statements.append(f"SET DEFAULT ROLE {roles[1]} TO {name}")
+    # MariaDB also lists the grants of the roles that a role has.
+    statements = [text for text in statements if not is_role or re.search(f" TO ({re.escape(name)}|PUBLIC)", text)]
+    return Account(user, host or "%", definition, statements, has_password)
+
+
+def _convert_grant(grant: str) -> str:
+    """Convert a line of MariaDB's SHOW GRANTS to MySQL's syntax."""
+    grant = re.sub(rf"^(SET DEFAULT ROLE {_NAME}) FOR ", r"\1 TO ", _LOGIN_OPTIONS.sub(r"\1\2", grant))
+    return re.sub(r"^(GRANT [^`]*)BINLOG MONITOR", r"\1REPLICATION CLIENT", grant)
+
+
+def drop_accounts(cluster: Client, state: State) -> None:
+    for name in state.accounts:
+        cluster.run(f"DROP USER IF EXISTS {name}")
+
+
+def copy_accounts(source: Client, cluster: Client, state: State) -> list[Finding]:
+    """Replace the accounts that were copied before, unless the source's are still the same."""
+    accounts = _read_accounts(source) if state.selection.has_accounts else []
+    digest = compute_digest(repr(accounts))
+    if digest == state.accounts_digest:
+        return []
+    drop_accounts(cluster, state)
+    accounts, findings = _select_accounts(cluster, accounts)
+    state.accounts, state.accounts_digest = [account.sql_name for account in accounts], ""
+    state.save(cluster)
+    for account in accounts:
+        findings += _create_account(cluster, account)
+    for account in accounts:
+        findings += _grant_privileges(cluster, account)
+    state.accounts_digest = digest
+    state.save(cluster)
+    return findings
+
+
+def _select_accounts(cluster: Client, accounts: list[Account]) -> tuple[list[Account], list[Finding]]:
+    existing = cluster.run("SELECT user, host FROM mysql.user")
+    selected, findings = [], []
+    for account in accounts:
+        # With a more specific host, these would take the administrator's place at a login.
+        if account.user in (cluster.server.user, ""):
+            advice = "Give the applications that use it an account with another name."
+            findings.append(account.warn("is not copied, because it could lock out the administrator", advice))
+        elif [account.user, account.host] in existing:
+            findings.append(account.warn("exists in the cluster and is kept", "Drop it there to have it copied."))
+        elif account.definition == "CREATE ROLE `PUBLIC`":
+            findings.append(account.warn("is not copied", "Grant its privileges to the accounts that need them."))
+        else:
+            selected.append(account)
+    return selected, findings
+
+
+def _create_account(cluster: Client, account: Account) -> list[Finding]:
+    """Create an account. If its login can't move, create it locked, because it may be a definer."""
+    can_log_in = account.definition.startswith("CREATE USER") and " ACCOUNT LOCK" not in account.definition
+    reason = "it has no password"
+    if account.has_password or not can_log_in:
+        try:
+            cluster.run(account.definition)
+            return []
+        except StatementError as error:
+            # A syntax error would quote the password hash.
+            reason = "its way of logging in is not supported" if error.errno == ER.PARSE_ERROR else error.reason
+    cluster.run(f"CREATE USER {account.sql_name} ACCOUNT LOCK")
+    advice = "If you need it, run ALTER USER ... IDENTIFIED BY ... ACCOUNT UNLOCK after the cutover."
+    return [account.warn(f"is locked in the cluster: {reason}", advice)]
+
+
+def _try_run(cluster: Client, sql: str) -> bool:
+    try:
+        cluster.run(sql)
+    except StatementError:
+        return False
+    return True
+
+
+def _grant_privileges(cluster: Client, account: Account) -> list[Finding]:
+    findings, refused = [], []
+    for statement in account.statements:
+        if _try_run(cluster, statement):
+            continue
+        if statement.startswith("REVOKE"):
+            cluster.run(f"REVOKE ALL PRIVILEGES, GRANT OPTION FROM {account.sql_name}")
+            return [account.warn("gets no privileges, because it has a partial revoke", "Grant them by database.")]
+        if match := _PRIVILEGE_LIST.fullmatch(statement):
+            names = [name for name in re.split(", ?", match[1]) if not _try_run(cluster, f"GRANT {name}{match[2]}")]
+            level = match[2].rpartition(" TO ")[0].removesuffix(" ON *.*")
+            refused += [name + level for name in names]
+        else:
+            refused.append(statement.removeprefix("GRANT ").rpartition(" TO ")[0])
+    if refused:
+        advice = "The cluster doesn't have these privileges or objects. Check that the account works without them."
+        findings.append(account.warn(f"doesn't get {', '.join(refused)}", advice))
+    return findings

@@ -1,0 +1,96 @@
+"""Find the obstacles that creating the definitions in the cluster would not reveal. Nothing here does I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+
+from aurora_mysql.migration.inventory import Inventory
+from aurora_mysql.migration.output import Finding
+
+_MIN_RETENTION_S = 24 * 3600
+#: Any privilege of a group is enough. Without the first four, the source hides objects instead of giving an error.
+_PRIVILEGES = (
+    ("SELECT",),
+    ("SHOW VIEW",),
+    ("TRIGGER",),
+    ("EVENT",),
+    ("LOCK TABLES",),
+    ("REPLICATION SLAVE",),
+    ("REPLICATION CLIENT", "BINLOG MONITOR", "SUPER"),
+)
+#: Applications notice if these settings differ.
+_VISIBLE_SETTINGS = ("sql_mode", "time_zone", "transaction_isolation", "auto_increment_increment")
+#: These engines store no rows of their own.
+_FORWARDING_ENGINES = ("FEDERATED", "MRG_MYISAM", "BLACKHOLE", "SPIDER", "CONNECT")
+
+
+def check_privileges(grants: Iterable[str], account: str, is_mariadb: bool) -> Iterator[Finding]:
+    lists = (re.match(r"GRANT ([\w ,]+) ON \*\.\* ", grant) for grant in grants)
+    held = {name.strip() for match in lists if match for name in match[1].split(",")}
+    needed = (*_PRIVILEGES, ("SLAVE MONITOR", "SUPER")) if is_mariadb else _PRIVILEGES
+    missing = ", ".join(group[0] for group in needed if held.isdisjoint((*group, "ALL PRIVILEGES")))
+    if missing:
+        yield Finding(f"the source's account {account} lacks privileges", f"Grant it {missing} ON *.*.")
+
+
+def check_binary_log(source: Mapping[str, str], *, is_replica: bool) -> Iterator[Finding]:
+    if source["log_bin"] != "ON":
+        yield Finding("the source's binary log is off", "Restart the source with log_bin and binlog_format = ROW.")
+    elif source["binlog_format"] != "ROW":
+        advice = "Run SET GLOBAL binlog_format = ROW, add it to the option file, and reconnect the applications."
+        yield Finding(f"the source's binlog_format is {source['binlog_format']}", advice)
+    if is_replica and source.get("log_replica_updates", source.get("log_slave_updates")) != "ON":
+        yield Finding("the source is a replica that doesn't log what it applies", "Turn on log_slave_updates.")
+    retention_s = int(source.get("binlog_expire_logs_seconds", 0))
+    if 0 < retention_s < _MIN_RETENTION_S:
+        advice = "Raise binlog_expire_logs_seconds, so that the log outlasts the copy and any outage."
+        yield Finding(f"the source keeps its binary log for only {retention_s} s", advice, is_problem=False)
+    if source["basedir"].startswith("/rdsdbbin"):
+        advice = "Run CALL mysql.rds_set_configuration('binlog retention hours', 72) on the source."
+        yield Finding("RDS deletes binary logs at once by default", advice, is_problem=False)
+
+
+def check_log_filters(log_status: Mapping[str, str], databases: Iterable[str]) -> Iterator[Finding]:
+    logged, ignored = log_status.get("Binlog_Do_DB", ""), log_status.get("Binlog_Ignore_DB", "")
+    for name in databases:
+        if name in ignored.split(",") or (logged and name not in logged.split(",")):
+            yield Finding(f"the source doesn't log database {name}", "Remove binlog_do_db and binlog_ignore_db.")
+
+
+def check_settings(source: Mapping[str, str], cluster: Mapping[str, str]) -> Iterator[Finding]:
+    if cluster["local_infile"] != "ON":
+        yield Finding("local_infile is off in the cluster", "Run SET PERSIST local_infile = ON for the copy.")
+    theirs, ours = _normalize_settings(source), _normalize_settings(cluster)
+    for name in _VISIBLE_SETTINGS:
+        if theirs[name] != ours[name]:
+            advice = f"If your applications depend on it, run SET PERSIST {name} = ... in the cluster."
+            yield Finding(f"{name} is '{theirs[name]}' on the source, but not in the cluster", advice, is_problem=False)
+    if source["lower_case_table_names"] != cluster["lower_case_table_names"]:
+        advice = "Check that applications and schema changes write table names as SHOW TABLES does."
+        yield Finding("the source ignores the case of table names, unlike the cluster", advice, is_problem=False)
+
+
+def _normalize_settings(variables: Mapping[str, str]) -> dict[str, str]:
+    zone = variables["system_time_zone"] if variables["time_zone"] == "SYSTEM" else variables["time_zone"]
+    isolation = variables.get("transaction_isolation") or variables["tx_isolation"]
+    return {**variables, "time_zone": zone.replace("+00:00", "UTC"), "transaction_isolation": isolation}
+
+
+def check_tables(inventory: Inventory) -> Iterator[Finding]:
+    for table in inventory.tables:
+        if table.engine.upper() in _FORWARDING_ENGINES:
+            yield Finding(f"table {table} uses {table.engine}, which the cluster lacks", f"Pass --exclude {table}.")
+        elif not table.has_snapshots:
+            advice = "Writes to it wait while it is copied or compared. To avoid that, convert it on the source."
+            yield Finding(f"table {table} uses {table.engine} and becomes an InnoDB table", advice, is_problem=False)
+        if table.key is None and table.kind == "TABLE":
+            advice = "Add one if the table is large: following its updates is slow, and it is compared as a whole."
+            yield Finding(f"table {table} has no primary key", advice, is_problem=False)
+
+
+def check_definers(inventory: Inventory, accounts: Collection[str]) -> Iterator[Finding]:
+    examples = {program.definer: program for program in inventory.programs if program.definer not in accounts}
+    for definer, program in examples.items():
+        advice = "Create the account, or its views and stored programs fail with error 1449."
+        yield Finding(f"the cluster lacks {definer}, the definer of {program}", advice, is_problem=False)

@@ -1,0 +1,72 @@
+"""Compare the source with the cluster in snapshots at the same position, so that writes can continue."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+
+from aurora_mysql.migration.chunks import choose_chunks, compute_checksums, find_differing_chunks, find_runs
+from aurora_mysql.migration.client import Client, MigrationError
+from aurora_mysql.migration.following import catch_up, wait_for_position
+from aurora_mysql.migration.inventory import Inventory, Table, read_inventory, restrict_to_source
+from aurora_mysql.migration.output import Progress, format_count, print_line
+from aurora_mysql.migration.snapshot import LOCK_WAIT_S, Snapshot, begin_snapshot
+from aurora_mysql.migration.state import Phase, State
+
+_CATCH_UP_S = 300
+
+
+def compare_servers(source: Client, cluster: Client, state: State, jobs: int) -> bool:
+    """Print the differences, and return True if there are none."""
+    if state.phase != Phase.FOLLOWING and not state.is_source_following:
+        raise MigrationError(f"one server must follow the other, but the migration's phase is '{state.phase}'")
+    origin, replica = (source, cluster) if state.phase == Phase.FOLLOWING else (cluster, source)
+    catch_up(origin, replica, _CATCH_UP_S)
+    selection = restrict_to_source(source, state.selection)
+    expected, actual = read_inventory(origin, selection), read_inventory(replica, selection)
+    differences = _list_missing(expected, actual, replica) + _list_missing(actual, expected, origin)
+    columns = {table.sql_name: table.column_names for table in actual.tables}
+    tables = [table for table in expected.tables if columns.get(table.sql_name) == table.column_names]
+    progress = Progress("comparing", sum(table.estimated_rows for table in tables))
+    with ExitStack() as stack:
+        snapshot = Snapshot(stack, origin.server, replica.server, tables, jobs)
+        with snapshot.take() as position:
+            wait_for_position(replica, position, LOCK_WAIT_S)
+            for peer in snapshot.peers:
+                begin_snapshot(peer)
+        snapshot.process_tables(lambda *job: differences.extend(_compare_table(*job, progress)), progress)
+    for line in differences:
+        print_line(line)
+    outcome = format_count(len(differences), "difference") if differences else "no differences"
+    print_line(f"compared {format_count(progress.rows, 'row')} in {format_count(len(tables), 'table')}: {outcome}")
+    if differences and state.phase == Phase.FOLLOWING:
+        print_line("to repair the copy, repeat the command that began the migration with --recopy")
+    state.is_compared = not differences
+    state.save(cluster)
+    return not differences
+
+
+def _list_missing(expected: Inventory, actual: Inventory, server: Client) -> list[str]:
+    """Name the objects and columns that `server` lacks."""
+    present = {(item.kind, item.sql_name): item for item in (*actual.tables, *actual.programs)}
+    missing = []
+    for item in (*expected.tables, *expected.programs):
+        other = present.get((item.kind, item.sql_name))
+        if other is None:
+            missing.append(f"{item.kind.lower()} {item}")
+        elif isinstance(item, Table) and isinstance(other, Table):
+            missing += [f"column {item}.{name}" for name in sorted(item.column_names - other.column_names)]
+    return [f"{server.server.label} lacks {name}" for name in missing]
+
+
+def _compare_table(origin: Client, replica: Client, table: Table, progress: Progress) -> list[str]:
+    chunks = choose_chunks(origin, table)
+    expected, actual = compute_checksums(origin, chunks), compute_checksums(replica, chunks)
+    progress.add(sum(checksum.rows for checksum in expected))
+    lines = []
+    for run in find_runs(find_differing_chunks(expected, actual)):
+        counts = (
+            f"{client.server.label} has {format_count(sum(checksums[number].rows for number in run), 'row')}"
+            for client, checksums in ((origin, expected), (replica, actual))
+        )
+        lines.append(f"{table} differs in {chunks.describe(run)} ({', '.join(counts)})")
+    return lines

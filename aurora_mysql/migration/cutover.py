@@ -1,0 +1,248 @@
+"""Move the writes from the source to the cluster, and back.
+
+Storing the phase CUT_OVER is the commit point. Before it, the stored undo statements restore the source. After it, the
+stored final statements complete the cutover. A command that was killed can therefore be run again.
+"""
+
+from __future__ import annotations
+
+import math
+import secrets
+import time
+from dataclasses import dataclass, replace
+
+from aurora_mysql.migration import following
+from aurora_mysql.migration.accounts import WAY_BACK_USER, copy_accounts
+from aurora_mysql.migration.client import (
+    ACCESS_DENIED,
+    Client,
+    MigrationError,
+    Server,
+    StatementError,
+    TransientError,
+    quote_name,
+    quote_text,
+)
+from aurora_mysql.migration.inventory import list_databases, list_objects, restrict_to_source
+from aurora_mysql.migration.output import print_findings, print_line
+from aurora_mysql.migration.state import Phase, Selection, State
+
+_CATCH_UP_S = 60
+#: A server that takes this much longer than the cutover's limit to answer counts as lost.
+_ANSWER_GRACE_S = 2
+_RECONNECT_ATTEMPTS = 30
+
+
+@dataclass(frozen=True, slots=True)
+class CutoverOptions:
+    """`way_back` is the cluster's host and port as the source reaches it."""
+
+    timeout_s: float
+    way_back: tuple[str, int] | None
+    keeps_writable: bool
+    is_forced: bool
+
+
+def cut_over(source: Client, cluster: Client, state: State, options: CutoverOptions) -> None:
+    if state.phase == Phase.CUTTING_OVER:
+        _undo_cutover(source.server, cluster.server, state)
+    began_s = time.monotonic()
+    if state.phase != Phase.CUT_OVER:
+        _check_readiness(source, state, options)
+        following.catch_up(source, cluster, _CATCH_UP_S)
+        print_findings(copy_accounts(source, cluster, state))
+        login = _prepare_way_back(source, cluster, options.way_back) if options.way_back else None
+        following.catch_up(source, cluster, _CATCH_UP_S)
+        began_s = time.monotonic()
+        _switch_or_undo(source.server, cluster.server, state, options, login)
+        state.phase, state.has_way_back = Phase.CUT_OVER, login is not None
+    try:
+        state.save(cluster)
+        _run_final_statements(cluster, cluster, state)
+    except MigrationError as error:
+        raise MigrationError(
+            f"{error}. The source is read-only: run the command again to complete the cutover"
+        ) from error
+    print_line(f"cut over in {time.monotonic() - began_s:.1f} s")
+    if state.has_way_back:
+        print_line("the source now follows the cluster; `aurora-mysql migrate revert` goes back to it")
+    print_line(f"point your applications at the cluster endpoint, {cluster.server.address}")
+
+
+def _check_readiness(source: Client, state: State, options: CutoverOptions) -> None:
+    if state.phase != Phase.FOLLOWING:
+        raise MigrationError(f"the cluster must follow the source, but the migration's phase is '{state.phase}'")
+    if following.read_replica_status(source):
+        raise MigrationError("the source is itself a replica: run STOP REPLICA and RESET REPLICA ALL on it first")
+    if options.is_forced:
+        return
+    if not state.is_compared:
+        raise MigrationError("the data is not known to be equal: run `aurora-mysql migrate compare`, or pass --force")
+    others = sorted(list_databases(source).keys() - state.selection.databases)
+    if state.selection.databases and others and not options.keeps_writable:
+        raise MigrationError(
+            f"the source's other databases ({', '.join(others)}) would become read-only too: "
+            "pass --force, or stop the writes yourself and pass --keep-writable"
+        )
+
+
+def _prepare_way_back(source: Client, cluster: Client, address: tuple[str, int]) -> Server:
+    """Turn on the cluster's binary log, and return a login with which the source can read it."""
+    password = secrets.token_urlsafe(21)
+    plugin = "mysql_native_password" if source.is_mariadb else "caching_sha2_password"
+    with cluster.skip_binary_log():
+        cluster.run(f"DROP USER IF EXISTS {WAY_BACK_USER}")
+        cluster.run(f"CREATE USER {WAY_BACK_USER} IDENTIFIED WITH {plugin} BY {quote_text(password)}")
+        cluster.run(f"GRANT REPLICATION SLAVE ON *.* TO {WAY_BACK_USER}")
+    if not source.is_mariadb:
+        cluster.run(f"SET PERSIST gtid_mode = {'OFF' if source.fetch_value('SELECT @@gtid_mode') == 'OFF' else 'ON'}")
+    cluster.run("SET PERSIST log_bin = ON")
+    return Server(cluster.server.label, *address, WAY_BACK_USER, password, cluster.server.ssl_mode)
+
+
+def _switch_or_undo(
+    source: Server, cluster: Server, state: State, options: CutoverOptions, login: Server | None
+) -> None:
+    timeout_s = options.timeout_s + _ANSWER_GRACE_S
+    try:
+        with Client(source, timeout_s=timeout_s) as old, Client(cluster, timeout_s=timeout_s) as new:
+            _switch(old, new, state, options, login)
+    except (MigrationError, KeyboardInterrupt) as error:
+        reason = str(error) or "interrupted"
+        try:
+            _undo_cutover(source, cluster, state)
+        except MigrationError as failure:
+            advice = "To complete the undo, run `aurora-mysql migrate revert`"
+            raise MigrationError(f"the cutover failed ({reason}), and so did its undo ({failure}). {advice}") from error
+        raise MigrationError(f"the cutover was undone, and the source is still in use: {reason}") from error
+
+
+def _switch(source: Client, cluster: Client, state: State, options: CutoverOptions, login: Server | None) -> None:
+    deadline_s = time.monotonic() + options.timeout_s
+    for client in (source, cluster):
+        client.run(f"SET lock_wait_timeout = {math.ceil(options.timeout_s)}")
+    state.phase, state.undo_statements = Phase.CUTTING_OVER, []
+    events = _list_running_events(source, state.selection)
+    _stop_writes(source, cluster, state, events, options)
+    position = following.read_position(source)
+    following.wait_for_position(cluster, position, deadline_s - time.monotonic())
+    cluster.run("STOP REPLICA")
+    for statement in _build_counter_statements(source, cluster, state.selection):
+        cluster.run(statement)
+    if login is not None:
+        state.undo_statements += ["STOP REPLICA", "RESET REPLICA ALL"]
+        state.save(cluster)
+        following.change_source(source, login, replace(following.read_position(cluster), gtids=None))
+        source.run("START REPLICA")
+        following.wait_until_connected(source, deadline_s - time.monotonic())
+    # With a choice of databases, a writable source may be serving the others.
+    if not (options.keeps_writable and state.selection.databases) and following.read_position(source) != position:
+        raise MigrationError("the source is still being written")
+    if time.monotonic() > deadline_s:
+        raise MigrationError(f"it took longer than {options.timeout_s:g} s: raise --timeout")
+    state.final_statements = ["RESET REPLICA ALL", *(f"{event} ENABLE" for event in events)]
+
+
+def _stop_writes(source: Client, cluster: Client, state: State, events: list[str], options: CutoverOptions) -> None:
+    """Disable the source's events and make it read-only, after storing how to undo that."""
+    names = ["read_only"] if source.is_mariadb else ["read_only", "super_read_only"]
+    names = [name for name in names if not options.keeps_writable and source.fetch_value(f"SELECT @@{name}") == "0"]
+    state.undo_statements = [f"SET GLOBAL {name} = OFF" for name in names] + [f"{event} ENABLE" for event in events]
+    state.save(cluster)
+    # The cluster's copies of the events stay disabled when it replicates these statements.
+    for event in events:
+        source.run(f"{event} DISABLE")
+    for name in names:
+        source.run(f"SET GLOBAL {name} = ON")
+
+
+def _list_running_events(client: Client, selection: Selection) -> list[str]:
+    """Return the start of an ALTER statement for each running event. It names the definer, which would change."""
+    if client.fetch_value("SELECT @@event_scheduler") != "ON":
+        return []
+    rows = list_objects(client, selection, "events", "event_schema", "event_name, definer, status")
+    return [
+        f"ALTER DEFINER = {'@'.join(map(quote_name, definer.rsplit('@', 1)))} EVENT {quote_name(database, name)}"
+        for database, name, definer, status in rows
+        if status == "ENABLED"
+    ]
+
+
+def _build_counter_statements(old: Client, new: Client, selection: Selection) -> list[str]:
+    """Return the statements that keep `new` from reusing the ids of rows that were deleted or rolled back."""
+
+    def read_counters(client: Client) -> dict[str, int]:
+        rows = list_objects(client, selection, "tables", "table_schema", "table_name, auto_increment")
+        return {quote_name(database, name): int(counter) for database, name, counter in rows if counter}
+
+    wanted = read_counters(old)
+    lower = [name for name, counter in read_counters(new).items() if counter < wanted.get(name, 0)]
+    return [f"ALTER TABLE {name} AUTO_INCREMENT = {wanted[name]}" for name in lower]
+
+
+def _reconnect(server: Server) -> Client:
+    """Connect to a server that may be failing over."""
+    for _ in range(_RECONNECT_ATTEMPTS):
+        try:
+            return Client(server, timeout_s=_CATCH_UP_S)
+        except TransientError:
+            time.sleep(1)
+    return Client(server)
+
+
+def _undo_cutover(source_server: Server, cluster_server: Server, state: State) -> None:
+    """Restore the source, even if the cluster is down, and then follow it again."""
+    with _reconnect(source_server) as source:
+        for statement in state.undo_statements:
+            try:
+                source.run(statement)
+            except StatementError as error:
+                # Without the privilege, the cutover can't have made the change either.
+                if error.errno not in ACCESS_DENIED:
+                    raise
+    with _reconnect(cluster_server) as cluster:
+        cluster.run("START REPLICA")
+        state.phase, state.undo_statements = Phase.FOLLOWING, []
+        state.save(cluster)
+
+
+def _run_final_statements(server: Client, cluster: Client, state: State) -> None:
+    with server.skip_binary_log():
+        for statement in state.final_statements:
+            server.run(statement)
+    state.final_statements = []
+    state.save(cluster)
+
+
+def revert(source: Client, cluster: Client, state: State) -> None:
+    """Go back to the source, after the applications have stopped writing to the cluster."""
+    if state.phase == Phase.CUTTING_OVER:
+        _undo_cutover(source.server, cluster.server, state)
+    elif state.phase == Phase.REVERTED or state.is_source_following:
+        if state.phase == Phase.CUT_OVER:
+            _hand_back(source, cluster, state)
+        _run_final_statements(source, cluster, state)
+    else:
+        raise MigrationError("there has been no cutover with --way-back")
+    print_line(f"the source has every commit and accepts writes: point your applications at {source.server.address}")
+
+
+def _hand_back(source: Client, cluster: Client, state: State) -> None:
+    """Stop the cluster's events, wait for the source, and store the statements that put it back into use."""
+    following.catch_up(cluster, source, _CATCH_UP_S)
+    _run_final_statements(cluster, cluster, state)  # an interrupted attempt may have left events disabled
+    events = _list_running_events(cluster, restrict_to_source(source, state.selection))
+    state.final_statements = [f"{event} ENABLE" for event in events]
+    state.save(cluster)
+    with cluster.skip_binary_log():
+        for event in events:
+            cluster.run(f"{event} DISABLE")
+    position = following.read_position(cluster)
+    following.wait_for_position(source, position, _CATCH_UP_S)
+    counters = _build_counter_statements(cluster, source, state.selection)
+    if following.read_position(cluster) != position:
+        _run_final_statements(cluster, cluster, state)
+        raise MigrationError("the cluster is still being written: stop your applications first")
+    state.phase = Phase.REVERTED
+    state.final_statements[:0] = ["STOP REPLICA", "RESET REPLICA ALL", "SET GLOBAL read_only = OFF", *counters]
+    state.save(cluster)
