@@ -207,7 +207,7 @@ def test_offload_port_requires_token(cluster: Cluster) -> None:
     assert ports
     for port in ports:
         if port not in {p for _, p in cluster.endpoints.values()}:
-            assert asyncio.run(ask(port)) == b""
+            assert asyncio.run(ask(port))[:10] in (b"", b"HTTP/1.1 4")  # one of the ports serves the metrics
 
 
 def _sockets(pid: int) -> Iterator[str]:

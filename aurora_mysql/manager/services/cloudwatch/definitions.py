@@ -13,6 +13,7 @@ SAMPLE_INTERVAL_S = 5
 _RATE, _MILLISECONDS = "Count/Second", "Milliseconds"
 #: By metric, the unit, the Prometheus gauge and the factor between them.
 _GAUGES = {
+    "AuroraBinlogReplicaLag": ("Seconds", "binlog_replica_lag_seconds", 1),
     "AuroraReplicaLag": (_MILLISECONDS, "replica_lag_seconds", 1000),
     "AuroraVolumeBytesLeftTotal": ("Bytes", "volume_left_bytes", 1),
     "BacktrackChangeRecordsStored": ("Count", "backtrack_change_records", 1),
