@@ -42,6 +42,8 @@ class WorkerProcess:
 
     async def send(self, message: object) -> None:
         data = pickle.dumps(message, pickle.HIGHEST_PROTOCOL)
+        if self._input.is_closing():
+            raise await self._describe_exit()
         try:
             self._input.write(_LENGTH.pack(len(data)) + data)
             await self._input.drain()

@@ -42,7 +42,7 @@ def cluster(tmp_path_factory):
         for sql in read_manual_statements()[0].split(";")[:-1]:
             cluster.query(sql)
         yield cluster
-        cluster.assert_clean_logs()
+        cluster.assert_clean_logs("WorkerExitedError")
 
 
 @pytest.fixture(scope="module")
@@ -247,6 +247,13 @@ def test_a_new_writer_keeps_all_positions_and_logs_what_was_pending(cluster, mys
         assert re.findall(r"(\w+)-marker", text) == ["second", "second", "second", "third"]
     assert cluster.query("SHOW BINARY LOGS")[-1][2] == "Yes"
     assert subprocess.run(["grep", "-rqs", "-e", "-marker", cluster.data_dir]).returncode != 0
+
+
+def test_a_killed_encoder_is_replaced(cluster, mysql, run):
+    run("CREATE TABLE t (n INT)", "SHOW MASTER STATUS")
+    os.kill(*find_encoders(cluster), signal.SIGKILL)
+    run("INSERT INTO t VALUES (1)")
+    assert_replicated(cluster, mysql)
 
 
 def test_a_dump_with_its_gtids_starts_a_replica(cluster, mysql, run):

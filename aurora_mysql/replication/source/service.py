@@ -99,7 +99,8 @@ class BinlogService:
         if state.progress.next_gtid == self._next_gtid:  # nothing is pending, so older redo may be gone
             state = LogState(state.progress._replace(lsn=engine.visible_lsn), state.files)
         await engine.apply_queue.wait(engine.visible_lsn)  # the catalog follows a schema change only after this
-        stored = store.LogStore(engine, state, self._handle_write)
+        stored = store.LogStore(engine, state, self._handle_write) if self._writer is None else self._writer.store
+        stored.reset(state)  # running dumps keep using the store of a writer that has failed
         self._writer = LogWriter(self._services, stored, self._capture, read_redo, self._wakeup)
         self._notify()
         await self._writer.run()

@@ -37,6 +37,10 @@ class LogStore:
     def is_current(self) -> bool:
         return self._engine.catalog.tables.get(layout.CHUNK_TABLE_KEY) is self._table
 
+    def reset(self, state: LogState) -> None:
+        """Continue from the stored state after a failure, which may have left unfinished chunks in the cache."""
+        self.state, self._cache, self._cached_bytes = state, [], 0
+
     async def write(self, chunks: Sequence[Chunk], state: LogState) -> None:
         """Commit chunks together with a state. Clients don't see the chunks beyond the state's end."""
         rows = [layout.pack_state_row(layout.PROGRESS_ROW, state.progress)]
