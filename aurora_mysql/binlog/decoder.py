@@ -75,7 +75,9 @@ class EventDecoder:
         try:
             if header.size_bytes != len(data):
                 raise BinlogError(f"it has {len(data)} bytes, but declares {header.size_bytes}")
-            if header.type == EventType.FORMAT_DESCRIPTION:
+            if (parse := self._parsers.get(header.type)) is not None:
+                yield parse(header, Cursor(self._extract_body(header, data)))
+            elif header.type == EventType.FORMAT_DESCRIPTION:
                 yield self._parse_format(header, data)
             elif header.type == EventType.TRANSACTION_PAYLOAD:
                 for inner, body in split_payload(self._extract_body(header, data), self._max_event_bytes):
@@ -141,7 +143,8 @@ class EventDecoder:
         return events.Ignored(header)
 
     def _parse_rows(self, header: Header, cursor: Cursor) -> Event:
-        table_map, flags = self._statement_maps.get(cursor.read_int(TABLE_ID_BYTES)), cursor.read_int(2)
+        flags, table_id = divmod(cursor.read_int(TABLE_ID_BYTES + 2), 1 << 8 * TABLE_ID_BYTES)
+        table_map = self._statement_maps.get(table_id)
         if flags & events.STATEMENT_END:
             self._statement_maps, self._statement_map_bytes = {}, 0
         if header.type in _ROWS_V2:

@@ -42,7 +42,8 @@ class Cursor:
         return self._data[start:end]
 
     def read_rest(self) -> bytes:
-        return self.read(self.remaining_bytes)
+        start, self._offset = self._offset, len(self._data)
+        return self._data[start:]
 
     def read_int(self, size: int) -> int:
         return int.from_bytes(self.read(size), "little")
