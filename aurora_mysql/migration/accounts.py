@@ -44,7 +44,7 @@ def _quote_account(user: str, host: str) -> str:
 
 
 def _read_accounts(source: Client) -> list[Account]:
-    if not source.is_mariadb:
+    if source.fetch_variables().get("print_identified_with_as_hex") == "ON":
         source.run("SET print_identified_with_as_hex = OFF")
     rows = source.run("SELECT user, host, authentication_string <> '' FROM mysql.user ORDER BY 1, 2")
     return [_read_account(source, user, host, flag == "1") for user, host, flag in rows if user not in _INTERNAL_USERS]

@@ -84,7 +84,7 @@ def find_runs(numbers: Iterable[int]) -> list[range]:
 
 def choose_chunks(client: Client, table: Table) -> Chunks:
     """Choose the boundaries from a sample of the keys, which suits any distribution."""
-    if table.key is None:
+    if table.key is None or table.key.type in ("float", "double"):  # servers print these differently
         return Chunks(table, [])
     share = 1 / max(_CHUNK_ROWS, table.estimated_rows / _MAX_CHUNKS)
     sample = client.run(f"SELECT {_build_key(table.key)} FROM {table.sql_name} WHERE RAND() < {share:e}")

@@ -208,13 +208,14 @@ class Client:
             batch_bytes -= size
         return values, False
 
-    def load(self, sql: str, data: bytes) -> int:
-        """Run LOAD DATA LOCAL with `data` as the file, and return the number of inserted rows."""
+    def load(self, sql: str, parts: Iterable[bytes]) -> int:
+        """Run LOAD DATA LOCAL with a file that consists of `parts`, and return the number of inserted rows."""
         with self._translate_errors():
             self._connection._execute_command(COMMAND.COM_QUERY, sql)
             self._connection._read_packet()
-            for start in range(0, len(data), _FILE_PACKET_BYTES):
-                self._connection.write_packet(data[start : start + _FILE_PACKET_BYTES])
+            for part in parts:
+                for start in range(0, len(part), _FILE_PACKET_BYTES):
+                    self._connection.write_packet(part[start : start + _FILE_PACKET_BYTES])
             self._connection.write_packet(b"")
             return int(self._connection._read_query_result())
 

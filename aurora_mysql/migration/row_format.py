@@ -24,10 +24,12 @@ def _needs_hex(column: Column) -> bool:
 
 
 def build_value(column: Column) -> str:
-    """Return an expression whose string form is the exact value, and the same on both servers."""
+    """Return an expression whose string form is the exact value."""
     name = quote_name(column.name)
-    if column.type in ("float", "double"):
-        return f"CONCAT({name} * 1e0)"  # a FLOAT would be printed with six digits, and a cast rounds a long DOUBLE
+    if column.type == "float":
+        return f"({name} * 1e0)"  # it would be printed with six digits
+    if column.type == "double":
+        return f"CONCAT({name})"  # MySQL rounds a computed DOUBLE to 22 characters, but not a column
     if not column.charset and column.full_type.endswith("zerofill"):
         return f"({name} + 0)"
     if _needs_hex(column):
@@ -43,8 +45,11 @@ def build_row_hash(table: Table) -> str:
 
 def _build_hashed_value(column: Column) -> str:
     value = build_value(column)
+    name = quote_name(column.name)
+    if column.full_type == "double":
+        return f"IF({name} = 0, '0', {value})"  # servers print negative zero differently
     if column.type in ("float", "double"):
-        return f"CONCAT({quote_name(column.name)} + 0e0)"  # servers print negative zero differently
+        return f"REPLACE(JSON_ARRAY({name} + 0e0), '.0]', ']')"  # only JSON has all digits of a computed DOUBLE
     if column.type in ("bit", "year"):
         return f"CONCAT({value} + 0)"
     if column.type in ("binary", "varbinary", *GEOMETRY_TYPES):
@@ -94,8 +99,8 @@ class RowFormat:
         sql = f"LOAD DATA LOCAL INFILE 'rows' INTO TABLE {self._table.sql_name} CHARACTER SET utf8mb4"
         return f"{sql} ({', '.join(fields)})" + (f" SET {', '.join(assignments)}" if assignments else "")
 
-    def format_file(self, rows: list[bytes]) -> bytes:
-        """Convert rows of the SELECT statement into a file for the LOAD DATA statement."""
+    def format_lines(self, rows: list[bytes]) -> bytes:
+        """Convert rows of the SELECT statement into lines for the LOAD DATA statement."""
         parts = self._line_end.join([*rows, b""]).split(self._typed_json)
         parts[1::2] = map(add_tags, parts[1::2])
         data = b"".join(parts)

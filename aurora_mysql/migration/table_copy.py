@@ -6,19 +6,26 @@ so neither an unknown commit outcome nor writes to the source can make it wrong.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from pymysql.constants import ER
 
 from aurora_mysql.migration.chunks import choose_chunks, compute_checksums, find_differing_chunks
-from aurora_mysql.migration.client import Client, MigrationError
+from aurora_mysql.migration.client import Client, MigrationError, StatementError
 from aurora_mysql.migration.inventory import Table
 from aurora_mysql.migration.output import Progress
 from aurora_mysql.migration.row_format import RowFormat
 
 #: The amount of data in one transaction.
-_BATCH_BYTES = 24 << 20
+_FILE_BYTES = 24 << 20
+#: Rows are converted in batches that fit into the processor's cache.
+_BATCH_BYTES = 256 << 10
+#: From this size on, rebuilding a table with its unique keys costs less than checking them during the load.
+_LATE_UNIQUE_KEY_ROWS = 5_000_000
+_UNIQUE_KEY = re.compile(r"^  (UNIQUE KEY (`(?:[^`]|``)+`) .*?),?$", re.M)
+_NEEDED_BY_FOREIGN_KEY = 1553
 
 
 class TableCopier:
@@ -30,14 +37,20 @@ class TableCopier:
 
     def copy_table(self, source: Client, cluster: Client, table: Table) -> None:
         condition = self._delete_stale_rows(source, cluster, table)
+        _drop_unique_keys(cluster, table)
         row_format = RowFormat(table)
         batches = source.stream_values(row_format.build_select(condition), _BATCH_BYTES)
-        for rows, data in _read_ahead((len(batch), row_format.format_file(batch)) for batch in batches):
-            inserted = cluster.load(row_format.build_load(), data)
-            _check_warnings(cluster, table)
-            if inserted != rows:
-                raise MigrationError(f"the cluster has stored {inserted} of {rows} rows")
-            self._progress.add(rows)
+        with ThreadPoolExecutor(1) as reader:
+            rows, parts = _read_file(batches, row_format)
+            while rows:
+                upcoming = reader.submit(_read_file, batches, row_format)
+                inserted = cluster.load(row_format.build_load(), parts)
+                _check_warnings(cluster, table)
+                if inserted != rows:
+                    raise MigrationError(f"the cluster has stored {inserted} of {rows} rows")
+                self._progress.add(rows)
+                rows, parts = upcoming.result()
+        _restore_unique_keys(cluster, table)
 
     def _delete_stale_rows(self, source: Client, cluster: Client, table: Table) -> str:
         """Delete the chunks that differ from the source, and return the condition for the rows to copy."""
@@ -61,14 +74,36 @@ class TableCopier:
         return chunks.build_condition(stale)
 
 
-def _read_ahead(files: Iterator[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
-    """Yield the files, reading the next one while the caller loads the current one."""
-    with ThreadPoolExecutor(1) as pool:
-        file = next(files, None)
-        while file is not None:
-            upcoming = pool.submit(lambda: next(files, None))
-            yield file
-            file = upcoming.result()
+def _read_file(batches: Iterator[list[bytes]], row_format: RowFormat) -> tuple[int, list[bytes]]:
+    """Return the number of rows and the lines for the next transaction."""
+    rows, size, parts = 0, 0, []
+    while size < _FILE_BYTES and (batch := next(batches, None)):
+        parts.append(row_format.format_lines(batch))
+        rows, size = rows + len(batch), size + len(parts[-1])
+    return rows, parts
+
+
+def _read_unique_keys(cluster: Client, table: Table) -> list[str]:
+    return [name for _, name in _UNIQUE_KEY.findall(cluster.run(f"SHOW CREATE TABLE {table.sql_name}")[0][1])]
+
+
+def _drop_unique_keys(cluster: Client, table: Table) -> None:
+    """Drop the unique keys of a large table, because each block of a load would scan the table for duplicates."""
+    if table.key is None or table.estimated_rows < _LATE_UNIQUE_KEY_ROWS:
+        return
+    for name in _read_unique_keys(cluster, table):
+        try:
+            cluster.run(f"ALTER TABLE {table.sql_name} DROP KEY {name}")
+        except StatementError as error:
+            if error.errno not in (_NEEDED_BY_FOREIGN_KEY, ER.WRONG_AUTO_KEY):
+                raise
+
+
+def _restore_unique_keys(cluster: Client, table: Table) -> None:
+    present = _read_unique_keys(cluster, table)
+    clauses = [f"ADD {clause}" for clause, name in _UNIQUE_KEY.findall(table.definition) if name not in present]
+    if clauses:
+        cluster.run(f"ALTER TABLE {table.sql_name} {', '.join(clauses)}")
 
 
 def _check_warnings(cluster: Client, table: Table) -> None:

@@ -246,7 +246,7 @@ def test_comparison_names_the_range_and_recopy_repairs_it(pair: Pair) -> None:
 
 
 def test_copy_resumes_after_a_bad_value_a_kill_and_a_failover(pair: Pair) -> None:
-    pair.create(ITEMS + "CREATE TABLE bad (a TEXT); INSERT INTO bad VALUES (x'eda080'); ANALYZE TABLE item")
+    pair.create(ITEMS + "CREATE TABLE bad (a TEXT CHARSET ascii); INSERT INTO bad VALUES (x'e9'); ANALYZE TABLE item")
     assert "shop.bad: the cluster can't store" in pair.migrate(pair.url, "--jobs=1", code=1)
     run(pair.source, "USE shop; UPDATE bad SET a = 'good'; DELETE FROM item WHERE id = 5; ALTER TABLE digit ADD e INT")
     waiting = "SELECT id FROM information_schema.processlist WHERE info LIKE 'LOCK TABLES%bad%'"
@@ -261,6 +261,16 @@ def test_copy_resumes_after_a_bad_value_a_kill_and_a_failover(pair: Pair) -> Non
     pair.migrate("compare")
     pair.assert_equal()
     pair.assert_equal("SELECT * FROM shop.bad, shop.digit ORDER BY d")
+
+
+def test_large_table_gets_its_unique_keys_after_the_copy(pair: Pair) -> None:
+    pair.create("""CREATE TABLE t (id INT PRIMARY KEY, a INT UNIQUE, b TEXT, UNIQUE `b,` (b(5)) COMMENT 'c')
+            STATS_AUTO_RECALC = 0;
+        CREATE TABLE child (a INT, FOREIGN KEY (a) REFERENCES t (a)); INSERT INTO t VALUES (1, 1, 'b');
+        UPDATE mysql.innodb_table_stats SET n_rows = 1e8 WHERE table_name = 't'; FLUSH TABLE t""")
+    pair.migrate(pair.url)
+    pair.assert_equal("SHOW CREATE TABLE shop.t")
+    pair.assert_equal("SELECT * FROM shop.t")
 
 
 def test_failed_or_killed_cutover_is_undone(pair: Pair) -> None:

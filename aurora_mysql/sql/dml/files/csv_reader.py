@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import Any
 
@@ -15,6 +14,17 @@ from aurora_mysql.sql.dml.files.delimited import ESCAPES, Delimiters
 
 #: Bytes that can substitute for a field terminator that Arrow does not accept.
 _SUBSTITUTE_BYTES = [bytes([code]) for code in (*range(0x1F, 0x1B, -1), *range(1, 9))]
+
+
+def _count(data: bytes, part: bytes) -> int:
+    """Count like `bytes.count`, but a single byte several times faster and without the GIL."""
+    return int(np.count_nonzero(np.frombuffer(data, np.uint8) == part[0])) if len(part) == 1 else data.count(part)
+
+
+def _find_successors(data: Any, byte: bytes) -> bytes:
+    """Return the distinct bytes that follow `byte` in a buffer."""
+    codes = np.frombuffer(data, np.uint8)
+    return bytes(np.flatnonzero(np.bincount(codes[1:][codes[:-1] == byte[0]])).tolist())
 
 
 class ColumnReader:
@@ -33,8 +43,7 @@ class ColumnReader:
             ["NULL"] if delimiters.enclosed else []
         )
         # An escaped terminator or quote moves the field boundaries.
-        special = [re.escape(t) for t in (self._field_end[:1], self._line_end[:1], b"\n", b"\r", self._quote) if t]
-        self._escaped_terminator = re.compile(re.escape(self._escape) + b"(?:" + b"|".join(special) + b")")
+        self._boundary_bytes = set(self._field_end[:1] + self._line_end[:1] + b"\n\r" + self._quote)
 
     @staticmethod
     def supports(d: Delimiters) -> bool:
@@ -54,7 +63,7 @@ class ColumnReader:
     def read_columns(self, block: bytes) -> list[Any] | None:
         """Split `block`, which ends with a line terminator, into Arrow arrays. Return None if it needs `LineReader`."""
         escapes = bool(self._escape) and self._escape in block
-        if escapes and self._escaped_terminator.search(block.replace(self._escape * 2, b"")):
+        if escapes and self._has_escaped_boundary(block):
             return None
         quotes = bool(self._quote) and self._quote in block
         canonical = self._normalize_terminators(block, quotes)
@@ -70,24 +79,30 @@ class ColumnReader:
             columns = [self._restore_terminators(column, field_end) for column in columns]
         return self._unescape_columns(columns, block) if escapes else columns
 
+    def _has_escaped_boundary(self, block: bytes) -> bool:
+        if self._boundary_bytes.isdisjoint(_find_successors(block, self._escape)):
+            return False
+        # A doubled escape character doesn't escape what follows it.
+        return not self._boundary_bytes.isdisjoint(_find_successors(block.replace(self._escape * 2, b""), self._escape))
+
     def _normalize_terminators(self, block: bytes, quotes: bool) -> tuple[bytes, bytes] | None:
         """Rewrite `block` with line feeds and a one-byte field terminator for Arrow, and return it with that byte.
 
         Return None if the block has other kinds of line ending or a line lacks the STARTING BY prefix.
         """
         end, start = self._line_end, self._line_start
-        count = block.count(end)
+        count = _count(block, end)
         if start:
             # Inside quotes the prefix would be data.
             if quotes or not block.startswith(start) or block.count(end + start) != count - 1:
                 return None
             block = block[len(start) :].replace(end + start, end)
         # Arrow accepts any line ending, and reads an empty line as a complete row.
-        if any(block.count(c) != count * end.count(c) for c in (b"\n", b"\r")):
+        if any(_count(block, c) != count * end.count(c) for c in (b"\n", b"\r")):
             return None
         if end != b"\n":
             block = block.replace(end, b"\n")
-        if len(self._names) > 1 and (block.startswith(b"\n") or b"\n\n" in block):
+        if len(self._names) > 1 and (block.startswith(b"\n") or b"\n" in _find_successors(block, b"\n")):
             return None
         field_end = self._field_end
         if (len(field_end) == 1 and field_end >= b" ") or field_end == b"\t":
@@ -130,22 +145,24 @@ class ColumnReader:
         return [column.combine_chunks() for column in table.columns]
 
     def _unescape_columns(self, columns: list[Any], block: bytes) -> list[Any]:
-        if not self._quote and block.count(self._escape) == sum(column.null_count for column in columns):
+        if not self._quote and _count(block, self._escape) == sum(column.null_count for column in columns):
             return columns  # every escape was a \N
         return [self._unescape_column(column) for column in columns]
 
     def _unescape_column(self, column: Any) -> Any:
         escape = self._escape
-        data = column.buffers()[2].to_pybytes()
-        if escape not in data:
+        letters = set(_find_successors(column.buffers()[2], escape).decode("latin-1"))
+        if not letters:
             return column
         # Between doubled escape characters, each remaining one begins a sequence.
-        lists = pc.split_pattern(column, escape * 2)
-        parts = lists.values
-        for letter, value in (*ESCAPES.items(), ("", "")):
-            if (sequence := escape + letter.encode()) in data:
-                parts = pc.replace_substring(parts, sequence, value)
-        values = pc.binary_join(pa.ListArray.from_arrays(lists.offsets, parts), pa.scalar(escape, column.type))
+        lists = pc.split_pattern(column, escape * 2) if self._delimiters.escaped in letters else None
+        values = column if lists is None else lists.values
+        for letter in letters & ESCAPES.keys():
+            values = pc.replace_substring(values, escape + letter.encode(), ESCAPES[letter])
+        if letters - ESCAPES.keys():
+            values = pc.replace_substring(values, escape, "")
+        if lists is not None:
+            values = pc.binary_join(pa.ListArray.from_arrays(lists.offsets, values), pa.scalar(escape, column.type))
         return pc.if_else(pc.equal(column, pa.scalar(escape + b"N", column.type)), None, values)
 
     def _has_simple_quotes(self, lines: bytes, field_end: bytes) -> bool:
