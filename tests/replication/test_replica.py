@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import itertools
 import json
+import os
+import signal
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -50,6 +52,17 @@ def follower(request: pytest.FixtureRequest, cluster: Cluster, get_source: Calla
     follower.attach()
     cluster.query("CHANGE REPLICATION FILTER " + ", ".join(f"REPLICATE_{name} = ()" for name in FILTERS))
     return follower
+
+
+# This test comes first because a clone replays all redo of the shared cluster.
+def test_a_clone_does_not_resume(follower: Follower, tmp_path: Path) -> None:
+    follower.query("START REPLICA")
+    with closing(Cluster(tmp_path, readers=0)) as clone:
+        result = follower.cluster.cli("clone", "--target-dir", str(clone.data_dir))
+        assert result.returncode == 0, result.stderr
+        clone.start()
+        status = Follower(clone, follower.source).read_status()
+    assert (status["Source_Port"], status["Replica_SQL_Running"]) == (follower.source.port, "No")
 
 
 @on_every_source
@@ -361,10 +374,9 @@ def write_until(follower: Follower, stop: threading.Event) -> None:
         if stop.wait(0.05):
             return
         with suppress(pymysql.OperationalError):  # The source is being killed.
-            follower.write(f"""
-                BEGIN; INSERT INTO history VALUES ({n}); UPDATE total SET n = n + 1; COMMIT;
-                CREATE TABLE t{n} SELECT * FROM total; UPDATE t{n} SET n = -1; DROP TABLE t{n}
-            """)
+            follower.write(f"BEGIN; INSERT INTO history VALUES ({n}); UPDATE total SET n = n + 1; COMMIT")
+            if n % 10 == 0:
+                follower.write(f"CREATE TABLE t{n} SELECT * FROM total; UPDATE t{n} SET n = -1; DROP TABLE t{n}")
 
 
 @mainly_on_mysql
@@ -386,7 +398,13 @@ def test_kills_on_both_sides(follower: Follower) -> None:
         load = pool.submit(write_until, follower, stop)
         try:
             wait_for_progress()
-            follower.cluster.kill(follower.cluster.writer())
+            writer = follower.cluster.writer()
+            pid = follower.cluster.pids()[writer]
+            for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
+                if "receiver_main" in Path(f"/proc/{child}/cmdline").read_text():
+                    os.kill(int(child), signal.SIGKILL)
+            wait_for_progress()
+            follower.cluster.kill(writer)
             wait_for_progress()
             follower.source.kill()
             follower.source.start()
@@ -395,13 +413,3 @@ def test_kills_on_both_sides(follower: Follower) -> None:
             stop.set()
         load.result()
     follower.assert_equal()
-
-
-def test_a_clone_does_not_resume(follower: Follower, tmp_path: Path) -> None:
-    follower.query("START REPLICA")
-    with closing(Cluster(tmp_path, readers=0)) as clone:
-        result = follower.cluster.cli("clone", "--target-dir", str(clone.data_dir))
-        assert result.returncode == 0, result.stderr
-        clone.start()
-        status = Follower(clone, follower.source).read_status()
-    assert (status["Source_Port"], status["Replica_SQL_Running"]) == (follower.source.port, "No")

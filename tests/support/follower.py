@@ -16,7 +16,13 @@ class Follower:
     """Pairs a cluster with its source. Scripts for the source run in the database `app`."""
 
     def __init__(self, cluster: Cluster, source: SourceServer) -> None:
-        self.cluster, self.source, self.query = cluster, source, cluster.query
+        self.cluster, self.source = cluster, source
+
+    def query(self, sql: str) -> list[tuple[Any, ...]]:
+        """Run a statement on the current writer. Setting up TLS would take most of the tests' time."""
+        with self.cluster.connect(autocommit=True, ssl_disabled=True) as connection, connection.cursor() as cursor:
+            cursor.execute(sql)
+            return list(cursor.fetchall())
 
     def attach(self) -> None:
         """Give both sides an empty database, and point the stopped replica at the end of the source's log."""
@@ -35,7 +41,9 @@ class Follower:
         self.query(f"CHANGE REPLICATION SOURCE TO {options}")
 
     def write(self, script: str, **options: Any) -> None:
-        with self.source.connect("app", client_flag=CLIENT.MULTI_STATEMENTS, **options) as connection:
+        with self.source.connect(
+            "app", client_flag=CLIENT.MULTI_STATEMENTS, ssl_disabled=True, **options
+        ) as connection:
             cursor = connection.cursor()
             cursor.execute(script.strip())
             while cursor.nextset():
@@ -49,7 +57,10 @@ class Follower:
         return self.source.query("SHOW BINARY LOGS")[-1][:2]
 
     def read_status(self, sql: str = "SHOW REPLICA STATUS") -> dict[str, Any]:
-        with self.cluster.connect() as connection, connection.cursor(pymysql.cursors.DictCursor) as cursor:
+        with (
+            self.cluster.connect(ssl_disabled=True) as connection,
+            connection.cursor(pymysql.cursors.DictCursor) as cursor,
+        ):
             cursor.execute(sql)
             return dict(cursor.fetchone() or {})
 
