@@ -158,7 +158,7 @@ def test_statements_run_with_the_settings_of_their_session(follower: Follower) -
     follower.catch_up()
 
 
-@on_every_source
+@mainly_on_mysql
 def test_xa_transactions(follower: Follower) -> None:
     follower.query("START REPLICA")
     follower.write("CREATE TABLE t (id INT PRIMARY KEY)")
@@ -225,7 +225,7 @@ def test_filters_and_the_mysql_schema(follower: Follower) -> None:
     follower.query("DROP DATABASE renamed")
 
 
-@on_every_source
+@mainly_on_mysql
 def test_positions_until_and_delay(follower: Follower) -> None:
     source, (file, offset) = follower.source, follower.read_source_position()
     login = f"'127.0.0.1', {source.port}, '{source.user}', '{source.password}'"
