@@ -18,6 +18,8 @@ _NAME = r"`(?:[^`]|``)*`"
 #: MariaDB repeats an account's login options in its first grant.
 _LOGIN_OPTIONS = re.compile(rf"^(GRANT [^`]* ON \*\.\* TO {_NAME}@{_NAME}).*?( WITH GRANT OPTION|$).*", re.S)
 _DEFAULT_ROLES = re.compile(rf" DEFAULT ROLE ((?:{_NAME}@{_NAME},?)+)(?= REQUIRE )")
+#: The cluster refuses comments on accounts, which must not keep a login from moving.
+_ATTRIBUTES = re.compile(r"( PASSWORD REQUIRE CURRENT[\w ]*?) ATTRIBUTE '.*", re.S)
 _PRIVILEGE_LIST = re.compile(r"GRANT ([\w ,]+?)( ON [*`].*)", re.S)
 
 
@@ -54,6 +56,7 @@ def _read_account(source: Client, user: str, host: str, has_password: bool) -> A
     is_role = source.is_mariadb and not host
     name = quote_name(user) if is_role else _quote_account(user, host)
     definition = f"CREATE ROLE {name}" if is_role else source.fetch_value(f"SHOW CREATE USER {name}")
+    definition = _ATTRIBUTES.sub(r"\1", definition)
     statements = [_convert_grant(grant) for (grant,) in source.run(f"SHOW GRANTS FOR {name}")]
     if roles := _DEFAULT_ROLES.search(definition):  # they may not exist yet
         definition = definition.replace(roles[0], "")

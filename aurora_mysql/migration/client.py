@@ -19,7 +19,7 @@ from aurora_mysql.util.addresses import format_endpoint
 #: Both servers print and read values in the same way, and the cluster accepts whatever the source may have stored.
 SESSION_SETTINGS = (
     "SET NAMES utf8mb4, time_zone = '+00:00', sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', "
-    "foreign_key_checks = 0, sql_quote_show_create = 1, sql_safe_updates = 0, max_error_count = 65535, "
+    "foreign_key_checks = 0, sql_quote_show_create = 1, sql_safe_updates = 0, "
     "sql_select_limit = 18446744073709551615, net_write_timeout = 86400, wait_timeout = 2000000"
 )
 ACCESS_DENIED = (ER.ACCESS_DENIED_ERROR, ER.SPECIFIC_ACCESS_DENIED_ERROR)

@@ -45,11 +45,11 @@ def build_row_hash(table: Table) -> str:
 
 def _build_hashed_value(column: Column) -> str:
     value = build_value(column)
-    name = quote_name(column.name)
-    if column.full_type == "double":
-        return f"IF({name} = 0, '0', {value})"  # servers print negative zero differently
     if column.type in ("float", "double"):
-        return f"REPLACE(JSON_ARRAY({name} + 0e0), '.0]', ']')"  # only JSON has all digits of a computed DOUBLE
+        # Servers print very small and large numbers alike only in JSON, which is slow.
+        number = f"({quote_name(column.name)} + 0e0)"
+        is_ordinary = f"{number} IS NULL OR {number} = 0 OR ABS({number}) BETWEEN 1e-2 AND 1e14"
+        return f"IF({is_ordinary}, CONCAT({number}), REPLACE(JSON_ARRAY({number}), '.0]', ']'))"
     if column.type in ("bit", "year"):
         return f"CONCAT({value} + 0)"
     if column.type in ("binary", "varbinary", *GEOMETRY_TYPES):

@@ -38,6 +38,7 @@ class TableCopier:
     def copy_table(self, source: Client, cluster: Client, table: Table) -> None:
         condition = self._delete_stale_rows(source, cluster, table)
         _drop_unique_keys(cluster, table)
+        cluster.run("SET max_error_count = 65535")
         row_format = RowFormat(table)
         batches = source.stream_values(row_format.build_select(condition), _BATCH_BYTES)
         with ThreadPoolExecutor(1) as reader:

@@ -245,8 +245,10 @@ def test_comparison_names_the_range_and_recopy_repairs_it(pair: Pair) -> None:
     assert "other databases (crm)" in pair.migrate("cutover", code=1)
 
 
+@pytest.mark.parametrize("pair", ["mariadb"], indirect=True)
 def test_copy_resumes_after_a_bad_value_a_kill_and_a_failover(pair: Pair) -> None:
-    pair.create(ITEMS + "CREATE TABLE bad (a TEXT CHARSET ascii); INSERT INTO bad VALUES (x'e9'); ANALYZE TABLE item")
+    pair.create(ITEMS + "CREATE TABLE bad (a TEXT CHECK (a <> '')); ANALYZE TABLE item")
+    run(pair.source, "SET check_constraint_checks = 0; INSERT INTO shop.bad VALUES ('')")
     assert "shop.bad: the cluster can't store" in pair.migrate(pair.url, "--jobs=1", code=1)
     run(pair.source, "USE shop; UPDATE bad SET a = 'good'; DELETE FROM item WHERE id = 5; ALTER TABLE digit ADD e INT")
     waiting = "SELECT id FROM information_schema.processlist WHERE info LIKE 'LOCK TABLES%bad%'"
