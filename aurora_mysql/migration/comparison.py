@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
+from functools import partial
 
 from aurora_mysql.migration.chunks import choose_chunks, compute_checksums, find_differing_chunks, find_runs
 from aurora_mysql.migration.client import Client, MigrationError
@@ -13,6 +14,7 @@ from aurora_mysql.migration.snapshot import LOCK_WAIT_S, Snapshot, begin_snapsho
 from aurora_mysql.migration.state import Phase, State
 
 _CATCH_UP_S = 300
+_SNAPSHOT_ATTEMPTS = 3
 
 
 def compare_servers(source: Client, cluster: Client, state: State, jobs: int) -> bool:
@@ -28,12 +30,8 @@ def compare_servers(source: Client, cluster: Client, state: State, jobs: int) ->
     tables = [table for table in expected.tables if columns.get(table.sql_name) == table.column_names]
     progress = Progress("comparing", sum(table.estimated_rows for table in tables))
     with ExitStack() as stack:
-        snapshot = Snapshot(stack, origin.server, replica.server, tables, jobs)
-        with snapshot.take() as position:
-            wait_for_position(replica, position, LOCK_WAIT_S)
-            for peer in snapshot.peers:
-                begin_snapshot(peer)
-        snapshot.process_tables(lambda *job: differences.extend(_compare_table(*job, progress)), progress)
+        snapshot = _take_snapshots(stack, origin, replica, tables, jobs)
+        snapshot.process_tables(partial(_compare_table, progress, differences), progress)
     for line in differences:
         print_line(line)
     outcome = format_count(len(differences), "difference") if differences else "no differences"
@@ -43,6 +41,23 @@ def compare_servers(source: Client, cluster: Client, state: State, jobs: int) ->
     state.is_compared = not differences
     state.save(cluster)
     return not differences
+
+
+def _take_snapshots(stack: ExitStack, origin: Client, replica: Client, tables: list[Table], jobs: int) -> Snapshot:
+    """Open snapshots of both servers. If the replica is slow, let the writes continue and try again."""
+    for _ in range(_SNAPSHOT_ATTEMPTS):
+        snapshot = Snapshot(stack, origin.server, replica.server, tables, jobs)
+        catch_up(origin, replica, _CATCH_UP_S)
+        try:
+            with snapshot.take() as position:
+                wait_for_position(replica, position, LOCK_WAIT_S)
+                for peer in snapshot.peers:
+                    begin_snapshot(peer)
+            return snapshot
+        except MigrationError as error:
+            stack.close()
+            print_line(str(error))
+    raise MigrationError("no snapshot could be taken: run the command again when the servers are less busy")
 
 
 def _list_missing(expected: Inventory, actual: Inventory, server: Client) -> list[str]:
@@ -58,15 +73,13 @@ def _list_missing(expected: Inventory, actual: Inventory, server: Client) -> lis
     return [f"{server.server.label} lacks {name}" for name in missing]
 
 
-def _compare_table(origin: Client, replica: Client, table: Table, progress: Progress) -> list[str]:
+def _compare_table(progress: Progress, differences: list[str], origin: Client, replica: Client, table: Table) -> None:
     chunks = choose_chunks(origin, table)
     expected, actual = compute_checksums(origin, chunks), compute_checksums(replica, chunks)
     progress.add(sum(checksum.rows for checksum in expected))
-    lines = []
     for run in find_runs(find_differing_chunks(expected, actual)):
         counts = (
             f"{client.server.label} has {format_count(sum(checksums[number].rows for number in run), 'row')}"
             for client, checksums in ((origin, expected), (replica, actual))
         )
-        lines.append(f"{table} differs in {chunks.describe(run)} ({', '.join(counts)})")
-    return lines
+        differences.append(f"{table} differs in {chunks.describe(run)} ({', '.join(counts)})")

@@ -11,6 +11,7 @@ from aurora_mysql.migration.client import Client, StatementError, quote_list, qu
 from aurora_mysql.migration.state import STATE_DATABASE, Selection
 
 SYSTEM_DATABASES = ("information_schema", "mysql", "performance_schema", "sys", STATE_DATABASE)
+_PROGRAM_SETTINGS = ("sql_mode", "time_zone", "collation_connection")
 _COUNTER = re.compile(r"^(\) ENGINE=\w+) AUTO_INCREMENT=\d+", re.M)
 #: The table of information_schema, its columns for the database, name and kind, and the order of creation.
 _PROGRAM_LISTS = (
@@ -160,6 +161,6 @@ def read_programs(client: Client, selection: Selection) -> list[Program]:
         for database, name, kind, definer in rows:
             shown = _show_create(client, kind, database, name)
             text = shown.get(f"Create {kind.title()}") or shown.get("SQL Original Statement", "")
-            settings = {key: shown[key] for key in ("sql_mode", "time_zone", "collation_connection") if key in shown}
+            settings = {key: shown[key] for key in _PROGRAM_SETTINGS if key in shown}
             programs.append(Program(database, name, kind, text, compute_digest(text), definer, settings))
     return programs
