@@ -165,6 +165,8 @@ def _pack_sized(data: bytes) -> bytes:
 def _encode_container(container: dict[str, Any] | list[Any]) -> tuple[int, bytes]:
     if isinstance(container, dict):
         keys = sorted((key.encode() for key in container), key=lambda key: (len(key), key))
+        if keys and len(keys[-1]) >= 256**_KEY_LENGTH_BYTES:
+            raise BinlogError("A JSON object has a key of more than 65,535 bytes, which the binary log can't represent")
         values = [_encode_value(container[key.decode()]) for key in keys]
         small_kind, large_kind = _SMALL_OBJECT, _LARGE_OBJECT
     else:

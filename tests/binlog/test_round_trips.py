@@ -8,6 +8,7 @@ import pytest
 
 from aurora_mysql.binlog.column_format import choose_format
 from aurora_mysql.binlog.values import build_codec
+from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.catalog.values.json_format import dump_json
@@ -56,6 +57,13 @@ def test_random_values(seed):
         for column_type, value in generate_values(rng):
             stored = converter(Column("c", column_type), strict=True)(value, 1, lambda *_: None)
             assert repr(round_trip(column_type, stored)) == repr(stored)
+
+
+def test_longest_json_key():
+    document = dump_json({"k" * 65535: 1})
+    assert round_trip(ColumnType("json"), document) == document
+    with pytest.raises(BinlogError, match="key of more than"):
+        round_trip(ColumnType("json"), dump_json({"k" * 65536: 1}))
 
 
 def test_deepest_document():

@@ -133,7 +133,7 @@ def write_load_file(link, samples, path):
 
 @pytest.mark.parametrize(("kind", "direction", "metadata"), list_cases("mysql out MINIMAL"))
 @pytest.mark.parametrize("tables", [slice(2), pytest.param(slice(2, None), marks=pytest.mark.exhaustive)])
-def test_bulk_changes(link, tables, tmp_path):
+def test_bulk_changes(link, kind, direction, tables, tmp_path):
     for samples in link.tables[tables]:
         table, path = samples.name, tmp_path / samples.name
         link.run(samples.build_create(table), samples.build_insert(table))
@@ -144,8 +144,12 @@ def test_bulk_changes(link, tables, tmp_path):
             f"LOAD DATA LOCAL INFILE '{path}' INTO TABLE loaded CHARACTER SET {charset}",
             samples.build_create("copied", key=""),
             f"INSERT INTO copied SELECT * FROM {table} UNION ALL SELECT * FROM {table}",
-            f"CREATE TABLE selected AS SELECT * FROM {table}",
         )
+        if (kind, direction) == ("mariadb", "out"):
+            # CREATE TABLE ... SELECT is logged with MySQL's names of types and collations, which MariaDB lacks.
+            link.run(samples.build_create("selected", key=""), f"INSERT INTO selected SELECT * FROM {table}")
+        else:
+            link.run(f"CREATE TABLE selected AS SELECT * FROM {table}")
         for copy in ("loaded", "copied", "selected"):
             link.assert_equal(samples, copy)
         link.run(
