@@ -107,9 +107,10 @@ def link(cluster, get_peer, kind, direction, metadata):
     ("kind", "direction", "metadata"),
     list_cases("mysql in MINIMAL", "mysql out FULL"),
 )
-def test_insert_update_and_delete(link):
-    for samples, key in itertools.product(link.tables, ("PRIMARY KEY", "")):
-        table = samples.name if key else f"{samples.name}_without_key"
+@pytest.mark.parametrize("key", ["", pytest.param("PRIMARY KEY", marks=pytest.mark.exhaustive)])
+def test_insert_update_and_delete(link, key):
+    for samples in link.tables:
+        table = samples.name
         # Without a key, each row exists twice, and the replica must find it by all of its values.
         link.run(samples.build_create(table, key), *[samples.build_insert(table)] * (1 if key else 2))
         link.assert_equal(samples, table)
