@@ -8,11 +8,12 @@ import dataclasses
 import json
 import logging
 import os
+import re
 import signal
 import sys
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 import aurora_mysql
 from aurora_mysql.cluster.commands.background import StartOptions, is_detached, start_detached
@@ -49,6 +50,12 @@ _DEFAULT_CONFIG = Path("conf/cluster.toml")
 EXIT_NO_KEY = 5
 
 
+class _ArgumentParser(argparse.ArgumentParser):
+    def error(self, message: str) -> NoReturn:
+        """Report a usage error without the password of a URL that it quotes."""
+        super().error(re.sub(r"(://[^:@\s]*):.*@", r"\1:***@", message))
+
+
 def main(arguments: list[str] | None = None) -> int:
     """Run a command and return its exit code: 0 success, 1 failure, 2 usage error, 5 encryption key unavailable."""
     keep_files_private()
@@ -77,7 +84,7 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 def _build_parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(
+    parser = _ArgumentParser(
         prog="aurora-mysql", description="A self-hosted database cluster modelled on Amazon Aurora MySQL."
     )
     parser.add_argument("--version", action="version", version=f"aurora-mysql {aurora_mysql.__version__}")

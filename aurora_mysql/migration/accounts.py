@@ -72,6 +72,10 @@ def _convert_grant(grant: str) -> str:
     return re.sub(r"^(GRANT [^`]*)BINLOG MONITOR", r"\1REPLICATION CLIENT", grant)
 
 
+def list_accounts(client: Client) -> set[str]:
+    return {f"{user}@{host}" for user, host in client.run("SELECT user, host FROM mysql.user")}
+
+
 def drop_accounts(cluster: Client, state: State) -> None:
     for name in state.accounts:
         cluster.run(f"DROP USER IF EXISTS {name}")

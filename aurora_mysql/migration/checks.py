@@ -82,15 +82,15 @@ def check_tables(inventory: Inventory) -> Iterator[Finding]:
         if table.engine.upper() in _FORWARDING_ENGINES:
             yield Finding(f"table {table} uses {table.engine}, which the cluster lacks", f"Pass --exclude {table}.")
         elif not table.has_snapshots:
-            advice = "Writes to it wait while it is copied or compared. To avoid that, convert it on the source."
+            advice = "Convert it on the source. Otherwise its writes wait while it is read, and there is no way back."
             yield Finding(f"table {table} uses {table.engine} and becomes an InnoDB table", advice, is_problem=False)
         if table.key is None and table.kind == "TABLE":
             advice = "Add one if the table is large: following its updates is slow, and it is compared as a whole."
             yield Finding(f"table {table} has no primary key", advice, is_problem=False)
 
 
-def check_definers(inventory: Inventory, accounts: Collection[str]) -> Iterator[Finding]:
+def check_definers(inventory: Inventory, accounts: Collection[str], server: str) -> Iterator[Finding]:
     examples = {program.definer: program for program in inventory.programs if program.definer not in accounts}
     for definer, program in examples.items():
         advice = "Create the account, or its views and stored programs fail with error 1449."
-        yield Finding(f"the cluster lacks {definer}, the definer of {program}", advice, is_problem=False)
+        yield Finding(f"{server} lacks {definer}, the definer of {program}", advice, is_problem=False)

@@ -14,7 +14,7 @@ from aurora_mysql.migration.accounts import WAY_BACK_USER
 from aurora_mysql.migration.client import Client, MigrationError, Server
 from aurora_mysql.migration.comparison import compare_servers
 from aurora_mysql.migration.output import print_line
-from aurora_mysql.migration.state import Phase, Selection, State, delete_state, load_state, lock_state
+from aurora_mysql.migration.state import Phase, Selection, State, delete_state, is_state_locked, load_state, lock_state
 
 PASSWORD_VARIABLE = "AURORA_MYSQL_SOURCE_PASSWORD"
 _DEFAULT_PORT = 3306
@@ -93,7 +93,7 @@ def _continue_migration(options: argparse.Namespace, cluster: Client) -> int:
         if options.action == "compare":
             return 0 if compare_servers(source, cluster, state, options.jobs) else 1
         if options.action == "revert":
-            cutover.revert(source, cluster, state)
+            cutover.revert(source, cluster, state, is_forced=options.force)
         else:
             cutover.cut_over(source, cluster, state, _parse_cutover_options(options, cluster.server))
     return 0
@@ -110,6 +110,9 @@ def _parse_cutover_options(options: argparse.Namespace, cluster: Server) -> cuto
 def _print_status(options: argparse.Namespace, cluster: Client, state: State) -> int:
     print_line(f"source: {state.source.address}")
     print_line(f"phase: {state.phase}")
+    if state.phase in (Phase.CHECKING, Phase.COPYING, Phase.CUTTING_OVER) and not is_state_locked(cluster):
+        print_line("the last command did not finish: run it again")
+        return 1
     if state.phase == Phase.FOLLOWING:
         return _print_lag(cluster)
     if state.is_source_following:
@@ -135,9 +138,12 @@ def _finish(options: argparse.Namespace, cluster: Client, state: State) -> None:
         raise MigrationError("the cutover is not complete: to abandon the migration, pass --force")
     elif not is_complete:
         following.stop_following(cluster)
+        cluster.run(following.CLEAR_FILTER)
     elif state.is_source_following and not options.force:
         with _connect_source(options, state) as source:
+            _print_lag(source)
             following.stop_following(source)
+        print_line("the source no longer follows; if the cutover made it read-only, it stays so")
     with cluster.skip_binary_log():
         cluster.run(f"DROP USER IF EXISTS {WAY_BACK_USER}")
     delete_state(cluster)

@@ -12,7 +12,8 @@ import time
 from dataclasses import dataclass, replace
 
 from aurora_mysql.migration import following
-from aurora_mysql.migration.accounts import WAY_BACK_USER, copy_accounts
+from aurora_mysql.migration.accounts import WAY_BACK_USER, copy_accounts, list_accounts
+from aurora_mysql.migration.checks import check_definers
 from aurora_mysql.migration.client import (
     ACCESS_DENIED,
     Client,
@@ -23,10 +24,17 @@ from aurora_mysql.migration.client import (
     quote_name,
     quote_text,
 )
-from aurora_mysql.migration.inventory import list_databases, list_objects, restrict_to_source
-from aurora_mysql.migration.output import print_findings, print_line
+from aurora_mysql.migration.inventory import (
+    list_databases,
+    list_objects,
+    read_inventory,
+    read_tables,
+    restrict_to_source,
+)
+from aurora_mysql.migration.output import Finding, print_findings, print_line
 from aurora_mysql.migration.state import Phase, Selection, State
 
+_NOT_COMPARED = "the data is not known to be equal: run `aurora-mysql migrate compare`, or pass --force"
 _CATCH_UP_S = 60
 #: A server that takes this much longer than the cutover's limit to answer counts as lost.
 _ANSWER_GRACE_S = 2
@@ -74,10 +82,16 @@ def _check_readiness(source: Client, state: State, options: CutoverOptions) -> N
         raise MigrationError(f"the cluster must follow the source, but the migration's phase is '{state.phase}'")
     if following.read_replica_status(source):
         raise MigrationError("the source is itself a replica: run STOP REPLICA and RESET REPLICA ALL on it first")
+    tables = read_tables(source, state.selection) if options.way_back else []
+    if names := ", ".join(str(table) for table in tables if not table.has_snapshots):
+        raise MigrationError(
+            f"the way back would lose parts of transactions, because these tables of the source have none: {names}. "
+            "Run ALTER TABLE ... ENGINE = InnoDB for them on the source"
+        )
     if options.is_forced:
         return
     if not state.is_compared:
-        raise MigrationError("the data is not known to be equal: run `aurora-mysql migrate compare`, or pass --force")
+        raise MigrationError(_NOT_COMPARED)
     others = sorted(list_databases(source).keys() - state.selection.databases)
     if state.selection.databases and others and not options.keeps_writable:
         raise MigrationError(
@@ -88,6 +102,9 @@ def _check_readiness(source: Client, state: State, options: CutoverOptions) -> N
 
 def _prepare_way_back(source: Client, cluster: Client, address: tuple[str, int]) -> Server:
     """Turn on the cluster's binary log, and return a login with which the source can read it."""
+    if f"{cluster.server.user}@%" not in list_accounts(source):
+        advice = "Change views, stored programs and grants with a copied account, or they won't work on the source."
+        print_findings([Finding(f"the source has no account {cluster.server.user}", advice, is_problem=False)])
     password = secrets.token_urlsafe(21)
     plugin = "mysql_native_password" if source.is_mariadb else "caching_sha2_password"
     with cluster.skip_binary_log():
@@ -109,6 +126,8 @@ def _switch_or_undo(
             _switch(old, new, state, options, login)
     except (MigrationError, KeyboardInterrupt) as error:
         reason = str(error) or "interrupted"
+        if isinstance(error, StatementError) and error.errno in ACCESS_DENIED:
+            reason += ". Give the source's account the cutover's privileges from docs/migrating.md"
         try:
             _undo_cutover(source, cluster, state)
         except MigrationError as failure:
@@ -131,7 +150,11 @@ def _switch(source: Client, cluster: Client, state: State, options: CutoverOptio
         cluster.run(statement)
     if login is not None:
         state.undo_statements += ["STOP REPLICA", "RESET REPLICA ALL"]
+        # The cluster accepts functions that are not declared deterministic, and they must not stop the source.
+        trust = "GLOBAL.log_bin_trust_function_creators"
+        state.undo_statements.append(f"SET @@{trust} = {int(source.fetch_value(f'SELECT @@{trust} + 0'))}")
         state.save(cluster)
+        source.run(f"SET @@{trust} = 1")
         following.change_source(source, login, replace(following.read_position(cluster), gtids=None))
         source.run("START REPLICA")
         following.wait_until_connected(source, deadline_s - time.monotonic())
@@ -140,7 +163,7 @@ def _switch(source: Client, cluster: Client, state: State, options: CutoverOptio
         raise MigrationError("the source is still being written")
     if time.monotonic() > deadline_s:
         raise MigrationError(f"it took longer than {options.timeout_s:g} s: raise --timeout")
-    state.final_statements = ["RESET REPLICA ALL", *(f"{event} ENABLE" for event in events)]
+    state.final_statements = ["RESET REPLICA ALL", following.CLEAR_FILTER, *(f"{event} ENABLE" for event in events)]
 
 
 def _stop_writes(source: Client, cluster: Client, state: State, events: list[str], options: CutoverOptions) -> None:
@@ -214,14 +237,17 @@ def _run_final_statements(server: Client, cluster: Client, state: State) -> None
     state.save(cluster)
 
 
-def revert(source: Client, cluster: Client, state: State) -> None:
+def revert(source: Client, cluster: Client, state: State, *, is_forced: bool) -> None:
     """Go back to the source, after the applications have stopped writing to the cluster."""
     if state.phase == Phase.CUTTING_OVER:
         _undo_cutover(source.server, cluster.server, state)
     elif state.phase == Phase.REVERTED or state.is_source_following:
         if state.phase == Phase.CUT_OVER:
+            if not (state.is_compared or is_forced):
+                raise MigrationError(_NOT_COMPARED)
             _hand_back(source, cluster, state)
         _run_final_statements(source, cluster, state)
+        print_findings(check_definers(read_inventory(source, state.selection), list_accounts(source), "the source"))
     else:
         raise MigrationError("there has been no cutover with --way-back")
     print_line(f"the source has every commit and accepts writes: point your applications at {source.server.address}")

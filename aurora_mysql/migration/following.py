@@ -24,6 +24,10 @@ from aurora_mysql.migration.client import (
 from aurora_mysql.migration.inventory import SYSTEM_DATABASES
 from aurora_mysql.migration.state import Selection
 
+CLEAR_FILTER = (
+    "CHANGE REPLICATION FILTER REPLICATE_WILD_DO_TABLE = (), REPLICATE_WILD_IGNORE_TABLE = (), "
+    "REPLICATE_IGNORE_TABLE = ()"
+)
 _POLL_S = 0.01
 _RECONNECT_S = 2
 
@@ -64,7 +68,11 @@ def read_position(client: Client) -> Position:
 def read_replica_status(client: Client) -> dict[str, str]:
     """Return SHOW REPLICA STATUS with MySQL's column names. It is empty if the server has no source."""
     status = client.fetch_record("SHOW REPLICA STATUS")
-    return {name.replace("Master", "Source").replace("Slave", "Replica"): value for name, value in status.items()}
+    status = {name.replace("Master", "Source").replace("Slave", "Replica"): value for name, value in status.items()}
+    if status.get("Last_SQL_Error", "").startswith("Coordinator stopped"):  # only MySQL's workers know the cause
+        cause = "SELECT MAX(last_error_message) FROM performance_schema.replication_applier_status_by_worker"
+        status["Last_SQL_Error"] = client.fetch_value(cause) or status["Last_SQL_Error"]
+    return status
 
 
 def find_failure(status: dict[str, str]) -> str | None:

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 
 from aurora_mysql.migration import checks, following, schema
-from aurora_mysql.migration.accounts import copy_accounts, drop_accounts
+from aurora_mysql.migration.accounts import copy_accounts, drop_accounts, list_accounts
 from aurora_mysql.migration.client import Client, MigrationError, Server, TransientError, quote_name
 from aurora_mysql.migration.inventory import Inventory, list_databases, read_inventory, read_tables
 from aurora_mysql.migration.output import Finding, Progress, format_count, print_findings, print_line
@@ -181,5 +181,5 @@ def _create_definitions(source: Client, cluster: Client, inventory: Inventory, s
         previous, failures = failures, schema.create_programs(cluster, list(failures))
         if len(failures) == len(previous):
             break
-    accounts = {f"{user}@{host}" for user, host in cluster.run("SELECT user, host FROM mysql.user")}
-    return [*findings, *failures.values(), *account_findings, *checks.check_definers(inventory, accounts)]
+    definers = checks.check_definers(inventory, list_accounts(cluster), "the cluster")
+    return [*findings, *failures.values(), *account_findings, *definers]

@@ -78,6 +78,10 @@ def lock_state(cluster: Client) -> None:
         raise MigrationError("another `aurora-mysql migrate` command is running on this cluster")
 
 
+def is_state_locked(cluster: Client) -> bool:
+    return cluster.fetch_value(f"SELECT IS_FREE_LOCK('{STATE_DATABASE}')") == "0"
+
+
 def load_state(cluster: Client) -> State | None:
     rows = cluster.run(f"SELECT document FROM {_TABLE}") if _has_table(cluster) else []
     if not rows:

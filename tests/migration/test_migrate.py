@@ -195,6 +195,8 @@ def test_everything_moves_under_load_and_comes_back(pair: Pair) -> None:
         run(source, "ALTER USER app IDENTIFIED BY 'new'; ALTER USER admin ACCOUNT LOCK")
         run(source, "BEGIN; INSERT INTO shop.item VALUES (100000, 0); ROLLBACK")
         pair.migrate("compare")
+        assert "shop.legacy" in pair.migrate("cutover", "--way-back", "127.0.0.1", code=1)
+        run(source, "ALTER TABLE shop.legacy ENGINE = InnoDB; SET GLOBAL log_bin_trust_function_creators = 0")
         pair.migrate("cutover", "--way-back", "127.0.0.1", "--timeout", "30s")
     pair.assert_equal()
     assert (source.query(ENABLED_EVENTS), cluster.query(ENABLED_EVENTS)) == ([], [("running",)])
@@ -224,6 +226,7 @@ def test_report_names_the_problems_and_leaves_nothing(pair: Pair) -> None:
     assert ("shop",) in pair.cluster.query(names)
     assert "Grant it SELECT" in pair.migrate(f"mysql://app:p%40@{pair.source.address}", code=1)
     assert re.search("SSL|TLS", pair.migrate(pair.url, "--ssl-mode=required", code=1))
+    assert "app:***@" in pair.migrate("status", f"mysql://app:{pair.source.password}@127.0.0.1", code=2)
     assert "give the source as" in pair.migrate(f"mysql://app:{pair.source.password}/@127.0.0.1", code=1)
 
 
@@ -313,3 +316,18 @@ def test_commands_of_the_guide_work(pair: Pair, tmp_path: Path) -> None:
             terminal.begin(commands, tmp_path / "block")
             code, output = terminal.wait(120)
             assert code == 0 and (not block.shown or block.prints(output)), f"{block}:\n{output}"
+
+
+def test_a_broken_way_back_is_explained_and_not_taken(pair: Pair) -> None:
+    pair.create("CREATE TABLE t (id INT PRIMARY KEY); SET GLOBAL log_bin_trust_function_creators = 0")
+    pair.migrate(pair.url)
+    assert "no account admin" in pair.migrate("cutover", "--force", "--way-back", "127.0.0.1", "--timeout", "30s")
+    run(pair.cluster, "CREATE FUNCTION shop.f() RETURNS INT RETURN 1; SET sql_log_bin = 0; INSERT shop.t VALUES (1)")
+    assert "shop.t differs" in pair.migrate("compare", code=1)
+    assert "not known to be equal" in pair.migrate("revert", code=1)
+    run(pair.cluster, "DELETE FROM shop.t")
+    assert "Can't find record" in pair.migrate("revert", "--force", code=1)
+    run(pair.source, "SET GLOBAL super_read_only = OFF; INSERT INTO shop.t VALUES (1); START REPLICA")
+    assert "the source lacks admin@%" in pair.migrate("revert", "--force")
+    run(pair.cluster, "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1'")
+    assert "mysql.%" not in str(pair.cluster.query("SHOW REPLICA STATUS"))

@@ -42,7 +42,7 @@ def cluster(tmp_path_factory):
         for sql in read_manual_statements()[0].split(";")[:-1]:
             cluster.query(sql)
         yield cluster
-        cluster.assert_clean_logs("WorkerExitedError")
+        cluster.assert_clean_logs()
 
 
 @pytest.fixture(scope="module")
@@ -195,6 +195,8 @@ def test_schema_changes_have_the_same_effect_on_a_replica(cluster, mysql, run):
         "/*!50003 CREATE*/ /*!50003 TRIGGER tr AFTER INSERT ON t FOR EACH ROW INSERT INTO log VALUES (NEW.id) */",
         "CREATE PROCEDURE p() BEGIN CREATE TABLE made (n INT); INSERT INTO t (id) VALUES (3); END",
         *("CALL p()", "PREPARE s FROM 'CREATE INDEX i ON made (n)'", "EXECUTE s", "TRUNCATE made"),
+        *("ALTER TABLE made ENGINE = MyISAM, ADD engine INT", "ALTER TABLE made CHANGE engine memory INT"),
+        *("ALTER TABLE made ADD KEY (memory), ALGORITHM = INSTANT", "ALTER TABLE made MODIFY n BIGINT, LOCK NONE"),
         "CREATE EVENT e ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO DELETE FROM t",
         "CREATE TABLE r (n INT) PARTITION BY RANGE (n) "
         "(PARTITION x VALUES LESS THAN (5), PARTITION y VALUES LESS THAN (9))",

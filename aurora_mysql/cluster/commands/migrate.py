@@ -52,6 +52,7 @@ class MigrateCommands:
         text = "repair a complete copy: replace whatever differs from the source, and follow again"
         parsers["start"].add_argument("--recopy", action="store_true", help=text)
         _add_cutover_options(parsers["cutover"])
+        parsers["revert"].add_argument("--force", action="store_true", help="proceed without a successful comparison")
         text = "also end it before the cutover, and don't connect to the source"
         parsers["finish"].add_argument("--force", action="store_true", help=text)
 

@@ -18,6 +18,7 @@ from aurora_mysql.replication.source.dump import Dump, refuse_dump
 from aurora_mysql.replication.source.event_list import list_events
 from aurora_mysql.replication.source.layout import CHUNK_TABLE_KEY, LogState, format_gtids
 from aurora_mysql.replication.source.writer import LogWriter, ReadRedo
+from aurora_mysql.replication.worker_process import WorkerExitedError
 from aurora_mysql.sql.context.binary_log import LogStatus
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -77,8 +78,11 @@ class BinlogService:
                 await self._step(read_redo)
             except StalePlanError:
                 log.info("a backtrack has discarded the binary log")
-            except Exception:
-                log.exception("failed to write the binary log; trying again")
+            except Exception as error:
+                if isinstance(error, MySQLError | WorkerExitedError):  # such as a lost quorum or a full disk
+                    log.warning("failed to write the binary log; trying again: %s", error)
+                else:
+                    log.exception("failed to write the binary log; trying again")
                 self._failures, self._failed_lsn = self._failures + 1, self.needed_lsn or 0
                 self._notify()
                 await asyncio.sleep(min(_FIRST_RETRY_S * self._failures**2, _MAX_RETRY_S))

@@ -23,6 +23,13 @@ _LOGGED_VERBS = frozenset(("CREATE", "ALTER", "DROP", "RENAME", "TRUNCATE", "GRA
 _PASSWORD_STATEMENTS = (["CREATE", "USER"], ["ALTER", "USER"], ["SET", "PASSWORD"])
 #: A DEFINER clause comes before the first of these words.
 _AFTER_DEFINER = frozenset(("SQL", "VIEW", "PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"))
+#: The cluster ignores these values of an option. A replica would refuse them, or create a table without transactions.
+_REPLACED_OPTIONS = {
+    **{("ENGINE", name): "InnoDB" for name in ("MYISAM", "MRG_MYISAM", "MERGE", "MEMORY", "HEAP", "ARCHIVE", "CSV")},
+    ("ENGINE", "BLACKHOLE"): "InnoDB",
+    **{("ALGORITHM", name): "DEFAULT" for name in ("INSTANT", "INPLACE")},
+    **{("LOCK", name): "DEFAULT" for name in ("NONE", "SHARED")},
+}
 _LOGGED_VARIABLES = (
     "collation_connection", "collation_server", "time_zone", "foreign_key_checks", "auto_increment_increment",
     "auto_increment_offset", "explicit_defaults_for_timestamp",
@@ -46,6 +53,8 @@ def describe_schema_change(ctx: SessionContext, delta: CatalogDelta, *, has_rows
         settings |= {"sql_mode": "", "foreign_key_checks": False, "explicit_defaults_for_timestamp": True}
     elif _needs_definer(words, delta):
         statements = [(ctx.database, _add_definer(text, tokens, ctx.user))]
+    elif delta.tables and not delta.databases:
+        statements = [(ctx.database, _replace_ignored_options(text, tokens))]
     else:
         # Replicas filter a statement about a database by that database.
         statements = [(next(iter(delta.databases), ctx.database), text)]
@@ -82,6 +91,19 @@ def _generate_statements(
             tables = [table for table in delta.tables.values() if table is not None]
             return [(table.database, create_table_text(table, ctx.settings.tzinfo)) for table in tables]
     return None
+
+
+def _replace_ignored_options(text: str, tokens: Sequence[Token]) -> str:
+    outer, depth = [], 0
+    for token in tokens:
+        depth += (token.text == "(") - (token.text == ")")
+        if not depth and token.text != "=":
+            outer.append(token)
+    for previous, option, value in reversed(list(zip(outer, outer[1:], outer[2:], strict=False))):
+        replacement = _REPLACED_OPTIONS.get((option.upper, str(value.value).upper()))
+        if replacement and previous.upper not in ("CHANGE", "COLUMN"):  # these are followed by two column names
+            text = f"{text[: value.start]} {replacement} {text[value.end :]}"
+    return text
 
 
 def _format_account(user: User, *, is_new: bool) -> str:

@@ -52,6 +52,8 @@ async def _skip_error(control: ReplicaControl, ctx: SessionContext) -> None:
             raise _build_signal("Replication has not stopped at a transaction, so there is nothing to skip")
         return replace(state, position=replace(state.position, skipped=state.failure.transaction))
 
+    if control.is_running:
+        raise _build_signal("Replication is running, so there is nothing to skip")
     await control.change(ctx, skip)
     await control.start_replication(ctx, (await control.read_state()).until)
 
