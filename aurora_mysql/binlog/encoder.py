@@ -23,6 +23,7 @@ _FIXED_FIELD_BYTES = bytes((
     18, 52, 0, 10, 40, 0,
 ))  # fmt: skip
 _LOGICAL_CLOCK = 2
+_LOST_EVENTS = 1
 _UINT32 = struct.Struct("<I")
 #: The extra data of a rows event consists of nothing but its own size.
 _NO_EXTRA_DATA = b"\2\0"
@@ -98,6 +99,12 @@ def encode_xid(xid: int) -> bytes:
 
 def encode_rotate(file: str, position: int = events.FIRST_POSITION) -> bytes:
     return position.to_bytes(8, "little") + file.encode()
+
+
+def encode_incident(message: str) -> bytes:
+    """Return the body of an event that says that changes are missing from the log."""
+    text = message.encode("ascii", "replace")[:255]
+    return _LOST_EVENTS.to_bytes(2, "little") + bytes((len(text),)) + text
 
 
 def encode_heartbeat(file: str) -> bytes:

@@ -51,6 +51,8 @@ def _describe_body(header: Header, body: Cursor) -> str:
             return f"use {backtick(database)}; {sql}" if database and not header.flags & events.SUPPRESS_USE else sql
         case EventType.XID:
             return f"COMMIT /* xid={body.read_int(8)} */"
+        case EventType.INCIDENT:
+            return f"#{body.read_int(2)} (LOST_EVENTS): {body.read_name()}"
         case EventType.ROTATE:
             position = body.read_int(8)
             return f"{body.read_text(body.remaining_bytes)};pos={position}"

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import struct
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Any, NamedTuple
 
 from aurora_mysql.binlog import events, query_settings
-from aurora_mysql.binlog.encoder import TableEncoder, encode_query, encode_xid
+from aurora_mysql.binlog.encoder import TableEncoder, encode_incident, encode_query, encode_xid
 from aurora_mysql.binlog.events import EventType
 from aurora_mysql.binlog.query_settings import QuerySettings
+from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.catalog.collations.charsets import get_collation
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, INTERNAL_DATABASE, Catalog, Table
 from aurora_mysql.engine.keys import TableKeys
@@ -69,15 +71,26 @@ class TransactionBuilder:
         annotation = Annotation(*unpack_state_row(annotated[0].upserts[0])) if annotated else Annotation()
         transactions = list(_build_statements(annotation))
         if annotation.has_rows:
-            bodies = [_BEGIN]
-            for table_id, changes in by_table.items():
-                table = self._catalog.tables_by_id[table_id]
-                if table.database != INTERNAL_DATABASE:
-                    bodies += self._encode_table(table, changes, full_metadata)
-            bodies.append(EventBody(EventType.XID, encode_xid(commit.lsn)) if len(bodies) > 1 else _COMMIT)
+            bodies = self._encode_rows(by_table, commit.lsn, full_metadata)
             transactions.append(Transaction(bodies, commit.commit_time_us, annotation.server_id))
         failed = [Transaction((_BEGIN, _COMMIT), commit.commit_time_us)] * (count - len(transactions))
         return failed + transactions
+
+    def _encode_rows(
+        self, by_table: Mapping[int, Sequence[TableChange]], xid: int, full_metadata: bool
+    ) -> list[EventBody]:
+        bodies: list[EventBody] = []
+        for table_id, changes in by_table.items():
+            table = self._catalog.tables_by_id[table_id]
+            if table.database == INTERNAL_DATABASE:
+                continue
+            try:
+                bodies += self._encode_table(table, changes, full_metadata)
+            except (BinlogError, ValueError, ArithmeticError, struct.error):
+                # The transaction is committed, and another attempt would fail too. Replicas stop at an incident.
+                message = f"a row of {table.database}.{table.name} has a value that MySQL can't store"
+                return [EventBody(EventType.INCIDENT, encode_incident(message))]
+        return [_BEGIN, *bodies, EventBody(EventType.XID, encode_xid(xid)) if bodies else _COMMIT]
 
     def _encode_table(self, table: Table, changes: Sequence[TableChange], full_metadata: bool) -> Iterator[EventBody]:
         key = table.id, full_metadata
