@@ -28,7 +28,7 @@ def compare_servers(source: Client, cluster: Client, state: State, jobs: int) ->
     differences = _list_missing(expected, actual, replica) + _list_missing(actual, expected, origin)
     columns = {table.sql_name: table.column_names for table in actual.tables}
     tables = [table for table in expected.tables if columns.get(table.sql_name) == table.column_names]
-    progress = Progress("comparing", sum(table.estimated_rows for table in tables))
+    progress = Progress("comparing", sum(table.estimated_rows for table in tables), is_steady=False)
     with ExitStack() as stack:
         snapshot = _take_snapshots(stack, origin, replica, tables, jobs)
         snapshot.process_tables(partial(_compare_table, progress, differences), progress)

@@ -41,7 +41,9 @@ def format_count(count: int, noun: str) -> str:
 class Progress:
     """Counts the rows that threads have processed, and shows them on standard error."""
 
-    def __init__(self, action: str, estimated_rows: int) -> None:
+    def __init__(self, action: str, estimated_rows: int, *, is_steady: bool = True) -> None:
+        """The remaining time is shown only if `is_steady`, and not if rows are added a table at a time."""
+        self._is_steady = is_steady
         self._action, self._estimated_rows = action, max(estimated_rows, 1)
         self._began_s = self._shown_s = time.monotonic()
         self._lock = threading.Lock()
@@ -58,7 +60,7 @@ class Progress:
     def show(self) -> None:
         share = min(self.rows / self._estimated_rows, 0.99)
         text = f"{share:.0%}, {format_count(self.rows, 'row')}"
-        if 0 < self.rows < self._estimated_rows:
+        if self._is_steady and share >= 0.01 and self.rows < self._estimated_rows:
             minutes, seconds = divmod(round(self.elapsed_s * (1 - share) / share), 60)
             text += f", about {minutes}:{seconds:02} left"
         if sys.stderr.isatty():

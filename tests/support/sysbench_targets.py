@@ -70,6 +70,8 @@ class Target:
         """Run `script`. The costs include up to `settle_s` of the background work that it leaves."""
         cpu_before_s, disk_before = self._read_cpu_s(), sum(map(read_disk_bytes, self.pids))
         figures = self.run(script, **options)
+        if self.cluster is not None:
+            self.cluster.query("SHOW MASTER STATUS")  # a lagging binary log would slow down the next server's run
         self.wait_until_idle(settle_s)
         cpu_us = (self._read_cpu_s() - cpu_before_s) * 1e6
         disk_bytes = sum(map(read_disk_bytes, self.pids)) - disk_before
@@ -96,12 +98,16 @@ def create_certificate(directory: Path) -> Path:
 
 
 @contextmanager
-def start_cluster(setup: Setup, name: str, *, readers: int, encrypted: bool = False) -> Iterator[Target]:
+def start_cluster(
+    setup: Setup, name: str, *, readers: int, encrypted: bool = False, log_bin: bool = False
+) -> Iterator[Target]:
     """Run a cluster whose row store has sysbench's tables. Afterwards, check its logs and compare its instances."""
     config = _configure_cluster(setup, encrypted)
     with closing(Cluster(setup.directory / name, readers=readers, config=config)) as cluster:
         try:
             cluster.start()
+            if log_bin:
+                cluster.query("SET PERSIST log_bin = ON")
             cluster.query(f"CREATE DATABASE {DATABASE}")
             server = Server(*cluster.endpoints["cluster"], "admin", PASSWORD, DATABASE)
             target = Target(name, server, tuple(cluster.pids().values()), setup, cluster)

@@ -7,6 +7,10 @@ from typing import Any
 
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.session.mysql.server import SqlServer
+from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED
+
+#: Instances must agree on these. A failover to one that has not restarted would otherwise delete the binary log.
+_NEVER_DEFERRED = {"binlog_format", *ALWAYS_PERSISTED}
 
 
 class GroupParameters:
@@ -30,7 +34,7 @@ class GroupParameters:
         wanted = entry.get("values", {})
         values = dict(wanted)
         if self._applied is not None:
-            for name in entry.get("deferred", ()):
+            for name in set(entry.get("deferred", ())) - _NEVER_DEFERRED:
                 values.pop(name, None)
                 if name in self._applied:
                     values[name] = self._applied[name]

@@ -53,3 +53,10 @@ def test_write_forwarding_implies_session_consistency_unless_a_group_sets_it(ser
         parameters.apply({"cluster": {"values": values}, "forwards_writes": True})
         assert run(server, f"SELECT @@{name}") == [(expected,)]
         assert variables.is_read_consistency_implied == (not values)
+
+
+def test_binlog_format_switches_the_binary_log_without_a_restart(server):
+    parameters = GroupParameters(server, "one")
+    for value, is_on in (("OFF", False), ("ROW", True), ("OFF", False)):
+        parameters.apply({"cluster": {"values": {"binlog_format": value}, "deferred": ["binlog_format"]}})
+        assert (server.services.variables.global_value("log_bin"), parameters.pending) == (is_on, [])
