@@ -122,7 +122,8 @@ class Authenticator:
         plugin = self.plugins.get_plugin(target.plugin)
         assert plugin is not None
         # A client that lacks the greeting's plugin, such as a MariaDB replica, sends nothing until it gets a challenge.
-        new_exchange |= request.plugin != self.default_plugin and bool(target.auth_string) and not request.auth_response
+        if request.plugin == NATIVE != self.default_plugin and target.auth_string and not request.auth_response:
+            new_exchange = True
         scramble, response = await _negotiate_plugin(io, request, plugin, scramble, new_exchange=new_exchange)
         info = LoginInfo(
             username=request.user,

@@ -70,6 +70,9 @@ async def collect_all_metrics(path: Path) -> list[Family]:
             ),
             *of_engine,
             *metrics.collect_reader(2.5, 3),
+            *metrics.collect_replication(
+                SimpleNamespace(size_bytes=9, pending_transactions=0), SimpleNamespace(lag_s=None)
+            ),
             *metrics.collect_followers([1, 2]),
             *volume_metrics(),
             *metrics.collect_certificate(1e9),
