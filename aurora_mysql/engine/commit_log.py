@@ -78,6 +78,9 @@ class InFlight:
 class BinlogHooks(Protocol):
     """The calls through which the binary log takes part in commits while it is on."""
 
+    #: The table of the rows that :meth:`annotate` adds.
+    table_id: int
+
     def annotate(self, commit: Commit, ctx: ClientSession) -> None:
         """Add what only the committing session knows, such as the text of a schema change."""
         ...
@@ -187,7 +190,7 @@ class CommitLog:
         """
         try:
             if not self._volume.may_grow and not ignores_size_limit:
-                if _adds_rows(commit):
+                if _adds_rows(commit, self.binlog):
                     raise mysql_error(1114, "volume")
                 if self.binlog is None:  # row events need the deleted rows
                     _make_short(commit)
@@ -359,8 +362,9 @@ class CommitLog:
                 self.rows_updated += len(old_values) - inserted
 
 
-def _adds_rows(commit: Commit) -> bool:
-    return any(change.upserts for change in commit.changes)
+def _adds_rows(commit: Commit, binlog: BinlogHooks | None) -> bool:
+    """Return True if a commit writes rows. An annotation doesn't count, or DROP TABLE would fail on a full disk."""
+    return any(change.upserts and (binlog is None or change.table_id != binlog.table_id) for change in commit.changes)
 
 
 def _make_short(commit: Commit) -> None:

@@ -82,7 +82,7 @@ def check_tables(inventory: Inventory) -> Iterator[Finding]:
         if table.engine.upper() in _FORWARDING_ENGINES:
             yield Finding(f"table {table} uses {table.engine}, which the cluster lacks", f"Pass --exclude {table}.")
         elif not table.has_snapshots:
-            advice = "Convert it on the source. Otherwise its writes wait while it is read, and there is no way back."
+            advice = "Convert it to InnoDB on the source. Otherwise the copy locks it, and --way-back is refused."
             yield Finding(f"table {table} uses {table.engine} and becomes an InnoDB table", advice, is_problem=False)
         if table.key is None and table.kind == "TABLE":
             advice = "Add one if the table is large: following its updates is slow, and it is compared as a whole."

@@ -85,7 +85,7 @@ def _check_readiness(source: Client, state: State, options: CutoverOptions) -> N
     tables = read_tables(source, state.selection) if options.way_back else []
     if names := ", ".join(str(table) for table in tables if not table.has_snapshots):
         raise MigrationError(
-            f"the way back would lose parts of transactions, because these tables of the source have none: {names}. "
+            f"the way back would lose parts of transactions, because these source tables are not InnoDB: {names}. "
             "Run ALTER TABLE ... ENGINE = InnoDB for them on the source"
         )
     if options.is_forced:

@@ -27,7 +27,7 @@ class Phase(enum.StrEnum):
 
 @dataclass(slots=True)
 class Selection:
-    """What the user has chosen to move. No `databases` means all, and `excluded` has names as DATABASE.NAME."""
+    """The objects to migrate. An empty `databases` means all, and `excluded` has names as DATABASE.NAME."""
 
     databases: list[str]
     excluded: list[str]

@@ -196,7 +196,6 @@ def test_offload_port_requires_token(cluster: Cluster) -> None:
         try:
             request = {"token": "none", "sql": "SELECT 1", "lsn": 0, "version": 0, "params": [], "tokens": []}
             writer.write(encode_frame(REQUEST, {**request, "tables": [], "columns": [], "binary": False}))
-            writer.write_eof()
             async with asyncio.timeout(10):
                 return await stream.read()
         except OSError:
@@ -207,7 +206,7 @@ def test_offload_port_requires_token(cluster: Cluster) -> None:
     assert ports
     for port in ports:
         if port not in {p for _, p in cluster.endpoints.values()}:
-            assert asyncio.run(ask(port))[:10] in (b"", b"HTTP/1.1 4")  # one of the ports serves the metrics
+            assert asyncio.run(ask(port)) == b""
 
 
 def _sockets(pid: int) -> Iterator[str]:

@@ -35,9 +35,11 @@ def try_write(cluster: Cluster, sql: str) -> bool:
     return True
 
 
-def start_and_fill(cluster: Cluster) -> None:
+def start_and_fill(cluster: Cluster, *, log_bin: bool = False) -> None:
     """Take a snapshot of one row, then insert rows of 200 KB until the disk is full."""
     cluster.start()
+    if log_bin:
+        cluster.query("SET PERSIST log_bin = ON")
     for sql in ("CREATE DATABASE d", "CREATE TABLE d.kept (i INT)", "INSERT INTO d.kept VALUES (1)"):
         cluster.query(sql)
     assert cluster.cli("snapshot", "create", "early").returncode == 0
@@ -65,4 +67,20 @@ def test_writes_resume_when_the_rows_are_gone(disk: Path, removal: str, readers:
         assert SHORTENED in cluster.logs()
         assert cluster.query("SELECT i FROM d.kept ORDER BY i") == [(1,), (2,)]
         assert "early" in cluster.cli("snapshot", "list").stdout
+        cluster.assert_clean_logs()
+
+
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("removal", ["DROP TABLE d.t", pytest.param("DELETE FROM d.t", marks=pytest.mark.exhaustive)])
+def test_rows_can_be_removed_and_the_binary_log_stays_complete(disk: Path, removal: str) -> None:
+    with closing(Cluster(disk, readers=0)) as cluster:
+        start_and_fill(cluster, log_bin=True)
+        # The disk may fill before its reserve is released, and until then the volume refuses everything.
+        wait_for(lambda: try_write(cluster, removal), 30, "the removal to be accepted", every_s=0.5)
+        # With the log on, this small disk doesn't always have room for the checkpoint that would free space.
+        subprocess.run(["mount", "-o", "remount,size=1g", disk], check=True)
+        wait_for(lambda: try_write(cluster, "INSERT INTO d.kept VALUES (2)"), 90, "writes to resume", every_s=0.5)
+        kinds = [row[2] for row in cluster.query("SHOW BINLOG EVENTS")]
+        assert cluster.query("SELECT @@gtid_executed")[0][0].endswith(f":1-{kinds.count('Gtid')}")
+        assert kinds[-2:] == ["Write_rows", "Xid"]
         cluster.assert_clean_logs()

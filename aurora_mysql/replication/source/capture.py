@@ -27,7 +27,7 @@ class CommitCapture:
     """
 
     def __init__(self, engine: Engine, state_table: Table, wakeup: asyncio.Event) -> None:
-        self._engine, self._table_id, self._wakeup = engine, state_table.id, wakeup
+        self._engine, self.table_id, self._wakeup = engine, state_table.id, wakeup
         self._next_gtid = engine.auto_increment.peek(state_table)
         self._records: list[RedoRecord] | None = None
         self._queued_bytes = 0
@@ -47,13 +47,13 @@ class CommitCapture:
         if annotation is not None:
             commit.gtid_count = len(annotation.statements) + annotation.has_rows
             row = pack_state_row(ANNOTATION_ROW, annotation)
-            commit.changes = [*commit.changes, TableChange(self._table_id, [row])]
+            commit.changes = [*commit.changes, TableChange(self.table_id, [row])]
 
     def assign_gtids(self, commit: Commit) -> None:
         count = self._has_user_rows(commit) if commit.gtid_count is None else commit.gtid_count
         if count:
             self._next_gtid += count
-            commit.counters[self._table_id] = self._next_gtid
+            commit.counters[self.table_id] = self._next_gtid
 
     def _has_user_rows(self, commit: Commit) -> bool:
         catalog = self._engine.catalog
@@ -66,7 +66,7 @@ class CommitCapture:
     def add_durable(self, items: Sequence[InFlight]) -> None:
         for item in items:
             commit = item.commit
-            if self._table_id not in commit.counters and commit.schema is None:
+            if self.table_id not in commit.counters and commit.schema is None:
                 continue
             self._wakeup.set()
             if self._records is None:

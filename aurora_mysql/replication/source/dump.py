@@ -128,7 +128,7 @@ class Dump:
         file, position = reader.file, reader.position
         if position == FIRST_POSITION:
             return [self._build_rotate(file, position, checksum=checksum)]
-        if self._known is not None:  # the reader may be inside a transaction, which is no position to report
+        if self._known is not None:  # report the file's start, since a chunk can begin inside a transaction
             self._is_skipping = self._has_skipped = True
             async with aclosing(FileReader(self._store, file).read()) as chunks:
                 description, previous_gtids, *_ = await anext(chunks)

@@ -138,8 +138,9 @@ class BinlogService:
     def _state(self) -> LogState | None:
         """The state of the log, or None until clients can read it."""
         writer = self._writer
-        is_readable = writer is not None and writer.store.is_current and writer.store.state.files
-        return writer.store.state if writer is not None and is_readable else None
+        if writer is None or not writer.store.is_current or not writer.store.state.files:
+            return None
+        return writer.store.state
 
     @property
     def _next_gtid(self) -> int:

@@ -15,7 +15,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.show.accounts import format_account_options
 from aurora_mysql.sql.show.create_statements import create_table_text
 from aurora_mysql.sql.syntax.ddl.columns import quote_string
-from aurora_mysql.sql.syntax.ddl.printer import backtick
+from aurora_mysql.sql.syntax.ddl.printer import backtick, quote_account
 from aurora_mysql.sql.syntax.lexer import Token, tokenize
 from aurora_mysql.sql.syntax.sql_mode import SqlMode
 
@@ -109,14 +109,10 @@ def _replace_ignored_options(text: str, tokens: Sequence[Token]) -> str:
 def _format_account(user: User, *, is_new: bool) -> str:
     verb = "CREATE USER IF NOT EXISTS" if is_new else "ALTER USER IF EXISTS"
     credentials = f"IDENTIFIED WITH {quote_string(user.plugin)} AS {quote_string(user.auth_string)}"
-    roles = ", ".join(_quote_account(*role) for role in user.default_roles)
+    roles = ", ".join(quote_account(*role) for role in user.default_roles)
     default_roles = f" DEFAULT ROLE {roles}" if is_new and roles else ""
     options = format_account_options(user, with_defaults=True)
-    return f"{verb} {_quote_account(user.user, user.host)} {credentials}{default_roles} {options}"
-
-
-def _quote_account(user: str, host: str) -> str:
-    return f"{backtick(user)}@{backtick(host)}"
+    return f"{verb} {quote_account(user.user, user.host)} {credentials}{default_roles} {options}"
 
 
 def _defines_program(delta: CatalogDelta) -> bool:
@@ -132,5 +128,5 @@ def _add_definer(text: str, tokens: Sequence[Token], user: User) -> str:
         if token.upper == "DEFINER":
             break
         if token.upper in _AFTER_DEFINER:
-            return f"{text[: token.start]} DEFINER={_quote_account(user.user, user.host)} {text[token.start :]}"
+            return f"{text[: token.start]} DEFINER={quote_account(user.user, user.host)} {text[token.start :]}"
     return text

@@ -86,7 +86,7 @@ class TransactionBuilder:
                 continue
             try:
                 bodies += self._encode_table(table, changes, full_metadata)
-            except (BinlogError, ValueError, ArithmeticError, struct.error):
+            except (BinlogError, ValueError, KeyError, ArithmeticError, struct.error):
                 # The transaction is committed, and another attempt would fail too. Replicas stop at an incident.
                 message = f"a row of {table.database}.{table.name} has a value that MySQL can't store"
                 return [EventBody(EventType.INCIDENT, encode_incident(message))]
@@ -132,11 +132,11 @@ def _build_statements(annotation: Annotation) -> Iterator[Transaction]:
 
 def _convert_settings(settings: Mapping[str, Any]) -> QuerySettings:
     # The server's collation matters only for a database, and MariaDB refuses the id of MySQL's default.
-    server_id = get_collation(settings["collation_server"]).id if settings["changes_database"] else _CLIENT_COLLATION_ID
+    server = get_collation(settings["collation_server"]).id if settings["changes_database"] else _CLIENT_COLLATION_ID
     return QuerySettings(
         flags2=0 if settings["foreign_key_checks"] else query_settings.OPTION_NO_FOREIGN_KEY_CHECKS,
         sql_mode=settings["sql_mode"],
-        collation_ids=(_CLIENT_COLLATION_ID, get_collation(settings["collation_connection"]).id, server_id),
+        collation_ids=(_CLIENT_COLLATION_ID, get_collation(settings["collation_connection"]).id, server),
         utf8mb4_collation_id=get_collation("utf8mb4_0900_ai_ci").id,
         auto_increment=(settings["auto_increment_increment"], settings["auto_increment_offset"]),
         time_zone="+00:00" if settings["time_zone"].upper() in ("SYSTEM", "UTC") else settings["time_zone"],
