@@ -102,6 +102,10 @@ class Identities:
         """Return True if a policy of `principal` allows `action`, such as "rds:CreateDBCluster", and none denies it."""
         return bool(evaluate(self.list_statements(principal), action, resource))
 
+    def is_denied(self, principal: Principal, action: str, resource: str) -> bool:
+        """Return True if a policy of `principal` explicitly denies `action`."""
+        return evaluate(self.list_statements(principal), action, resource) is False
+
     def list_statements(self, principal: Principal) -> Iterator[Statement]:
         """Yield the statements of the principal's inline and attached policies. A deleted principal has none."""
         entity = self._document[principal.kind].get(principal.name)

@@ -11,6 +11,7 @@ from functools import lru_cache
 from typing import Any
 
 from aurora_mysql.errors import AuroraError
+from aurora_mysql.iam.arns import find_arn_mistake
 
 MAX_POLICY_CHARS = 10_240
 _ELEMENTS = frozenset(("Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Principal"))
@@ -47,13 +48,26 @@ class Statement:
     resources: Patterns
 
 
+def validate_policy(text: str, is_trust_policy: bool = False) -> None:
+    """Raise PolicyError unless a new policy may be stored. A stored one only has to pass :func:`parse_policy`."""
+    if len("".join(text.split())) > MAX_POLICY_CHARS:
+        raise PolicyError(f"a policy has at most {MAX_POLICY_CHARS} characters apart from white space")
+    for statement in parse_policy(text, is_trust_policy):
+        for pattern in statement.resources.patterns:
+            if pattern.startswith("arn:") and (mistake := find_arn_mistake(pattern)):
+                raise PolicyError(f"the ARN {pattern[:200]!r} {mistake}")
+
+
 @lru_cache(maxsize=1024)
 def parse_policy(text: str, is_trust_policy: bool = False) -> tuple[Statement, ...]:
     """Return the statements of a policy document. Raises PolicyError."""
-    if len("".join(text.split())) > MAX_POLICY_CHARS:
-        raise PolicyError(f"a policy has at most {MAX_POLICY_CHARS} characters apart from white space")
     try:
         document = json.loads(text, object_pairs_hook=_build_object)
+    except json.JSONDecodeError as error:
+        problem = error.msg.removesuffix(" at").removesuffix(" starting")
+        raise PolicyError(
+            f"the policy is not valid JSON at line {error.lineno}, column {error.colno}: {problem}"
+        ) from None
     except (ValueError, RecursionError):
         raise PolicyError("the policy is not valid JSON") from None
     if not isinstance(document, dict) or not document.get("Statement"):

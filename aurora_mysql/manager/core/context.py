@@ -29,16 +29,22 @@ _ONE_MACHINE_ACTIONS = (
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One running action. `principal` is None if the manager itself calls."""
+    """One running action. `principal` is None if the manager itself calls. `action` is its name in policies."""
 
     manager: Manager
     principal: Principal | None
     params: Params
+    action: str = ""
 
     def require(self, action: str, resource: str) -> None:
         """Raise AccessDenied unless the caller may perform `action`, such as "rds:AddTagsToResource"."""
         if self.principal is not None and not self.manager.identities.is_allowed(self.principal, action, resource):
             raise AccessDenied(self.principal.arn, action, resource)
+
+    def refuse_if_denied(self, resource: str) -> None:
+        """Raise AccessDenied if a policy explicitly denies the running action on `resource`."""
+        if self.principal is not None and self.manager.identities.is_denied(self.principal, self.action, resource):
+            raise AccessDenied(self.principal.arn, self.action, resource)
 
 
 Handler = Callable[[Call], Awaitable[Params]]
@@ -148,9 +154,9 @@ class Manager:
             raise ApiError("InvalidAction", f"aurora-mysql does not support the action {name} of {service}.")
         operation = load_model(service).operation_model(name)
         await convert_value(params, lambda: validate_parameters(operation, params))
-        call = Call(self, principal, params)
+        call = Call(self, principal, params, f"{service}:{name}")
         for resource in action.find_resources(call):
-            call.require(f"{service}:{name}", resource)
+            call.require(call.action, resource)
         # Clients send the defaults of features that they don't use.
         if unsupported := sorted(key for key, value in params.items() if value and key not in action.accepted):
             raise InvalidParameter(f"aurora-mysql does not support {', '.join(unsupported)} in {name}.")

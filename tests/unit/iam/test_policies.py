@@ -7,7 +7,7 @@ import json
 import pytest
 
 from aurora_mysql.iam.managed_policies import AWS_POLICIES
-from aurora_mysql.iam.policies import MAX_POLICY_CHARS, PolicyError, evaluate, parse_policy
+from aurora_mysql.iam.policies import MAX_POLICY_CHARS, PolicyError, evaluate, parse_policy, validate_policy
 
 ALLOW = {"Effect": "Allow", "Action": "*", "Resource": "*"}
 
@@ -34,7 +34,7 @@ def test_policies_that_could_be_misread_are_refused():
     changes = [
         *({"Effect": value} for value in ("allow", ["Allow"], None)),
         *({"Action": value} for value in ([], [1], "", "DeleteDBCluster", "rds: Delete", {"a": 1})),
-        *({"Resource": value} for value in ("shop", "arn:${aws:username}", "arn:" + "x" * MAX_POLICY_CHARS)),
+        *({"Resource": value} for value in ("shop", "arn:${aws:username}", "arn:*" + "x" * MAX_POLICY_CHARS)),
         *({"Condition": {"Bool": {"a": "b"}}}, {"NotAction": "*"}, {"Principal": "*"}, {"NotPrincipal": "*"}),
     ]
     texts = [json.dumps({"Statement": ALLOW | change}) for change in changes]
@@ -42,7 +42,7 @@ def test_policies_that_could_be_misread_are_refused():
     texts += ['{"Statement": {"Effect": "Deny", "Effect": "Allow", "Action": "*", "Resource": "*"}}']
     for text in (*texts, "", "[]", "[" * 5000, '{"Statement": []}', '{"Statement": [5]}'):
         with pytest.raises(PolicyError):
-            parse_policy(text)
+            validate_policy(text)
     trust = {"Effect": "Allow", "Action": "sts:AssumeRole"}
     principals = ("me", {"aws": "*"}, {"AWS": "arn:aws:iam::1:user/*"})
     for extra in ({}, {"Principal": "*", "Resource": "*"}, *({"Principal": value} for value in principals)):

@@ -11,7 +11,8 @@ from urllib.parse import quote
 
 from aurora_mysql.iam.identities import generate_id
 from aurora_mysql.iam.managed_policies import AWS_POLICIES
-from aurora_mysql.iam.policies import PolicyError, parse_policy
+from aurora_mysql.iam.policies import PolicyError, validate_policy
+from aurora_mysql.iam.trust import revoke_principal
 from aurora_mysql.manager.core.context import Call, Params
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.paging import paginate
@@ -94,6 +95,8 @@ class Kind:
             raise ApiError("DeleteConflict", f"Delete or detach the policies of {name} first.")
         remove_tags(document, record["arn"])
         del document["iam"][self.table][name]
+        for role in document["iam"]["roles"].values():
+            role["trust"] = revoke_principal(role["trust"], record["arn"])
 
     def describe(self, document: Document, name: str) -> Params:
         """Return the members that the shapes User and Role share."""
@@ -185,7 +188,7 @@ def check_description(text: str) -> str:
 
 def check_policy(text: str, *, is_trust_policy: bool = False) -> str:
     try:
-        parse_policy(text, is_trust_policy)
+        validate_policy(text, is_trust_policy)
     except PolicyError as error:
         raise ApiError("MalformedPolicyDocument", f"The policy can't be used: {error}.") from None
     return text

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import logging
 import time
 from collections import Counter
+from collections.abc import Iterator
 
 from aurora_mysql.iam.identities import generate_id
 from aurora_mysql.iam.managed_policies import AWS_POLICIES
-from aurora_mysql.manager.core.context import Call, Params, Service
+from aurora_mysql.iam.policies import PolicyError, validate_policy
+from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import list_tags, remove_tags
@@ -32,6 +35,8 @@ from aurora_mysql.manager.services.iam.entities import (
     list_policy_arns,
     no_such_entity,
 )
+
+log = logging.getLogger(__name__)
 
 SERVICE = Service("iam")
 
@@ -159,6 +164,29 @@ async def delete_policy_version(call: Call) -> Params:
             raise ApiError("DeleteConflict", "The default version can only be deleted together with its policy.")
         del policy["versions"][version], policy["versions_created_s"][version]
     return {}
+
+
+async def _report_invalid_policies(manager: Manager) -> None:
+    """Log each stored policy that would be refused as a new one. Its valid parts still apply."""
+    for title, text, is_trust_policy in _list_stored_policies(manager.document):
+        try:
+            validate_policy(text, is_trust_policy)
+        except PolicyError as error:
+            log.warning("correct the %s: %s", title, error)
+
+
+SERVICE.on_start.append(_report_invalid_policies)
+
+
+def _list_stored_policies(document: Document) -> Iterator[tuple[str, str, bool]]:
+    """Yield a title and the text of each policy, and whether it is a trust policy."""
+    for entity in (entity for kind in (USER, ROLE) for entity in document["iam"][kind.table].values()):
+        for name, text in entity["policies"].items():
+            yield f"inline policy {name} of {entity['arn']}", text, False
+        if "trust" in entity:
+            yield f"trust policy of {entity['arn']}", entity["trust"], True
+    for arn, policy in document["iam"]["policies"].items():
+        yield f"policy {arn}", policy["versions"][policy["default"]], False
 
 
 def _add_version(policy: Record, text: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 
 from aurora_mysql.iam.identities import generate_id, generate_secret
+from aurora_mysql.iam.trust import rename_principal
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.store import Document
@@ -56,6 +57,8 @@ async def update_user(call: Call) -> Params:
         document["iam"]["users"][new_name] = user | {"arn": arn, "path": path}
         for key in _list_keys(document, name).values():
             key["user"] = new_name
+        for role in document["iam"]["roles"].values():
+            role["trust"] = rename_principal(role["trust"], user["arn"], arn)
         tags = list_tags(document, user["arn"])
         remove_tags(document, user["arn"])
         add_tags(document, arn, tags)

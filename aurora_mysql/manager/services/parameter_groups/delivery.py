@@ -44,11 +44,14 @@ def _merge(*groups: hooks.Record) -> dict[str, Any]:
 
 def _check_cluster(change: hooks.Change) -> None:
     name = CLUSTER_GROUPS.get_name(change.attributes)
+    change.authorize_group(CLUSTER_GROUPS.arn_kind, CLUSTER_GROUPS.name_member, name)
     CLUSTER_GROUPS.find(change.document, name, "DBClusterParameterGroupNotFoundFault")
 
 
 def _check_instance(change: hooks.Change) -> None:
-    INSTANCE_GROUPS.find(change.document, INSTANCE_GROUPS.get_name(change.attributes))
+    name = INSTANCE_GROUPS.get_name(change.attributes)
+    change.authorize_group(INSTANCE_GROUPS.arn_kind, INSTANCE_GROUPS.name_member, name)
+    INSTANCE_GROUPS.find(change.document, name)
 
 
 async def _fetch_status(cluster: ClusterRef, instance: str, group: hooks.Record) -> str:

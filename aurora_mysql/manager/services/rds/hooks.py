@@ -25,6 +25,7 @@ from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params
 from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.services.rds.names import format_arn, resolve_name
 
 #: An entry of the table CLUSTERS or INSTANCES. Features may add keys of their own beside `attributes`.
 Record = dict[str, Any]
@@ -46,6 +47,19 @@ class Change:
     def attributes(self) -> dict[str, Any]:
         attributes: dict[str, Any] = self.record["attributes"]
         return attributes
+
+    def authorize_group(self, kind: str, parameter: str, name: str) -> None:
+        """Raise AccessDenied unless the caller may attach the parameter or subnet group that the resource now has.
+
+        A group that the request names in `parameter` needs an Allow. One that a new resource gets by default only must
+        not be denied, so that a policy for clusters and instances alone is enough to create them.
+        """
+        call = self.call
+        arn = format_arn(call.manager, kind, resolve_name(call.manager, kind, name))
+        if call.params.get(parameter):
+            call.require(call.action, arn)
+        elif self.is_new:
+            call.refuse_if_denied(arn)
 
 
 class OperationError(AuroraError):

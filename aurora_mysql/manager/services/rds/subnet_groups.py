@@ -119,12 +119,18 @@ async def delete_subnet_group(call: Call) -> Params:
 
 def _check_cluster(change: hooks.Change) -> None:
     attributes = change.attributes
+    change.authorize_group(_KIND, "DBSubnetGroupName", attributes["DBSubnetGroup"])
     attributes["DBSubnetGroup"] = _find_name(change.call.manager, change.document, attributes["DBSubnetGroup"])
     group_ids = set(list_attached_ids(attributes))
     if unknown := group_ids - list_groups(change.document).keys():
         raise InvalidParameter(f"Invalid security group: {min(unknown)[:100]} does not exist.")
     if len(group_ids) > MAX_SECURITY_GROUPS_PER_CLUSTER:
         raise InvalidParameter(f"A cluster has at most {MAX_SECURITY_GROUPS_PER_CLUSTER} security groups.")
+
+
+def _check_instance(change: hooks.Change) -> None:
+    cluster = change.document[CLUSTERS][change.attributes["DBClusterIdentifier"]]
+    change.authorize_group(_KIND, "DBSubnetGroupName", cluster["attributes"]["DBSubnetGroup"])
 
 
 async def _add_subnet_group(manager: Manager, cluster: ClusterRef, view: Params) -> None:
@@ -134,4 +140,5 @@ async def _add_subnet_group(manager: Manager, cluster: ClusterRef, view: Params)
 
 hooks.RESOURCE_KINDS[_KIND] = hooks.ResourceKind(_exists, "DBSubnetGroupNotFoundFault")
 hooks.CLUSTER_CHECKS.append(_check_cluster)
+hooks.INSTANCE_CHECKS.append(_check_instance)
 hooks.INSTANCE_VIEWS.append(_add_subnet_group)
