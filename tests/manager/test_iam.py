@@ -78,7 +78,7 @@ def test_users_and_their_keys(manager, iam):
 
 def test_managed_policies_and_their_versions(manager, iam):
     bob = manager.client("iam", *create_user(iam, "bob"))
-    text = format_policy("iam:ListUsers", ["*", "arn:100%25 +"])
+    text = format_policy("iam:ListUsers", ["*", "arn:aws:s3:::100%25 +"])
     assert get_code(iam.create_policy, PolicyName="list", PolicyDocument="{}") == "MalformedPolicyDocument"
     arn = iam.create_policy(PolicyName="list", PolicyDocument=text)["Policy"]["Arn"]
     assert get_code(iam.create_policy, PolicyName="LIST", Path="/a/", PolicyDocument=text) == "EntityAlreadyExists"
