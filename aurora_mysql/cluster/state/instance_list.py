@@ -8,6 +8,7 @@ import json
 import random
 import socket
 import zlib
+from collections import deque
 from collections.abc import Collection, Mapping
 
 from aurora_mysql.cluster.state.config import MAX_READERS, ClusterConfig, InstanceSpec
@@ -31,6 +32,9 @@ _PORT_OPTIONS = {
 RESERVED_IDS = ("supervisor", "config")
 #: Ports that are assigned but may not be bound yet.
 _reserved_ports: set[int] = set()
+#: The sockets that keep other processes from choosing this process's most recent ports.
+_port_locks: deque[socket.socket] = deque()
+_MAX_PORT_LOCKS = 64
 
 
 def free_port(host: str) -> int:
@@ -45,9 +49,30 @@ def free_port(host: str) -> int:
                     continue
                 raise ConfigError(f"cannot listen on {host}: {error.strerror}") from None
             port: int = sock.getsockname()[1]
-            _reserved_ports.add(port)
-            return port
+            if _try_lock_port(port) or not candidate:
+                _reserved_ports.add(port)
+                return port
     raise AssertionError("binding port 0 must succeed or raise")
+
+
+def _try_lock_port(port: int) -> bool:
+    """Reserve `port` among the clusters on this machine, or return False if another process has reserved it.
+
+    A port is unbound while its instance starts or restarts. The lock is an abstract Unix socket, which belongs to the
+    same network namespace as the port and disappears with this process.
+    """
+    lock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    try:
+        lock.bind(f"\0aurora-mysql-port-{port}")
+    except OSError as error:
+        lock.close()
+        if error.errno == errno.EADDRINUSE:
+            return False
+        raise
+    _port_locks.append(lock)
+    if len(_port_locks) > _MAX_PORT_LOCKS:
+        _port_locks.popleft().close()
+    return True
 
 
 def check_free(host: str, port: int, purpose: str) -> None:

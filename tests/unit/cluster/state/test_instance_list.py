@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import socket
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -43,6 +45,16 @@ def test_free_port_is_outside_the_ephemeral_range() -> None:
     assert all(10_240 <= port < 32_768 for port in ports)
     with pytest.raises(ConfigError, match="cannot listen on"):
         free_port("192.0.2.1")
+
+
+def test_another_process_does_not_choose_a_port_that_is_not_bound_yet() -> None:
+    ours = free_port("127.0.0.1")
+    code = f"""
+from aurora_mysql.cluster.state import instance_list
+instance_list._FREE_PORTS = [{ours}] * 50
+print(instance_list.free_port("127.0.0.1"))
+"""
+    assert int(subprocess.check_output([sys.executable, "-c", code])) != ours
 
 
 def test_port_in_use_error_suggests_the_setting_and_the_flag() -> None:
