@@ -124,6 +124,7 @@ class TemporaryCluster:
         output = self._require_process().run(arguments, self._timeout_s)
         if arguments[:1] == ("reader",):
             self._discover_instances()
+            self._wait_for_endpoints()
         return output
 
     def writer_id(self) -> str:
@@ -140,7 +141,7 @@ class TemporaryCluster:
         return writers[0]
 
     def failover(self, *, crash: bool = False) -> str:
-        """Promote a reader and return its id once it accepts writes and the old writer has become a reader.
+        """Promote a reader and return its id once it accepts writes and the old writer serves the reader endpoint.
 
         By default this is a planned failover, in which open transactions get `drain_timeout_s` to finish. With `crash`
         the writer is killed without warning. In both cases its client connections are closed.
@@ -148,12 +149,13 @@ class TemporaryCluster:
         old_id = self.writer_id()
         if len(self._sessions) < 2:
             raise ClusterError("a failover needs at least one reader")
-        self._wait_until_promotable()
+        self._wait_for_endpoints()
         if crash:
             self._sessions[old_id].crash_instance()
         else:
             self.run("failover")
         wait_until(lambda: self.writer_id() != old_id, self._timeout_s, "a reader to be promoted")
+        self._wait_for_endpoints()
         self.wait_for_readers()
         return self.writer_id()
 
@@ -189,13 +191,19 @@ class TemporaryCluster:
         writer.recreate_user(_TEST_USER, self._password)
         self._initial_test_user = writer.describe_user(_TEST_USER)
 
-    def _wait_until_promotable(self) -> None:
-        """Wait for the supervisor, which learns from a periodic heartbeat that a restarted reader is available."""
+    def _wait_for_endpoints(self) -> None:
+        """Wait until the cluster endpoint leads to the writer, and the reader endpoint to all readers and only to them.
 
-        def are_all_available() -> bool:
-            return all(instance["state"] == "available" for instance in self._read_status()["instances"])
+        The supervisor learns from a periodic heartbeat that a restarted reader is available. Until then, that reader
+        can't be promoted, and the writer may still serve the reader endpoint in its place.
+        """
 
-        wait_until(are_all_available, self._timeout_s, "all instances to be available")
+        def are_assigned() -> bool:
+            instances = self._read_status()["instances"]
+            expected = {"writer": ["cluster"] if len(instances) > 1 else ["cluster", "reader"], "reader": ["reader"]}
+            return all(i["state"] == "available" and i["listens_on"] == expected[i["role"]] for i in instances)
+
+        wait_until(are_assigned, self._timeout_s, "all instances to serve their endpoints")
 
     def _wait_for_readers(self, writer: AdminSession) -> None:
         """Rename the marker role and wait until all readers show the new name. Readers apply commits in order.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import signal
@@ -107,6 +108,18 @@ def test_the_new_writer_accepts_writes_when_failover_returns(temporary: Temporar
     assert query(temporary.reader, "SELECT id, @@innodb_read_only FROM writers ORDER BY n") == [
         (name, 1) for name in writers[1:]
     ]
+
+
+@pytest.mark.parametrize("change", ["crash", "planned failover", "new reader"])
+def test_the_reader_endpoint_leads_only_to_readers_after(temporary: TemporaryCluster, change: str) -> None:
+    if change == "new reader":
+        temporary.run("reader", "remove", query(temporary.reader, "SELECT @@aurora_server_id")[0][0])
+        temporary.run("reader", "add")
+    else:
+        temporary.failover(crash=change == "crash")
+    assert {query(temporary.reader, "SELECT @@innodb_read_only")[0] for _ in range(10)} == {(1,)}
+    instances = json.loads(temporary.run("status", "--json"))["instances"]
+    assert {item["role"]: item["listens_on"] for item in instances} == {"writer": ["cluster"], "reader": ["reader"]}
 
 
 def test_a_failed_command_raises_its_message(temporary: TemporaryCluster) -> None:

@@ -211,7 +211,10 @@ class Cluster:
             instances = self.status()["instances"]
             # The supervisor may not have noticed yet that an instance has been killed.
             are_available = all(i["state"] == "available" and _is_running(i["pid"]) for i in instances)
-            return are_available and any(i["role"] == "writer" for i in instances)
+            # The writer serves the reader endpoint until the supervisor has assigned it to the restarted readers.
+            expected = {"writer": ["cluster"] if len(instances) > 1 else ["cluster", "reader"], "reader": ["reader"]}
+            are_assigned = all(i["listens_on"] == expected[i["role"]] for i in instances if "listens_on" in i)
+            return are_available and are_assigned and any(i["role"] == "writer" for i in instances)
 
         wait_for(ready, timeout_s, "every instance to be available", every_s=0.05)
 

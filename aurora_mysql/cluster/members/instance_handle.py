@@ -204,4 +204,5 @@ class InstanceHandle:
             "tier": self.spec.tier,
             "resources": self.heartbeat.get("resources"),
             "endpoint": format_endpoint(self.spec.host, self.spec.port),
+            "listens_on": [name for name in ("cluster", "reader") if (self.assigned or {}).get(f"{name}_endpoint")],
         }
