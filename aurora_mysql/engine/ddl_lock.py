@@ -26,11 +26,19 @@ class DdlLock:
         self._session: ClientSession | None = None
 
     @asynccontextmanager
-    async def hold(self, ctx: ClientSession, tables: Sequence[Table], timeout_s: float) -> AsyncIterator[None]:
+    async def hold(
+        self,
+        ctx: ClientSession,
+        tables: Sequence[Table],
+        timeout_s: float,
+        *,
+        is_guarded: bool = True,
+        ignores_read_lock: bool = False,
+    ) -> AsyncIterator[None]:
         """Take exclusive metadata locks on `tables`, then the DDL lock. Re-entrant for the same session.
 
         Raises:
-            MySQLError: 1099, 1100, 1205 after `timeout_s`, 1213, 1223, 1317.
+            MySQLError: 1099, 1100, 1205 after `timeout_s`, 1213, 1223, 1317; the write guard's error if `is_guarded`.
             StalePlanError: if a table has changed since the caller planned the statement.
         """
         if self._session is ctx and self._owner is not None:
@@ -39,7 +47,10 @@ class DdlLock:
             return
         owner = self._engine.new_owner(ctx)
         try:
-            await self._engine.global_read_lock.acquire_write_intent(owner, ctx, timeout_s)
+            if not ignores_read_lock:
+                await self._engine.global_read_lock.acquire_write_intent(owner, ctx, timeout_s)
+            if is_guarded:
+                self._engine.check_write(ctx)
             await self._lock_tables(owner, ctx, tables, timeout_s)
             await self._acquire(owner, ctx, timeout_s)
             yield

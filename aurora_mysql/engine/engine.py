@@ -105,7 +105,7 @@ class Engine(EngineState):
     ) -> Table:
         """Return one of the server's own tables. If it is missing, create it from `define`, which gets its id."""
         if key not in self.catalog.tables:
-            async with self.with_table_exclusive(ctx, ()):
+            async with self.with_internal_change(ctx):
                 if key not in self.catalog.tables:
                     table = define(self.catalog.next_table_id)
                     delta = CatalogDelta(tables={key: table}, next_table_id=table.id + 1)
@@ -206,12 +206,22 @@ class Engine(EngineState):
         Schema changes run one at a time. Inside the context, no other session changes `catalog` or uses `tables`.
 
         Raises:
-            MySQLError: 1205 (lock_wait_timeout), 1213, 1223, 1317, 1836 on a reader.
+            MySQLError: 1205 (lock_wait_timeout), 1213, 1223, 1290 (read_only), 1317, 1836 on a reader.
             StalePlanError: if a table has changed since the caller planned the statement.
         """
         if not self.is_writer:
             raise mysql_error(1836)
         return self._ddl_lock.hold(ctx, tables, metadata_timeout_s(ctx, self.options))
+
+    def with_internal_change(
+        self, ctx: ClientSession, *, ignores_read_lock: bool = False
+    ) -> contextlib.AbstractAsyncContextManager[None]:
+        """Return a context like :meth:`with_table_exclusive` for the server's own tables and persisted variables, to
+        which the write guard doesn't apply."""
+        if not self.is_writer:
+            raise mysql_error(1836)
+        timeout_s = metadata_timeout_s(ctx, self.options)
+        return self._ddl_lock.hold(ctx, (), timeout_s, is_guarded=False, ignores_read_lock=ignores_read_lock)
 
     async def commit_schema(
         self,

@@ -128,6 +128,8 @@ class EngineState:
         self._layouts: dict[int, ArrowLayout] = {}
         self._log: CommitLog | None = None
         self.failure: Exception | None = None
+        #: Raises an error for a session that may not write. The fast paths and the core decline writes while it is set.
+        self.write_guard: Callable[[ClientSession], None] | None = None
         #: Called on the loop with every batch of durable commits (the redo stream).
         self.on_durable: Callable[[list[InFlight]], None] | None = None
         #: Called on the event loop with the variables that a commit has persisted; None is a removed value.
@@ -184,13 +186,23 @@ class EngineState:
     @property
     def can_commit_now(self) -> bool:
         """True if a small commit can go to the log without waiting."""
-        if self._log is None or not self._log.takes_at_once:
+        if self._log is None or not self._log.takes_at_once or self.write_guard is not None:
             return False
         return self.apply_queue.has_capacity and not self.global_read_lock.is_requested
 
+    def set_write_guard(self, guard: Callable[[ClientSession], None] | None) -> None:
+        self.write_guard = guard
+        self._publish()
+
+    def check_write(self, ctx: ClientSession) -> None:
+        """Raise the write guard's error if the session may not change users' tables or definitions."""
+        if self.write_guard is not None:
+            self.write_guard(ctx)
+
     def _publish(self) -> None:
         """Show the visible state to the core's threads."""
-        self.native.core.publish(self.visible_lsn, self.row_store.bulk_lsn <= self.applied_lsn, self._log is not None)
+        may_write = self._log is not None and self.write_guard is None
+        self.native.core.publish(self.visible_lsn, self.row_store.bulk_lsn <= self.applied_lsn, may_write)
 
     def _publish_table(self, table_id: int, table: NativeTable | None) -> None:
         self.native.core.publish_table(table_id, None if table_id in self.crashed else table)

@@ -13,6 +13,7 @@ from aurora_mysql.testing.endpoint import Endpoint
 _SYSTEM_DATABASES = frozenset({"information_schema", "mysql", "performance_schema", "sys"})
 _UNKNOWN_CONNECTION_ID = 1094
 _READ_ONLY_VARIABLE = 1238
+_READ_ONLY_INSTANCE = 1836
 _UNKNOWN_USER = 1396
 _CONNECTION_LOST = 2013
 #: A new session inherits global values, which a test may have set to anything. Without foreign key checks, databases
@@ -94,7 +95,8 @@ class AdminSession:
         restored = []
         for name, value in self.read_variables().items():
             if value != initial[name]:
-                with _ignore_error(_READ_ONLY_VARIABLE):  # these, such as `port`, differ between instances
+                # Some variables differ between instances, such as `port`, and `read_only` on a reader.
+                with _ignore_error(_READ_ONLY_VARIABLE), _ignore_error(_READ_ONLY_INSTANCE):
                     self.query(f"SET GLOBAL {name} = DEFAULT")
                     restored.append(name)
         # DEFAULT is the built-in default, which the configuration file may have overridden.

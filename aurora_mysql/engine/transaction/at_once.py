@@ -28,6 +28,8 @@ class TransactionAtOnce(TransactionUnique):
     def writable_now(self, table: Table) -> TableRows | None:
         """The table's rows in memory, with the locks on the table that a write of a row needs; None: wait for them, or
         learn on the long way why it can't be written."""
+        if self._engine.write_guard is not None:
+            return None
         known = self._writable.get(table.id)
         if known is not None and known.keys.table is table:
             return known

@@ -32,6 +32,8 @@ def newest_in_memory(stored: TableRows, key: Key) -> tuple[bool, Row | None]:
 
 def is_writable_now(engine: EngineState, table: Table, key: Key) -> bool:
     """Whether a write of the row with `key` would get its locks at once."""
+    if engine.write_guard is not None:
+        return False
     is_free = engine.locks.is_free
     return is_free(("m", table.id), "S") and is_free(("t", table.id), "IX") and is_free(("r", table.id, key), "X")
 

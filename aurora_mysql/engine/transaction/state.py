@@ -8,7 +8,7 @@ from abc import abstractmethod
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import INTERNAL_DATABASE, Table
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.columnstore.snapshot import Snapshot
 from aurora_mysql.engine.keys import Key
@@ -171,6 +171,11 @@ class TransactionState:
                 raise mysql_error(1792)
             if self._ctx.table_locks.get((table.database, table.name)) == "READ":
                 raise mysql_error(1099, table.name)
+            self._check_write_guard(table)
+
+    def _check_write_guard(self, table: Table) -> None:
+        if self._engine.write_guard is not None and not table.temporary and table.database != INTERNAL_DATABASE:
+            self._engine.write_guard(self._ctx)
 
     def _lock_timeout_s(self) -> float:
         return float(self._ctx.variables.get("innodb_lock_wait_timeout", self._engine.options.lock_wait_timeout_s))

@@ -193,6 +193,8 @@ class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
                 if not engine.apply_queue.has_capacity:
                     await engine.apply_queue.wait_for_capacity()
                 log = engine.commit_log
+                for change in changes if engine.write_guard is not None else ():
+                    self._check_write_guard(engine.catalog.tables_by_id[change.table_id])
                 commit = Commit(
                     commit_time_us=time.time_ns() // 1000,
                     changes=changes,

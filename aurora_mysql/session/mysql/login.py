@@ -54,10 +54,10 @@ async def _open_session(
         if not server.admits(user):
             raise server.refuse_over_limit()
         check_account_limits(connection, user)
+        ctx = new_context(connection, user, request)
     except MySQLError as exc:
         _count_refusal(connection, exc)
         raise
-    ctx = new_context(connection, user, request)
     handler = CommandHandler(connection, ctx, request.capabilities, request.collation_id, password_expired=expired)
     handler.begin()
     try:

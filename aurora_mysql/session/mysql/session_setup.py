@@ -55,6 +55,7 @@ def report_failed_login(connection: Channel, request: LoginRequest | None, error
 
 
 def new_context(connection: Channel, user: User, request: LoginRequest) -> SessionContext:
+    """Return the session of an authenticated client. Raises 3032 in offline mode."""
     ctx = SessionContext(
         connection.connection_id,
         user,

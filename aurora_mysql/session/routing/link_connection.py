@@ -33,6 +33,7 @@ from aurora_mysql.session.routing.link_protocol import Changes, Report, Request,
 from aurora_mysql.session.routing.read_policy import GLOBAL, ReadPolicy
 from aurora_mysql.session.routing.shared_state import IDENTITY
 from aurora_mysql.session.routing.state_tracker import StateTracker, create_copy
+from aurora_mysql.sql.access.server_modes import check_online
 from aurora_mysql.sql.context.variable_definitions import READ_CONSISTENCY
 from aurora_mysql.sql.execution.classifier import Access
 from aurora_mysql.sql.transactions import statements
@@ -128,6 +129,7 @@ class LinkConnection(Connection):
             if (refusal := self.server.connection_opened(self)) is not None:
                 raise refusal
             handler = create_copy(self, state[IDENTITY] or b"", keeps_id=not is_forwarded)
+            check_online(self._services, handler.ctx)
         except MySQLError as error:
             if is_forwarded and error.errno == 1040:
                 self._status["Aurora_fwd_writer_errors_session_limit"] += 1

@@ -266,6 +266,9 @@ def plan_maintenance(keyword: str, cur: TokenCursor, plan_ctx: PlanContext) -> P
     columns = [from_type(name, text) for name in ("Table", "Op", "Msg_type", "Msg_text")]
 
     async def run(ctx: SessionContext) -> Result:
+        qualified = {(database or ctx.database, table) for database, table in names}
+        if keyword in ("ANALYZE", "OPTIMIZE") and not qualified <= ctx.temporary.tables.keys():
+            plan_ctx.engine.check_write(ctx)
         await statements.commit(ctx)
         rows: list[tuple[str, str, str, str]] = []
         for database, table in names:

@@ -10,15 +10,16 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_charset, get_collation
-from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.admin.action import ActionPlan
+from aurora_mysql.sql.admin.persist import persist_variables
 from aurora_mysql.sql.admin.roles import check_mandatory
 from aurora_mysql.sql.context.plan import FastWrite, Plan, PlanContext, ResultCallback
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED, RESTRICTED
+from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED, RESTRICTED, SERVER_MODES
+from aurora_mysql.sql.context.variable_rules import check_changeable, is_in_transaction
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.routines.variables import query_values
 from aurora_mysql.sql.syntax.lexer import TokenCursor
@@ -34,13 +35,15 @@ RDS_SETTING_PREFIX = "rds:"
 _SUBQUERY = re.compile(r"\(\s*(?:SELECT|WITH)\b", re.IGNORECASE)
 _SCOPES = {"GLOBAL": "global", "SESSION": "session", "LOCAL": "session"}
 _SCOPES |= {"PERSIST": "persist", "PERSIST_ONLY": "persist_only"}
+#: With ``@@`` and no scope, these apply only to the next transaction.
+_CHARACTERISTICS = ("transaction_isolation", "transaction_read_only")
 #: Shared result; must not be modified.
 _OK = Ok()
 
 
 @dataclass(frozen=True, slots=True)
 class _Assignment:
-    """One assignment. `kind` is user, names, session, global, persist or persist_only.
+    """One assignment. `kind` is user, names, next (transaction), session, global, persist or persist_only.
 
     The value is a bare `word` (None for DEFAULT), the parameter at `param_index`, or the expression `text`.
     """
@@ -50,6 +53,13 @@ class _Assignment:
     word: str | None = None
     param_index: int | None = None
     text: str = ""
+
+    @property
+    def is_persisted(self) -> bool:
+        return self.kind.startswith("persist") or (self.kind == "global" and self.name in ALWAYS_PERSISTED)
+
+    def get_constant(self, params: Sequence[Value]) -> Value:
+        return self.word if self.param_index is None else params[self.param_index]
 
 
 class SetPlan:
@@ -65,26 +75,22 @@ class SetPlan:
         self._is_simple = self.cacheable and all(setting.kind in ("user", "names", "session") for setting in settings)
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        """Evaluate all values, then assign them from left to right."""
-        values: list[Any] = []
-        computed = iter(await _evaluate_all([item.text for item in self._settings if item.text], self._services, ctx))
+        """Evaluate and check all values, then assign them from left to right. The steps that can fail come first."""
+        services = self._services
+        pairs: list[tuple[_Assignment, Any]] = []
+        computed = iter(await _evaluate_all([item.text for item in self._settings if item.text], services, ctx))
         for setting in self._settings:
-            if setting.text:
-                value = next(computed)
-                values.append("NULL" if value is None and setting.kind != "user" else value)
-            else:
-                values.append(setting.word if setting.param_index is None else params[setting.param_index])
-        for setting, value in zip(self._settings, values, strict=True):
-            if (setting.kind, setting.name) == ("global", "gtid_purged") and self._services.replica is not None:
-                await self._services.replica.set_purged(ctx, "" if value is None else to_text(value))
-                continue
-            if setting.kind.startswith("persist"):
-                await self._persist(ctx, setting, value)
-                continue
-            autocommit = ctx.autocommit
-            self._assign(ctx, setting, value)
-            if ctx.autocommit and not autocommit:
-                await statements.commit(ctx)
+            value = next(computed) if setting.text else setting.get_constant(params)
+            pairs.append((setting, "NULL" if value is None and setting.text and setting.kind != "user" else value))
+        checked = self._check_all(ctx, pairs)
+        await self._store(ctx, checked)
+        if not ctx.autocommit and any(
+            (setting.kind, setting.name) == ("session", "autocommit") and value for setting, value in checked
+        ):
+            await statements.commit(ctx)
+        for setting, value in pairs:
+            if not self._sets_purged(setting):
+                self._assign(ctx, setting, value)
         return Ok()
 
     @property
@@ -98,44 +104,90 @@ class SetPlan:
         if ctx.transaction is not None:
             return None  # setting autocommit may have to commit it
         warning_count = len(ctx.warnings)
+        pairs = [(setting, setting.get_constant(params)) for setting in self._settings]
         try:
-            for setting in self._settings:
-                self._assign(ctx, setting, setting.word if setting.param_index is None else params[setting.param_index])
+            if len(pairs) > 1:
+                self._check_all(ctx, pairs)
+            for setting, value in pairs:
+                self._assign(ctx, setting, value)
         except MySQLError:
-            return None  # the general path repeats the assignments and reports the error
+            return None  # the general path reports the error
         return _OK if len(ctx.warnings) == warning_count else None
 
-    async def _persist(self, ctx: SessionContext, setting: _Assignment, value: Any) -> None:
-        variables = self._services.variables
-        self._check_roles(setting, value)
-        persisted = variables.validate_persisted(setting.name, value, ctx)
-        # The catalog replicates the value to every instance, where it becomes the global value.
-        await self._services.engine.commit_schema(ctx, CatalogDelta(globals={setting.name: persisted}), ())
-        if setting.kind == "persist":
-            variables.set(setting.name, value, ctx, "global")
-        if setting.name == "log_bin" and self._services.binlog is not None:
-            await self._services.binlog.apply_setting(ctx)
+    def _check_all(
+        self, ctx: SessionContext, pairs: Sequence[tuple[_Assignment, Any]]
+    ) -> list[tuple[_Assignment, Any]]:
+        """Return the assignments with their validated values. Their warnings are left to :meth:`_assign`."""
+        warning_count = len(ctx.warnings)
+        checked = [(setting, self._check(ctx, setting, value)) for setting, value in pairs]
+        del ctx.warnings[warning_count:]
+        return checked
+
+    def _check(self, ctx: SessionContext, setting: _Assignment, value: Any) -> Any:
+        if setting.kind == "user":
+            return value
+        if setting.kind == "names":
+            return _resolve_names(setting.name, value)
+        if setting.name == "mandatory_roles" and isinstance(value, str):
+            check_mandatory(self._services.engine.catalog, value)
+        if setting.kind == "next" and is_in_transaction(ctx):
+            raise mysql_error(1568)
+        if self._sets_purged(setting):
+            check_changeable(setting.name, ctx, "global")
+            return "" if value is None else to_text(value)
+        if setting.is_persisted:
+            return self._services.variables.validate_persisted(setting.name, value, ctx)
+        scope = "global" if setting.kind == "global" else "session"
+        return self._services.variables.validate(setting.name, value, ctx, scope)
+
+    def _sets_purged(self, setting: _Assignment) -> bool:
+        return (setting.kind, setting.name) == ("global", "gtid_purged") and self._services.replica is not None
+
+    async def _store(self, ctx: SessionContext, checked: Sequence[tuple[_Assignment, Any]]) -> None:
+        """Commit the values that are kept in the volume."""
+        services = self._services
+        persisted: dict[str, Any] = {}
+        transient: set[str] = set()
+        for setting, value in checked:
+            if services.replica is not None and self._sets_purged(setting):
+                await services.replica.set_purged(ctx, value)
+            elif setting.is_persisted:
+                persisted |= value
+                transient -= value.keys()
+                # A stored OFF would keep a parameter group from ever turning the mode on.
+                if setting.kind == "global" and setting.name in SERVER_MODES:
+                    transient |= {name for name, is_on in value.items() if not is_on}
+        if persisted:
+            await persist_variables(services, ctx, persisted, transient=transient)
+        if "log_bin" in persisted and services.binlog is not None:
+            await services.binlog.apply_setting(ctx)
 
     def _assign(self, ctx: SessionContext, setting: _Assignment, value: Any) -> None:
+        variables = self._services.variables
         if setting.kind == "user":
             ctx.user_variables[setting.name] = value
         elif setting.kind == "names":
-            _set_names(ctx, setting.name, "default" if value is None else str(value).lower())
-        else:
-            self._check_roles(setting, value)
-            self._services.variables.set(setting.name, value, ctx, setting.kind)
-
-    def _check_roles(self, setting: _Assignment, value: Any) -> None:
-        if setting.name == "mandatory_roles" and isinstance(value, str):
-            check_mandatory(self._services.engine.catalog, value)
+            ctx.set_names(*_resolve_names(setting.name, value))
+        elif setting.kind == "next" and setting.name == "transaction_isolation":
+            ctx.next_isolation = variables.validate(setting.name, value, ctx, "session")
+        elif setting.kind == "next":
+            ctx.next_read_only = variables.validate(setting.name, value, ctx, "session")
+        elif setting.kind != "persist_only":
+            variables.set(setting.name, value, ctx, "session" if setting.kind == "session" else "global")
 
 
 def plan_set(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan the tokens after SET. Literals become the plan's parameters."""
     settings: list[_Assignment] = []
     params: list[Value] = []
+    scope = "session"
     while True:
-        kind, name, text = _parse_assignment(cur, plan_ctx)
+        # A scope keyword also applies to the later assignments that have none.
+        if (word := cur.accept_any(*_SCOPES)) is not None:
+            scope = _SCOPES[word]
+            kind, name, text = _parse_system_assignment(cur, plan_ctx, scope, cur.expect_ident())
+        else:
+            kind, name, text = _parse_assignment(cur, plan_ctx, scope)
         settings.append(_make_assignment(kind, name, text, params))
         if not cur.accept_op(","):
             break
@@ -161,8 +213,8 @@ def _parse_literal(text: str) -> tuple[Value] | None:
     return (statement.literals[1][1],) if len(statement.tokens) == 2 and 1 in statement.literals else None
 
 
-def _parse_assignment(cur: TokenCursor, plan_ctx: PlanContext) -> tuple[str, str, str]:
-    """Parse one assignment into (kind, name, value text)."""
+def _parse_assignment(cur: TokenCursor, plan_ctx: PlanContext, default_scope: str) -> tuple[str, str, str]:
+    """Parse an assignment that has no scope keyword into (kind, name, value text)."""
     token = cur.peek()
     if token is None:
         raise cur.syntax_error()
@@ -174,10 +226,8 @@ def _parse_assignment(cur: TokenCursor, plan_ctx: PlanContext) -> tuple[str, str
     if token.kind == "sysvar":
         cur.next()
         scope, _, name = str(token.value).rpartition(".")
-        return _parse_system_assignment(cur, plan_ctx, scope or "session", name)
-    word = cur.accept_any("GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY")
-    if word is not None:
-        return _parse_system_assignment(cur, plan_ctx, _SCOPES[word], cur.expect_ident())
+        scope = scope or ("next" if name.lower() in _CHARACTERISTICS else "session")
+        return _parse_system_assignment(cur, plan_ctx, scope, name)
     if cur.accept_word("NAMES"):
         return _parse_names(cur)
     if cur.accept_word("CHARACTER"):
@@ -185,18 +235,18 @@ def _parse_assignment(cur: TokenCursor, plan_ctx: PlanContext) -> tuple[str, str
         return _parse_names(cur)
     if cur.accept_word("CHARSET"):
         return _parse_names(cur)
-    return _parse_system_assignment(cur, plan_ctx, "session", cur.expect_ident())
+    return _parse_system_assignment(cur, plan_ctx, default_scope, cur.expect_ident())
 
 
 def _parse_system_assignment(cur: TokenCursor, plan_ctx: PlanContext, scope: str, name: str) -> tuple[str, str, str]:
     if scope == "local":
         scope = "session"
-    elif scope == "global" and name.lower() in ALWAYS_PERSISTED:
-        scope = "persist"
-    if scope != "session":
+    if scope not in ("session", "next"):
         plan_ctx.require("SYSTEM_VARIABLES_ADMIN")
         if name.lower() == "mandatory_roles":
             plan_ctx.require("ROLE_ADMIN")  # it grants roles to every account
+        elif name.lower() == "offline_mode":
+            plan_ctx.require("CONNECTION_ADMIN")  # other accounts would lock themselves out
     elif name.lower() in RESTRICTED:
         plan_ctx.require("SESSION_VARIABLES_ADMIN")
     cur.expect_op("=", ":=")
@@ -216,14 +266,16 @@ def _charset_word(cur: TokenCursor) -> str:
     return cur.accept_any("BINARY", "DEFAULT") or cur.expect_ident()
 
 
-def _set_names(ctx: SessionContext, collation: str, charset: str) -> None:
+def _resolve_names(collation: str, value: Value) -> tuple[str, str]:
+    """Return the character set and the collation of SET NAMES."""
+    charset = "default" if value is None else str(value).lower()
     known = get_charset("utf8mb4" if charset == "default" else charset)
     if known.name in WIDE_CHARSETS:
         raise mysql_error(1231, "character_set_client", known.name)
     chosen = get_collation(collation) if collation else None
     if chosen is not None and chosen.charset != known.name:
         raise mysql_error(1253, chosen.name, known.name)
-    ctx.set_names(known.name, chosen.name if chosen is not None else known.default_collation)
+    return known.name, chosen.name if chosen is not None else known.default_collation
 
 
 def _parse_expression(cur: TokenCursor) -> str:
@@ -258,7 +310,7 @@ def plan_reset_persist(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             return None
         removed = [name] if name else [key for key in persisted if key not in ALWAYS_PERSISTED]
         if removed:
-            await plan_ctx.engine.commit_schema(ctx, CatalogDelta(globals=dict.fromkeys(removed)), ())
+            await persist_variables(plan_ctx.services, ctx, dict.fromkeys(removed))
         return None
 
     return ActionPlan(run)

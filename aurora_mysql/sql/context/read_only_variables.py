@@ -48,7 +48,6 @@ _TABLE = """
     log_replica_updates OFF
     log_slave_updates OFF
     max_connect_errors 100
-    offline_mode OFF
     open_files_limit 1048576
     partial_revokes OFF
     password_history 0

@@ -15,6 +15,7 @@ from aurora_mysql.sql.context.cluster_view import ClusterView
 from aurora_mysql.sql.context.log_variables import split_list
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variable_definitions import IGNORED, READ_CONSISTENCY, VARIABLES
+from aurora_mysql.sql.context.variable_rules import check_changeable, is_in_transaction
 from aurora_mysql.sql.context.variable_values import Warn, validate_value
 from aurora_mysql.sql.result import Value
 
@@ -79,7 +80,7 @@ class SystemVariables:
             "aurora_cluster_id": lambda: cluster.cluster_id,
             "datadir": lambda: str(engine.directory) + "/",
             "innodb_read_only": lambda: not cluster.is_writer(),
-            "read_only": lambda: not cluster.is_writer(),
+            "read_only": lambda: not cluster.is_writer() or engine.write_guard is not None,
             "innodb_buffer_pool_size": lambda: engine.options.row_store_bytes,
             "aurora_duckdb_memory_limit": lambda: engine.options.memory_limit_bytes,
             "aurora_duckdb_threads": lambda: engine.options.duckdb_threads,
@@ -105,6 +106,8 @@ class SystemVariables:
             parameters = {**parameters, READ_CONSISTENCY: "SESSION"}
         if "binlog_format" in parameters:  # this parameter turns the binary log on and off in Aurora
             parameters = {"log_bin": parameters["binlog_format"] != "OFF", **parameters}
+        if parameters.get("super_read_only"):
+            parameters = {**parameters, "read_only": True}
         previous, self._parameters = self._parameters, parameters
         for name in (previous.keys() | parameters.keys()) & VARIABLES.keys():
             if previous.get(name) != parameters.get(name) and name not in self._persisted:
@@ -145,17 +148,11 @@ class SystemVariables:
         self._persisted = persisted
         self._engine.locks.detects_deadlocks = self._globals["innodb_deadlock_detect"]
 
-    def validate_persisted(self, name: str, value: Value, ctx: SessionContext) -> Value:
-        """Return the validated value to persist (None means the default). Raises the errors of SET GLOBAL."""
-        variable = VARIABLES.get(name)
-        if variable is None:
-            raise mysql_error(1238, name, "read only") if name in self._computed else mysql_error(1193, name)
-        if not variable.dynamic:
+    def validate_persisted(self, name: str, value: Value, ctx: SessionContext) -> dict[str, Any]:
+        """Return the values that SET PERSIST stores (a `value` of None means DEFAULT). Raises SET GLOBAL's errors."""
+        if name in VARIABLES and not VARIABLES[name].dynamic:
             raise mysql_error(1238, name, "non persistent read only")
-        if variable.scope == "session":
-            raise mysql_error(1228, name)
-        persisted: Value = variable.default if value is None else validate_value(name, variable, value, ctx.warn)
-        return persisted
+        return _with_dependent(name, self.validate(name, value, ctx, "global"))
 
     def begin_session(self, ctx: SessionContext) -> None:
         """Copy the current non-default global values into a new session. Later changes to them don't affect it."""
@@ -253,13 +250,29 @@ class SystemVariables:
                 yield name, self._globals[name]
 
     def set(self, name: str, value: Value, ctx: SessionContext, scope: str) -> None:
-        """Set a variable. `scope` is 'global' or 'session'. A value of None means DEFAULT, and 'NULL' means NULL.
+        """Set a variable. See :meth:`validate` for the arguments and errors."""
+        name = name.lower()
+        value = self.validate(name, value, ctx, scope)
+        if scope == "global":
+            self._globals.update(_with_dependent(name, value))
+            self._handle_global_change()
+        elif name == "autocommit":
+            ctx.autocommit = bool(value)
+        elif name in ("last_insert_id", "identity"):
+            ctx.last_insert_id = int(value)
+        else:
+            ctx.set_variables(_with_dependent(name, value))
+
+    def validate(self, name: str, value: Value, ctx: SessionContext, scope: str) -> Any:
+        """Return the value that an assignment would store, and give its warnings.
+
+        `name` is in lower case, and `scope` is 'global' or 'session'. None means DEFAULT, and 'NULL' means NULL.
 
         Raises:
-            MySQLError: 1193, 1238 (read-only), 1228/1229 (wrong scope), 1231/1232 (wrong value), 1298 (time zone).
+            MySQLError: 1193, 1238 (read-only), 1228/1229 (wrong scope), 1231/1232 (wrong value), 1298 (time zone), or
+                the error for a variable that can't change in the session's transaction or stored program.
         """
         self._load_persisted()
-        name = name.lower()
         variable = VARIABLES.get(name)
         if variable is None:
             raise mysql_error(1238, name, "read only") if name in self._computed else mysql_error(1193, name)
@@ -277,30 +290,27 @@ class SystemVariables:
                 self._warn_if_changed(name, value, ctx, scope)
             elif name == "optimizer_switch":
                 value = _merge_switches(value, self._value(name, ctx, scope), variable.default, ctx.warn)
-        if name == "max_connections":
-            limit = fd_limit.get_max_connections()
-            if limit is not None and value > limit:
-                ctx.warn(
-                    "Warning", 1292, f"Truncated incorrect {name} value: '{value}'; file descriptors allow {limit}"
-                )
-                value = limit
-        if scope == "global":
-            self._globals.update(_with_dependent(name, value))
-            self._handle_global_change()
-            if name == "log_output" and not set(split_list(value.upper())) <= {"FILE", "NONE"}:
-                ctx.warn("Warning", 1235, "The slow and general logs are written only to files")
-        elif name == "autocommit":
+        check_changeable(name, ctx, scope)
+        self._check_session_state(name, value, ctx, scope)
+        if name == "log_output" and not set(split_list(value.upper())) <= {"FILE", "NONE"}:
+            ctx.warn("Warning", 1235, "The slow and general logs are written only to files")
+        if name == "max_connections" and (limit := fd_limit.get_max_connections()) is not None and value > limit:
+            ctx.warn("Warning", 1292, f"Truncated incorrect {name} value: '{value}'; file descriptors allow {limit}")
+            return limit
+        return value
+
+    def _check_session_state(self, name: str, value: Value, ctx: SessionContext, scope: str) -> None:
+        """Raise an error if the session's transaction or table locks rule out this value."""
+        if name == "read_only" or (name == "super_read_only" and value != self._globals[name]):
+            if ctx.table_locks or is_in_transaction(ctx):
+                raise mysql_error(1192)
+        elif scope == "session" and name == "autocommit":
             if ctx.xa is not None and value and not ctx.autocommit:
                 raise mysql_error(1399, ctx.xa.state)
-            ctx.autocommit = bool(value)
-        elif name == "xa_detach_on_prepare" and (ctx.xa is not None or _has_begun_work(ctx)):
-            raise mysql_error(1766, name)
-        elif name in ("last_insert_id", "identity"):
-            ctx.last_insert_id = int(value)
-        else:
-            if name == READ_CONSISTENCY and bool(value) != bool(ctx.variables.get(name)) and _has_begun_work(ctx):
+        elif scope == "session" and name == READ_CONSISTENCY:
+            switches_forwarding = bool(value) != bool(ctx.variables.get(name))
+            if switches_forwarding and is_in_transaction(ctx):
                 raise mysql_error(1568)
-            ctx.set_variables(_with_dependent(name, value))
 
     def _warn_if_changed(self, name: str, value: Value, ctx: SessionContext, scope: str) -> None:
         """Warn that an ignored variable has no effect, unless `value` describes what the server does anyway."""
@@ -326,14 +336,11 @@ def _merge_switches(text: str, current: str, default: str, warn: Warn) -> str:
 
 
 def _with_dependent(name: str, value: Any) -> dict[str, Any]:
-    """Return the assignments that setting a variable makes. A character set and its collation stay matched."""
+    """Return the assignments that setting a variable makes, including those to the variables that must match it."""
     if name in ("character_set_server", "character_set_connection"):
         return {name: value, name.replace("character_set", "collation"): get_charset(value).default_collation}
     if name in ("collation_server", "collation_connection"):
         return {name: value, name.replace("collation", "character_set"): get_collation(value).charset}
+    if (name, value) in (("super_read_only", True), ("read_only", False)):
+        return {"read_only": value, "super_read_only": value}
     return {name: value}
-
-
-def _has_begun_work(ctx: SessionContext) -> bool:
-    """Return True inside a transaction, unless it began implicitly and has not used a table."""
-    return ctx.transaction is not None and (ctx.autocommit or ctx.transaction.uses_tables)

@@ -14,9 +14,12 @@ Scope = Literal["global", "session", "both"]
 SERVER_VERSION = "8.0.39"
 #: The variable that turns write forwarding on, and says how fresh the reads of a reader must be.
 READ_CONSISTENCY = "aurora_replica_read_consistency"
+#: The variables that keep clients from writing or connecting.
+SERVER_MODES = ("read_only", "super_read_only", "offline_mode")
 #: These variables must survive a failover, so SET GLOBAL persists them, and a backtrack keeps them.
 ALWAYS_PERSISTED = (
     "log_bin", "server_id", "gtid_mode", "binlog_row_metadata", "binlog_expire_logs_seconds", "max_binlog_size",
+    *SERVER_MODES,
 )  # fmt: skip
 DEFAULT_SQL_MODE = (
     "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,"
@@ -222,11 +225,10 @@ VARIABLES: dict[str, Variable] = {
     "rand_seed1": _number(IGNORED, 0, scope="session"),
     "rand_seed2": _number(IGNORED, 0, scope="session"),
     "read_buffer_size": _number(HARMLESS, 131072, 8192, 2147479552),
-    "read_only": _fixed(False),
+    **dict.fromkeys(SERVER_MODES, Variable(APPLIED, False, "global")),
     "read_rnd_buffer_size": _number(HARMLESS, 262144, 1, 2147483647),
     "regexp_stack_limit": _number(HARMLESS, 8_000_000, 0, 2**31 - 1, "global"),
     "regexp_time_limit": _number(APPLIED, 32, 0, 2**31 - 1, "global"),
-    "super_read_only": _fixed(False),
     "require_secure_transport": _fixed(False),
     "session_track_gtids": Variable(IGNORED, "OFF", choices=("OFF", "OWN_GTID", "ALL_GTIDS")),
     "session_track_schema": Variable(APPLIED, True),

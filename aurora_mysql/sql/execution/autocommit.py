@@ -9,6 +9,7 @@ from aurora_mysql.engine.engine import Engine, metadata_timeout_s
 from aurora_mysql.engine.transaction.state import Mark
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -38,6 +39,9 @@ async def run_plan(
         raise mysql_error(1836)
     if plan.writes:
         await _wait_for_global_read_lock(services.engine, ctx)
+        # read_only exempts temporary tables and the control of replication, which only the engine can tell apart.
+        if not ctx.temporary.tables and not isinstance(plan, ActionPlan):
+            services.engine.check_write(ctx)
     if plan.is_ddl:
         await statements.commit(ctx)
         ctx.ddl_text = text

@@ -104,7 +104,8 @@ class EventScheduler:
         if not events and not self._planned:
             return
         self._planned = {k: p for k, p in self._planned.items() if events.get(k) is p.event}
-        if self._services.variables.global_value("event_scheduler") != "ON" or not self._services.engine.is_writer:
+        get = self._services.variables.global_value
+        if get("event_scheduler") != "ON" or get("super_read_only") or not self._services.engine.is_writer:
             self._planned.clear()
             return
         for key, event in events.items():

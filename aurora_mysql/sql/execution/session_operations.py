@@ -9,6 +9,7 @@ from aurora_mysql.catalog.model import User
 from aurora_mysql.catalog.passwords import NATIVE
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.accounts import find_account
+from aurora_mysql.sql.access.server_modes import ServerModes, check_online
 from aurora_mysql.sql.admin.roles import activate_default_roles
 from aurora_mysql.sql.admin.server_statements import use_database
 from aurora_mysql.sql.context.services import InstanceServices
@@ -29,6 +30,7 @@ class SessionOperations:
         self.planning = Planning(services)
         #: Cached (catalog version, result) of :meth:`native_share`.
         self._native_share = -1, 0.0
+        ServerModes(services).start()
 
     async def change_database(self, ctx: SessionContext, name: str) -> None:
         use_database(self.engine.catalog, ctx, name)
@@ -40,6 +42,11 @@ class SessionOperations:
         return cached.plan.columns or []
 
     def begin_session(self, ctx: SessionContext) -> None:
+        """Give a client's new session its variables and roles. Raises 3032 in offline mode."""
+        self._apply_defaults(ctx)
+        check_online(self.services, ctx)
+
+    def _apply_defaults(self, ctx: SessionContext) -> None:
         self.services.variables.begin_session(ctx)
         if limit := read_controls(ctx.user).max_user_connections:
             ctx.set_variables({"max_user_connections": limit})
@@ -64,7 +71,7 @@ class SessionOperations:
         ctx.prepared_sql.clear()
         ctx.warnings.clear()
         ctx.autocommit = True
-        self.begin_session(ctx)
+        self._apply_defaults(ctx)
         ctx.last_insert_id = ctx.found_rows = 0
         ctx.next_isolation = ctx.next_read_only = None
 

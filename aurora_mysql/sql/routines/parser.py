@@ -382,6 +382,7 @@ class BodyParser:
         cur = self.cur
         cur.next()
         nodes: list[Node] = []
+        keyword = ""
         while True:
             token, dot, column = cur.peek(), cur.peek(1), cur.peek(2)
             if token is None:
@@ -400,7 +401,12 @@ class BodyParser:
                 cur.expect_op("=", ":=")
                 nodes.append(Assign(name, self._expression(","), row))
             else:
+                is_scoped = cur.peek_any("GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY")
                 source = self._source_up_to(",")
+                if is_scoped:
+                    keyword = token.upper
+                elif keyword and name and dot is not None and dot.text in ("=", ":="):
+                    source = f"{keyword} {source}"  # the last scope keyword applies to it
                 self._check(check_setting, source)
                 (statement,) = split(f"SET {source}", ansi_quotes=self._ansi)
                 nodes.append(Sql(statement))

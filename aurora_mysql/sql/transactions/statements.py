@@ -91,14 +91,6 @@ async def abort(services: InstanceServices, ctx: SessionContext, cause: MySQLErr
         ctx.transaction = services.engine.begin(ctx)
 
 
-def is_in_transaction(ctx: SessionContext) -> bool:
-    """Return True inside a transaction, unless it began implicitly and has not used a table."""
-    transaction = ctx.transaction
-    if transaction is None:
-        return False
-    return ctx.xa is not None or ctx.autocommit or transaction.uses_tables or transaction.has_writes
-
-
 def refuse_in_xa(ctx: SessionContext) -> None:
     """Raise 1399 in an XA transaction, which only XA statements may end."""
     if ctx.xa is not None:
@@ -265,6 +257,8 @@ async def _start(services: InstanceServices, ctx: SessionContext, statement: Sta
             snapshot = True
         else:
             raise mysql_error(1064, statement.text[:80], 1)
+    if read_only is False:
+        services.engine.check_write(ctx)
     await commit(ctx)
     table_locks.unlock_tables(services.engine, ctx)
     begin(services, ctx, read_only=read_only)

@@ -62,7 +62,7 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
     The session may also use tables that are related to them by foreign keys.
 
     Raises:
-        MySQLError: 1146, 1142/1044, 1205, 1213, 1317, 1836 on a reader for a WRITE lock.
+        MySQLError: 1146, 1142/1044, 1205, 1213, 1317; for a WRITE lock, 1290 (read_only) or 1836 on a reader.
     """
     unlock_tables(engine, ctx)
     owner = session_owner(engine, ctx)
@@ -79,6 +79,7 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
         try:
             if "WRITE" in modes.values():
                 await engine.global_read_lock.acquire_write_intent(owner, ctx, timeout_s)
+                engine.check_write(ctx)
             for (_, _), (table, mode) in sorted(_tables(catalog, modes).items(), key=lambda item: item[1][0].id):
                 for resource, lock_mode in _resources(table, mode):
                     await engine.locks.acquire(owner, resource, lock_mode, timeout_s)

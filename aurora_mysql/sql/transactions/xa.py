@@ -8,6 +8,7 @@ from aurora_mysql.engine.xa.record import XA_TABLE_KEY, define_xa_table
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.variable_rules import is_in_transaction
 from aurora_mysql.sql.transactions import statements
 
 
@@ -32,7 +33,7 @@ async def start(services: InstanceServices, ctx: SessionContext, xid: Xid) -> No
     """Run XA START. Raises 1399, 1400 inside another transaction, 1440, or 1836 on a reader."""
     if ctx.xa is not None:
         raise _state_error(ctx)
-    if statements.is_in_transaction(ctx) or ctx.table_locks:
+    if is_in_transaction(ctx) or ctx.table_locks:
         raise mysql_error(1400)
     engine = services.engine
     if not engine.is_writer:
@@ -121,7 +122,7 @@ async def _end_attached(engine: Engine, ctx: SessionContext, xid: Xid, *, commit
 
 
 async def _end_detached(engine: Engine, ctx: SessionContext, xid: Xid, *, commits: bool) -> None:
-    if statements.is_in_transaction(ctx):
+    if is_in_transaction(ctx):
         raise _state_error(ctx)
     if engine.xa.is_attached(xid):
         raise mysql_error(1397)

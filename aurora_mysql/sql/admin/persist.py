@@ -1,0 +1,54 @@
+"""Store global variables in the catalog, which takes them to every instance and through failovers and restarts."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Collection, Mapping
+from contextlib import asynccontextmanager
+from typing import Any
+
+from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.engine.engine import Engine, metadata_timeout_s
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.variable_definitions import SERVER_MODES
+
+
+async def persist_variables(
+    services: InstanceServices, ctx: SessionContext, values: Mapping[str, Any], *, transient: Collection[str] = ()
+) -> None:
+    """Store validated global values, which take effect on this instance before this returns. None removes a value.
+
+    The `transient` values are removed again once they are in the log, so they reach only the running instances.
+
+    Raises:
+        MySQLError: 1836 on a reader, 1205 if running writes don't end, or an error of the commit.
+    """
+    engine = services.engine
+    if not engine.is_writer:
+        raise mysql_error(1836)
+    stops_writes = any(
+        values.get(name) and not services.variables.global_value(name) for name in ("read_only", "super_read_only")
+    )
+    # Backup and cutover scripts set the modes while they hold FLUSH TABLES WITH READ LOCK.
+    ignores_read_lock = values.keys() <= set(SERVER_MODES)
+    async with (
+        _pausing_writes(engine, ctx, is_needed=stops_writes),
+        engine.with_internal_change(ctx, ignores_read_lock=ignores_read_lock or stops_writes),
+    ):
+        await engine.commit_schema(ctx, CatalogDelta(globals=dict(values)), ())
+        if transient:
+            await engine.commit_schema(ctx, CatalogDelta(globals=dict.fromkeys(transient)), ())
+
+
+@asynccontextmanager
+async def _pausing_writes(engine: Engine, ctx: SessionContext, *, is_needed: bool) -> AsyncIterator[None]:
+    """Hold the global read lock, after waiting for schema changes, WRITE table locks and commits in flight."""
+    owner = engine.new_owner(ctx)
+    try:
+        if is_needed:
+            await engine.global_read_lock.acquire(owner, metadata_timeout_s(ctx, engine.options))
+            await engine.commit_log.settled()
+        yield
+    finally:
+        engine.locks.release_all(owner)
