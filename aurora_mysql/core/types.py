@@ -92,3 +92,5 @@ class Departure(NamedTuple):
     #: Bytes that the socket has not taken.
     unsent: bytes
     is_broken: bool
+    #: The `PythonReason` for which the core has not run the next command, if the core knows one.
+    declined: str | None

@@ -7,12 +7,50 @@ use crate::store::record::Bytes;
 use crate::store::{Store, Table};
 use crate::value::Value;
 
-/// The core can't run the statement now. The transaction undoes the statement, and then retries it or passes it to
+/// Why the core can't run the statement now. The transaction undoes the statement, and then retries it or passes it to
 /// Python, which reports all errors and warnings. A plan must propagate this error from every method of `Context`.
-#[derive(Debug)]
-pub struct Declined;
+#[derive(Clone, Copy, Debug)]
+pub enum Declined {
+    /// The core has no statement for the command. Python knows why.
+    NotCompiled,
+    ChangedLiteral,
+    Constraint,
+    GapLock,
+    InstanceState,
+    LargeTransaction,
+    LockWait,
+    ManyRows,
+    NotInRowStore,
+    SessionState,
+    TransactionControl,
+    Value,
+}
+
+impl Declined {
+    /// Returns the value of the matching `PythonReason` in `sql/context/fallback_reasons.py`.
+    pub fn name(self) -> Option<&'static str> {
+        Some(match self {
+            Self::NotCompiled => return None,
+            Self::ChangedLiteral => "literal",
+            Self::Constraint => "constraint",
+            Self::GapLock => "gap_lock",
+            Self::InstanceState => "instance_state",
+            Self::LargeTransaction => "large_transaction",
+            Self::LockWait => "lock_wait",
+            Self::ManyRows => "many_rows",
+            Self::NotInRowStore => "not_in_row_store",
+            Self::SessionState => "session_state",
+            Self::TransactionControl => "transaction_control",
+            Self::Value => "value",
+        })
+    }
+}
 
 pub type Attempt<T> = Result<T, Declined>;
+
+pub fn require(condition: bool, reason: Declined) -> Attempt<()> {
+    if condition { Ok(()) } else { Err(reason) }
+}
 
 /// The catalog's id of a table.
 pub type TableId = u64;

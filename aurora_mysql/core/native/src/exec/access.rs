@@ -6,8 +6,8 @@ use bumpalo::collections::Vec as ArenaVec;
 
 use super::plan::{Expr, Index, KeyPart, Search, Source};
 use super::query::Sink;
-use super::{BYTES_PER_WORK, Execution, MAX_WORK, ROW_WORK, Row, SEARCH_WORK, require};
-use crate::context::{Attempt, Declined, TableSnapshot, TableWrites};
+use super::{BYTES_PER_WORK, Execution, MAX_WORK, ROW_WORK, Row, SEARCH_WORK};
+use crate::context::{Attempt, Declined, TableSnapshot, TableWrites, require};
 use crate::key;
 use crate::store::scan::{KeyRange, Scan};
 use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value, Values};
@@ -29,7 +29,7 @@ pub struct StoredRow<'a> {
 pub fn encode_key(index: &Index, values: &[Value]) -> Attempt<Vec<u8>> {
     let mut encoded = Vec::with_capacity(32);
     for (part, &value) in index.parts.iter().zip(values) {
-        key::append(&mut encoded, part.kind, value).map_err(|_| Declined)?;
+        key::append(&mut encoded, part.kind, value).map_err(|_| Declined::Value)?;
     }
     Ok(encoded)
 }
@@ -42,7 +42,7 @@ fn make_range(index: &Index, prefix: &[Value], low: Option<Value>, high: Option<
     let (mut start, mut end) = (encode_key(index, prefix)?, encode_key(index, prefix)?);
     for (encoded, bound) in [(&mut start, low), (&mut end, high)] {
         if let Some(bound) = bound {
-            key::append(encoded, index.parts[prefix.len()].kind, bound).map_err(|_| Declined)?;
+            key::append(encoded, index.parts[prefix.len()].kind, bound).map_err(|_| Declined::Value)?;
         }
     }
     if low.is_none() && high.is_some() {
@@ -61,7 +61,7 @@ impl<'a> Execution<'a> {
         sink: Sink<'_, 'a>,
     ) -> Attempt<bool> {
         let index = &search.index;
-        let (_, snapshot) = self.snapshots.iter().find(|(table, _)| *table == index.table).ok_or(Declined)?;
+        let (_, snapshot) = self.snapshots.iter().find(|(table, _)| *table == index.table).ok_or(Declined::Value)?;
         let (low, high) = (self.evaluate_bound(&search.low)?, self.evaluate_bound(&search.high)?);
         if low == Some(Value::Null) || high == Some(Value::Null) {
             return Ok(true);
@@ -78,7 +78,7 @@ impl<'a> Execution<'a> {
             loop {
                 let rows = self.fetch(snapshot, index, &range, limit, search.backwards)?;
                 // Own rows can reorder the ties of an index that has further columns.
-                if !self.visit_stored(source, rows.strip_prefix(visited).ok_or(Declined)?, sink)? {
+                if !self.visit_stored(source, rows.strip_prefix(visited).ok_or(Declined::Value)?, sink)? {
                     return Ok(false);
                 }
                 if rows.len() < limit || matches!(range, KeyRange::Point(_)) {
@@ -152,7 +152,10 @@ impl<'a> Execution<'a> {
     fn check_date_order(&mut self, snapshot: &TableSnapshot, index: &Index, prefix: Row) -> Attempt<()> {
         if let Some(KeyPart { kind: Kind::Date | Kind::DateTime, .. }) = index.parts.get(prefix.len()) {
             let end = Value::Int(((CALENDAR_DAYS.end() + 1) * DAY_US).into());
-            require(self.fetch(snapshot, index, &make_range(index, prefix, Some(end), None)?, 1, false)?.is_empty())?;
+            require(
+                self.fetch(snapshot, index, &make_range(index, prefix, Some(end), None)?, 1, false)?.is_empty(),
+                Declined::Value,
+            )?;
         }
         Ok(())
     }
@@ -191,7 +194,7 @@ impl<'a> Execution<'a> {
             rows.len() < limit && work <= MAX_WORK
         });
         // After a storage error, Python repeats the read and replaces the store.
-        let Ok(Some(cost)) = cost else { return Err(Declined) };
+        let Ok(Some(cost)) = cost else { return Err(Declined::NotInRowStore) };
         work +=
             (cost.entries - rows.len()) * SKIPPED_ENTRY_WORK + cost.read_time.as_micros() as usize * READ_WORK_PER_US;
         if let Some(writes) = writes {

@@ -4,8 +4,8 @@ use std::time::UNIX_EPOCH;
 
 use super::ordinal::Ordinal;
 use super::plan::{Choices, CollationId, Expr};
-use super::{Execution, Row, functions, require, temporal};
-use crate::context::{Attempt, Declined};
+use super::{Execution, Row, functions, temporal};
+use crate::context::{Attempt, Declined, require};
 use crate::value::Value;
 
 impl<'a> Execution<'a> {
@@ -43,7 +43,7 @@ impl<'a> Execution<'a> {
         match self.evaluate_operand(condition)? {
             Value::Null => Ok(None),
             Value::Int(number) => Ok(Some(number != 0)),
-            _ => Err(Declined),
+            _ => Err(Declined::Value),
         }
     }
 
@@ -56,7 +56,7 @@ impl<'a> Execution<'a> {
     /// Replaces text with its collation key.
     pub fn normalize(&self, collation: Option<CollationId>, value: Value<'a>) -> Attempt<Value<'a>> {
         let (Some(collation), Value::Text(text)) = (collation, value) else { return Ok(value) };
-        self.collations[collation].compute_key(text, self.arena).map(Value::Text).ok_or(Declined)
+        self.collations[collation].compute_key(text, self.arena).map(Value::Text).ok_or(Declined::Value)
     }
 
     #[inline]
@@ -80,7 +80,7 @@ impl<'a> Execution<'a> {
                     [left, right] => &[self.evaluate_operand(left)?, self.evaluate_operand(right)?],
                     all => arena.alloc_slice_try_fill_iter(all.iter().map(|expr| self.evaluate_operand(expr)))?,
                 };
-                functions::call(*opcode, values, arena).ok_or(Declined)?
+                functions::call(*opcode, values, arena).ok_or(Declined::Value)?
             }
             Expr::And(conditions) => self.combine(conditions, false)?,
             Expr::Or(conditions) => self.combine(conditions, true)?,
@@ -98,7 +98,7 @@ impl<'a> Execution<'a> {
             }
             Expr::SortKey(collation, text) => match self.evaluate_operand(text)? {
                 Value::Text(text) => {
-                    Value::Bytes(self.collations[*collation].compute_sort_key(text, arena).ok_or(Declined)?)
+                    Value::Bytes(self.collations[*collation].compute_sort_key(text, arena).ok_or(Declined::Value)?)
                 }
                 other => other,
             },
@@ -107,7 +107,7 @@ impl<'a> Execution<'a> {
             Expr::Scalar(query) => match self.run_query(query, 2)? {
                 [] => Value::Null,
                 [[value]] => *value,
-                _ => return Err(Declined),
+                _ => return Err(Declined::Value),
             },
         })
     }
@@ -139,9 +139,9 @@ impl<'a> Execution<'a> {
     }
 
     fn read_start_time(&mut self) -> Attempt<i64> {
-        require(self.context.flags().uses_real_time)?;
+        require(self.context.flags().uses_real_time, Declined::SessionState)?;
         let read_clock = || UNIX_EPOCH.elapsed().ok()?.as_micros().try_into().ok();
         self.start_time_us = self.start_time_us.or_else(read_clock);
-        self.start_time_us.ok_or(Declined)
+        self.start_time_us.ok_or(Declined::Value)
     }
 }

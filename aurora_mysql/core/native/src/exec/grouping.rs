@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Execution;
 use super::decimal::Decimal;
 use super::ordinal::Ordinal;
 use super::plan::{Aggregate, AggregateFunction, Grouping, Slot, Source};
 use super::query::Sink;
-use super::{Execution, require};
-use crate::context::{Attempt, Declined};
+use crate::context::{Attempt, Declined, require};
 use crate::value::Value;
 
 #[derive(Clone, Default)]
@@ -83,17 +83,18 @@ impl<'a> Execution<'a> {
             (_, Value::Null, _) => {}
             (Min, _, Some(key)) if state.extreme.is_some_and(|(least, _)| key >= least) => {}
             (Max, _, Some(key)) if state.extreme.is_some_and(|(greatest, _)| key <= greatest) => {}
-            (Min | Max, ..) => state.extreme = Some((key.ok_or(Declined)?, value)),
+            (Min | Max, ..) => state.extreme = Some((key.ok_or(Declined::Value)?, value)),
             (_, _, Some(key)) if !state.seen.insert(key) => {}
             (Count, ..) => state.count += 1,
             (Sum, Value::Float(number), _) => {
                 let sum = state.double_sum.get_or_insert(0.0);
                 *sum += number;
-                require(sum.is_finite())?;
+                require(sum.is_finite(), Declined::Value)?;
             }
             (Sum, ..) => {
-                let number = Decimal::from_value(value).ok_or(Declined)?;
-                state.exact_sum = Some(state.exact_sum.map_or(Some(number), |sum| sum.add(number)).ok_or(Declined)?);
+                let number = Decimal::from_value(value).ok_or(Declined::Value)?;
+                state.exact_sum =
+                    Some(state.exact_sum.map_or(Some(number), |sum| sum.add(number)).ok_or(Declined::Value)?);
             }
         }
         Ok(())

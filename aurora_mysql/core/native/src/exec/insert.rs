@@ -4,16 +4,16 @@ use bumpalo::collections::Vec as ArenaVec;
 
 use super::access::{StoredRow, encode_key};
 use super::plan::{Expr, Insert, Target};
-use super::{Execution, Row, require};
-use crate::context::{Attempt, Declined, LockMode::Exclusive, RowChange, Written};
+use super::{Execution, Row};
+use crate::context::{Attempt, Declined, LockMode::Exclusive, RowChange, Written, require};
 use crate::value::Value;
 
 /// The keys of the statement's earlier rows, each with the number of its unique index, or `None` for the primary key.
 type ClaimedKeys<'a> = ArenaVec<'a, (Option<usize>, Row<'a>)>;
 
 fn read_id(value: Value) -> Attempt<u64> {
-    let Value::Int(id @ 1..) = value else { return Err(Declined) };
-    id.try_into().map_err(|_| Declined)
+    let Value::Int(id @ 1..) = value else { return Err(Declined::Value) };
+    id.try_into().map_err(|_| Declined::Value)
 }
 
 impl<'a> Execution<'a> {
@@ -23,7 +23,7 @@ impl<'a> Execution<'a> {
             arena.alloc_slice_try_fill_iter(insert.rows.iter().map(|row| self.build_row(target, insert, row)))?;
         let find_missing_id = |row: &[Value]| insert.auto_position.filter(|&at| row[at].is_null());
         let generated = find_missing_id(rows[0]);
-        require(rows.iter().all(|row| find_missing_id(row) == generated))?;
+        require(rows.iter().all(|row| find_missing_id(row) == generated), Declined::Value)?;
 
         let mut claimed = ArenaVec::new_in(arena);
         for row in rows.iter() {
@@ -86,7 +86,7 @@ impl<'a> Execution<'a> {
             if key.contains(&Value::Null) {
                 continue;
             }
-            require(!claimed.contains(&(number, key)))?;
+            require(!claimed.contains(&(number, key)), Declined::Constraint)?;
             claimed.push((number, key));
             let existing = match unique {
                 Some((name, index)) => self.lock_unique_value(name, index, key)?,
@@ -105,7 +105,10 @@ impl<'a> Execution<'a> {
         let first = self.context.generate_ids(table, rows.len() as u64)?;
         for (row, id) in rows.iter_mut().zip(i128::from(first)..) {
             row[position] = self.convert(&target.columns[position], Value::Int(id))?;
-            require(self.lock_key(&target.primary_key, &[row[position]], Exclusive, false)?.is_none())?;
+            require(
+                self.lock_key(&target.primary_key, &[row[position]], Exclusive, false)?.is_none(),
+                Declined::Constraint,
+            )?;
         }
         Ok(first)
     }
@@ -117,7 +120,7 @@ impl<'a> Execution<'a> {
         existing: StoredRow<'a>,
         proposed: &[Value<'a>],
     ) -> Attempt<Written> {
-        let (first_slot, assignments) = insert.on_duplicate.as_ref().ok_or(Declined)?;
+        let (first_slot, assignments) = insert.on_duplicate.as_ref().ok_or(Declined::Constraint)?;
         self.lock_found_row(&target.primary_key, existing, Exclusive, true)?;
         self.set_slots(*first_slot, proposed);
         let has_changed = self.update_row(target, existing, assignments)?;

@@ -7,28 +7,28 @@ use bumpalo::collections::Vec as ArenaVec;
 
 use super::access::StoredRow;
 use super::plan::{Access, Index, Source};
-use super::{Execution, Row, require};
-use crate::context::{Attempt, Declined, LockMode, LockRequest};
+use super::{Execution, Row};
+use crate::context::{Attempt, Declined, LockMode, LockRequest, require};
 
 impl<'a> Execution<'a> {
     /// Locks and returns the newest versions of a source's rows. Declines if it names more than `max_rows` keys.
     pub fn lock_rows(&mut self, source: &'a Source, max_rows: usize) -> Attempt<&'a [StoredRow<'a>]> {
-        let Access::Lock(search, locking) = &source.access else { return Err(Declined) };
+        let Access::Lock(search, locking) = &source.access else { return Err(Declined::Value) };
         let mode = if locking.is_exclusive { LockMode::Exclusive } else { LockMode::Shared };
         let keys = self.list_prefixes(search)?;
-        require((1..=max_rows).contains(&keys.len()))?;
+        require((1..=max_rows).contains(&keys.len()), Declined::Value)?;
         if let ([key], [], true) = (keys, &source.filters[..], search.index.is_whole_key) {
             let row = self.lock_key(&search.index, key, mode, locking.may_wait)?;
-            require(row.is_some() || self.context.is_autocommit())?;
+            require(row.is_some() || self.context.is_autocommit(), Declined::GapLock)?;
             return Ok(self.arena.alloc_slice_fill_iter(row));
         }
         // Python doesn't lock rows that fail the condition, so all rows are tested before any is locked.
         let latest = self.context.read_latest(search.index.table, mode)?;
         let mut rows = ArenaVec::new_in(self.arena);
         for key in keys {
-            let row = self.find(&latest, &search.index, key)?.ok_or(Declined)?;
+            let row = self.find(&latest, &search.index, key)?.ok_or(Declined::GapLock)?;
             self.load(source, &row);
-            require(self.passes(&source.filters)?)?;
+            require(self.passes(&source.filters)?, Declined::GapLock)?;
             rows.push(row);
         }
         self.sort_rows(source, search, &mut rows)?;
@@ -47,7 +47,7 @@ impl<'a> Execution<'a> {
         may_wait: bool,
     ) -> Attempt<()> {
         let key = self.extract_key(primary, self.decode(row.data))?;
-        require(self.lock_key(primary, key, mode, may_wait)? == Some(row))
+        require(self.lock_key(primary, key, mode, may_wait)? == Some(row), Declined::LockWait)
     }
 
     /// Locks a normalized primary key, and returns its row.
@@ -58,7 +58,7 @@ impl<'a> Execution<'a> {
         mode: LockMode,
         may_wait: bool,
     ) -> Attempt<Option<StoredRow<'a>>> {
-        require(primary.is_whole_key)?;
+        require(primary.is_whole_key, Declined::Value)?;
         let latest = self.context.lock(LockRequest { table: primary.table, index: None, key, mode, may_wait })?;
         self.find(&latest, primary, key)
     }

@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use bumpalo::Bump;
 
 use crate::collation::{Collation, has_only_bytes_up_to};
-use crate::context::{Attempt, Context, Declined, Executable, Outcome, TableId, TableSnapshot};
+use crate::context::{Attempt, Context, Declined, Executable, Outcome, TableId, TableSnapshot, require};
 use crate::value::{Kind, Value};
 use plan::{Plan, Statement};
 
@@ -44,10 +44,6 @@ thread_local! {
 }
 
 type Row<'a> = &'a [Value<'a>];
-
-fn require(condition: bool) -> Attempt<()> {
-    if condition { Ok(()) } else { Err(Declined) }
-}
 
 pub struct Program {
     plan: Plan,
@@ -83,11 +79,11 @@ impl Executable for Program {
         response: &mut Vec<u8>,
         sequence: u8,
     ) -> Attempt<Outcome> {
-        require(self.accepts(literals))?;
+        require(self.accepts(literals), Declined::Value)?;
         let overruns = self.overruns.load(Relaxed);
         if !(overruns.is_power_of_two() || overruns.is_multiple_of(MAX_BACKOFF)) {
             self.overruns.fetch_add(1, Relaxed);
-            return Err(Declined);
+            return Err(Declined::ManyRows);
         }
         let snapshots = self.plan.tables.iter().map(|&table| Ok((table, context.read(table)?)));
         let snapshots = snapshots.collect::<Attempt<Vec<_>>>()?;
@@ -163,7 +159,7 @@ impl<'a> Execution<'a> {
 
     fn charge(&mut self, work: usize) -> Attempt<()> {
         self.work += work;
-        require(self.work <= MAX_WORK)
+        require(self.work <= MAX_WORK, Declined::ManyRows)
     }
 
     /// Charges for an operation that reads all of `value`.

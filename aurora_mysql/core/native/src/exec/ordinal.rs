@@ -22,7 +22,7 @@ impl<'a> Ordinal<'a> {
             Value::Int(number) => Self::Number(number, 0),
             Value::Text(data) | Value::Bytes(data) => Self::String(data),
             Value::Decimal(_) => {
-                let Decimal { units, scale } = Decimal::from_value(value).ok_or(Declined)?;
+                let Decimal { units, scale } = Decimal::from_value(value).ok_or(Declined::Value)?;
                 let one = 10i128.pow(scale);
                 Self::Number(units / one, units % one * 10i128.pow(MAX_SCALE - scale))
             }
@@ -30,7 +30,7 @@ impl<'a> Ordinal<'a> {
                 let magnitude = i128::from(number.abs().to_bits());
                 Self::Number(if number < 0.0 { -magnitude } else { magnitude }, 0)
             }
-            _ => Self::Number(to_microseconds(value).ok_or(Declined)?.into(), 0),
+            _ => Self::Number(to_microseconds(value).ok_or(Declined::Value)?.into(), 0),
         })
     }
 }

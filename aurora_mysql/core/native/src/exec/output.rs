@@ -2,11 +2,11 @@
 
 use serde::Deserialize;
 
+use super::Row;
 use super::decimal::Decimal;
 use super::temporal::to_calendar;
-use super::{Row, require};
 use crate::collation::has_only_bytes_up_to;
-use crate::context::{Attempt, Declined, MAX_RESPONSE_BYTES};
+use crate::context::{Attempt, Declined, MAX_RESPONSE_BYTES, require};
 use crate::packet::{Format, RowPacket};
 use crate::value::Value;
 
@@ -42,10 +42,10 @@ impl Output {
             packet.start();
             for (column, &value) in row.iter().enumerate() {
                 if let Value::Text(text) = value {
-                    require(has_only_bytes_up_to(text, max_byte))?;
+                    require(has_only_bytes_up_to(text, max_byte), Declined::Value)?;
                 }
-                self.append_value(&mut packet, column, value).ok_or(Declined)?;
-                require(response.len() + packet.data.len() <= max_length)?;
+                self.append_value(&mut packet, column, value).ok_or(Declined::Value)?;
+                require(response.len() + packet.data.len() <= max_length, Declined::ManyRows)?;
             }
             response.extend_from_slice(packet.finish(sequence));
             sequence = sequence.wrapping_add(1);

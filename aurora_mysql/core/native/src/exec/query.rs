@@ -51,8 +51,8 @@ impl<'a> Execution<'a> {
 
     fn evaluate_count(&mut self, count: &'a Option<Expr>) -> Attempt<Option<usize>> {
         let Some(count) = count else { return Ok(None) };
-        let Value::Int(count) = self.evaluate(count)? else { return Err(Declined) };
-        count.try_into().map(Some).map_err(|_| Declined)
+        let Value::Int(count) = self.evaluate(count)? else { return Err(Declined::Value) };
+        count.try_into().map(Some).map_err(|_| Declined::Value)
     }
 
     /// Passes the joined rows to `sink`, which probably stops after `wanted` rows. Returns false if it stopped.

@@ -2,8 +2,8 @@
 
 use super::access::StoredRow;
 use super::plan::{Access, Assignments, Column, Expr, Lookup, Source, Target};
-use super::{Execution, Row, require};
-use crate::context::{Attempt, Declined, LockMode, RowChange, Written};
+use super::{Execution, Row};
+use crate::context::{Attempt, Declined, LockMode, RowChange, Written, require};
 use crate::store::record::Bytes;
 use crate::value::{MAX_ROW_BYTES, Value};
 
@@ -22,7 +22,7 @@ impl<'a> Execution<'a> {
     }
 
     pub fn delete(&mut self, source: &'a Source, children: &[Lookup]) -> Attempt<Written> {
-        let Access::Lock(search, _) = &source.access else { return Err(Declined) };
+        let Access::Lock(search, _) = &source.access else { return Err(Declined::Value) };
         let children = if self.context.flags().checks_foreign_keys { children } else { &[] };
         let rows = self.lock_rows(source, usize::MAX)?;
         for row in rows {
@@ -30,7 +30,7 @@ impl<'a> Execution<'a> {
             for child in children {
                 if let Some(key) = self.extract_reference(child, self.decode(row.data))? {
                     let latest = self.context.read_latest(child.index.table, LockMode::Shared)?;
-                    require(self.find(&latest, &child.index, key)?.is_none())?;
+                    require(self.find(&latest, &child.index, key)?.is_none(), Declined::Constraint)?;
                 }
             }
             let change = RowChange { before: Some(row.data.into()), after: None };
@@ -55,11 +55,12 @@ impl<'a> Execution<'a> {
         let has_changed = |position: usize| old[position] != new[position];
         let changes_any =
             |test: fn(&Column) -> bool| (0..old.len()).any(|at| test(&target.columns[at]) && has_changed(at));
-        require(!changes_any(|column| column.is_fixed))?;
+        require(!changes_any(|column| column.is_fixed), Declined::Constraint)?;
         for (name, index) in &target.unique_keys {
             if index.parts.iter().any(|part| has_changed(part.position)) {
                 let key = self.extract_key(index, new)?;
-                require(key.contains(&Value::Null) || self.lock_unique_value(name, index, key)?.is_none())?;
+                let is_free = key.contains(&Value::Null) || self.lock_unique_value(name, index, key)?.is_none();
+                require(is_free, Declined::Constraint)?;
             }
         }
         self.check_row(target, new)?;
@@ -86,8 +87,8 @@ impl<'a> Execution<'a> {
 
     pub fn convert(&self, column: &Column, value: Value<'a>) -> Attempt<Value<'a>> {
         match value {
-            Value::Null => require(column.is_nullable).map(|()| value),
-            _ => column.storage.convert(value, self.arena).ok_or(Declined),
+            Value::Null => require(column.is_nullable, Declined::Constraint).map(|()| value),
+            _ => column.storage.convert(value, self.arena).ok_or(Declined::Value),
         }
     }
 
@@ -97,21 +98,21 @@ impl<'a> Execution<'a> {
             self.charge_for(value)?;
             value.write(&mut data);
         }
-        require(data.len() <= MAX_ROW_BYTES)?;
+        require(data.len() <= MAX_ROW_BYTES, Declined::Value)?;
         Ok(data.into())
     }
 
     /// Declines if a CHECK constraint is false.
     pub fn check_row(&mut self, target: &'a Target, row: &[Value<'a>]) -> Attempt<()> {
         self.set_slots(target.first_slot, row);
-        target.checks.iter().try_for_each(|check| require(self.test(check)? != Some(false)))
+        target.checks.iter().try_for_each(|check| require(self.test(check)? != Some(false), Declined::Constraint))
     }
 
     pub fn lock_parent(&mut self, parent: &Lookup, row: &[Value<'a>]) -> Attempt<()> {
         if self.context.flags().checks_foreign_keys
             && let Some(key) = self.extract_reference(parent, row)?
         {
-            self.lock_key(&parent.index, key, LockMode::Shared, true)?.ok_or(Declined)?;
+            self.lock_key(&parent.index, key, LockMode::Shared, true)?.ok_or(Declined::Constraint)?;
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use super::core::Core;
 use super::resources::list_locks;
 use super::statement::{Statement, StatementCache, convert_record};
 use super::tls::TlsSession;
-use crate::context::SessionFlags;
+use crate::context::{Declined, SessionFlags};
 use crate::session::connection::{Connection, Departure, Socket};
 use crate::session::runner::{Effects, Settings, Wait};
 use crate::store::record::Bytes;
@@ -107,7 +107,7 @@ impl Session {
     }
 
     fn leave<'py>(&self, py: Python<'py>, is_killed: bool) -> PyResult<Bound<'py, PyTuple>> {
-        let Departure { effects, transaction, commit, killed, unread, unsent, is_broken } =
+        let Departure { effects, transaction, commit, killed, unread, unsent, is_broken, declined } =
             self.lock().leave(&self.core, is_killed);
         let Effects { statements, row_count, found_rows, last_insert_id, commit_lsn } = effects;
         let transaction = transaction.map(|transaction| convert_transaction(py, &transaction)).transpose()?;
@@ -126,6 +126,7 @@ impl Session {
             unread,
             unsent,
             is_broken,
+            declined.and_then(Declined::name),
         )
             .into_pyobject(py)
     }

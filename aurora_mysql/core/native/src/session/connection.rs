@@ -42,6 +42,8 @@ pub struct Departure {
     /// Bytes that the socket has not taken.
     pub unsent: Vec<u8>,
     pub is_broken: bool,
+    /// Why the core has not run the session's next command, if it has seen one.
+    pub declined: Option<Declined>,
 }
 
 pub struct Connection {
@@ -51,6 +53,7 @@ pub struct Connection {
     /// False once the worker has given the session back. A commit may then still send its response.
     is_watched: bool,
     is_broken: bool,
+    declined: Option<Declined>,
     /// A command stays here until it has its response.
     input: Vec<u8>,
     /// The response of a finished commit, until it is sent.
@@ -67,6 +70,7 @@ impl Connection {
             socket: None,
             is_watched: false,
             is_broken: false,
+            declined: None,
             input: Vec::new(),
             acknowledgement: Vec::new(),
             unsent: Vec::new(),
@@ -77,10 +81,10 @@ impl Connection {
     pub fn run_inline(&mut self, core: &Core, command: &[u8]) -> Attempt<Vec<u8>> {
         let is_busy = self.socket.is_some() || self.runner.wait.is_some();
         if is_busy || command.len() > self.runner.settings.max_command_bytes {
-            return Err(Declined);
+            return Err(Declined::NotCompiled);
         }
         let mut response = Vec::with_capacity(512);
-        self.runner.run(core, command, &mut response)?;
+        self.runner.run(core, command, &mut response).inspect_err(|&reason| self.declined = Some(reason))?;
         if self.runner.wait.is_some() {
             append_packet(&mut self.input, 0, |out| out.extend(command));
         }
@@ -134,11 +138,14 @@ impl Connection {
         }
         let result = match read_frame(&self.input, self.runner.settings.max_command_bytes) {
             Frame::Incomplete => return false,
-            Frame::Unusual => Err(Declined),
+            Frame::Unusual => Err(Declined::NotCompiled),
             Frame::Command(command) => self.runner.run(core, command, response),
         };
         match (result, &self.runner.wait) {
-            (Err(Declined), _) => self.give_back(core),
+            (Err(reason), _) => {
+                self.declined = Some(reason);
+                self.give_back(core);
+            }
             (_, Some(Wait::Lock { .. })) => return true,
             (_, Some(Wait::Commit { .. })) => core.commits.push(self.id),
             (_, None) => {
@@ -180,6 +187,8 @@ impl Connection {
         self.stop_watching();
         self.socket = None;
         let submitted = self.runner.wait.take_if(|wait| matches!(wait, Wait::Commit { is_submitted: true, .. }));
+        let is_waiting = matches!(self.runner.wait, Some(Wait::Lock { .. }));
+        let declined = self.declined.take().or(is_waiting.then_some(Declined::LockWait));
         let killed = self.describe_waiting().filter(|_| is_killed).inspect(|_| self.remove_command());
         self.runner.cancel(core);
         let transaction = self.runner.transaction.take().map(|transaction| transaction.hand_over(&core.shared));
@@ -199,6 +208,7 @@ impl Connection {
             unread: std::mem::take(&mut self.input),
             unsent: std::mem::take(&mut self.unsent),
             is_broken: self.is_broken,
+            declined,
         }
     }
 

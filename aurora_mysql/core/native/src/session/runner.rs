@@ -118,7 +118,7 @@ impl Runner {
 
     fn attempt(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>) -> Attempt<()> {
         if !core.may_serve() {
-            return Err(Declined);
+            return Err(Declined::InstanceState);
         }
         if command == [COM_PING] {
             append_ok(out, self.status(), &Written::default());
@@ -126,18 +126,18 @@ impl Runner {
         }
         let query;
         let (statement, given) = if let [COM_QUERY, sql @ ..] = command {
-            query = Query::parse(sql, self.settings.cache.short_decimal_digits).ok_or(Declined)?;
-            (self.find_by_text(&query).ok_or(Declined)?, query.values())
+            query = Query::parse(sql, self.settings.cache.short_decimal_digits).ok_or(Declined::NotCompiled)?;
+            (self.find_by_text(&query).ok_or(Declined::NotCompiled)?, query.values())
         } else {
-            self.find_prepared(command).ok_or(Declined)?
+            self.find_prepared(command).ok_or(Declined::NotCompiled)?
         };
         let has_writes = self.transaction.as_ref().is_some_and(|transaction| !transaction.writes.is_empty());
         let outcome = match &statement.action {
             Action::Run(plan) => self.execute(core, &statement, &**plan, given, out)?,
-            Action::Begin if has_writes => return Err(Declined),
+            Action::Begin if has_writes => return Err(Declined::TransactionControl),
             // Python logs the counters, so that the next writer doesn't generate the same ids.
             Action::Rollback if self.transaction.as_ref().is_some_and(|open| open.uses_counters) => {
-                return Err(Declined);
+                return Err(Declined::TransactionControl);
             }
             Action::Commit if has_writes => Outcome::Written(Written::default()),
             action => {
@@ -150,7 +150,7 @@ impl Runner {
         if let Some(transaction) = &mut self.transaction {
             let ends = transaction.is_autocommit || matches!(statement.action, Action::Commit);
             if ends && !transaction.writes.is_empty() {
-                let Outcome::Written(written) = outcome else { return Err(Declined) };
+                let Outcome::Written(written) = outcome else { return Err(Declined::Value) };
                 transaction.raise_counters(&core.shared);
                 self.wait = Some(Wait::Commit { statement, written, is_submitted: false });
                 return Ok(());
@@ -205,11 +205,11 @@ impl Runner {
         let result = plan.execute(&mut execution, &values, out, sequence);
         if execution.is_queued {
             self.wait = Some(Wait::Lock { statement: statement.clone(), since: Instant::now() });
-            return Err(Declined);
+            return Err(Declined::LockWait);
         }
         // Python decides whether a statement without tables starts a transaction.
-        if transaction.is_new && !transaction.is_autocommit && !transaction.uses_tables() {
-            return Err(Declined);
+        if result.is_ok() && transaction.is_new && !transaction.is_autocommit && !transaction.uses_tables() {
+            return Err(Declined::TransactionControl);
         }
         if let Ok(Outcome::Rows(count)) = result {
             append_eof(out, sequence.wrapping_add(count as u8), status, deprecates_eof);

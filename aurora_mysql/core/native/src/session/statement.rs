@@ -32,7 +32,7 @@ pub struct Template {
 impl Template {
     pub fn bind<'a>(&'a self, given: Vec<Value<'a>>) -> Attempt<Vec<Value<'a>>> {
         if given.len() != self.given.len() {
-            return Err(Declined);
+            return Err(Declined::NotCompiled);
         }
         if given.len() == self.count && self.pinned.is_empty() {
             return Ok(given);
@@ -40,7 +40,7 @@ impl Template {
         let mut values: Vec<_> = Values(&self.sample).collect();
         for (position, value) in self.given.iter().zip(given) {
             if std::mem::replace(&mut values[*position], value) != value && self.pinned.contains(position) {
-                return Err(Declined);
+                return Err(Declined::ChangedLiteral);
             }
         }
         Ok(values)

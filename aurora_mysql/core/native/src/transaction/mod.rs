@@ -13,6 +13,7 @@ use std::time::Instant;
 
 use crate::context::{
     Attempt, Context, Declined, LockMode, LockRequest, RowChange, SessionFlags, TableId, TableSnapshot, TableWrites,
+    require,
 };
 use crate::store::record::Bytes;
 use locks::{Grant, LockName, name_lock};
@@ -181,7 +182,7 @@ impl Context for Execution<'_> {
             let registration = state.register(self.transaction.session, table, OPENS);
             if self.flags.is_repeatable_read {
                 registration.view_lsn = registration.view_lsn.or(newest_lsn);
-                snapshot.lsn = registration.view_lsn.ok_or(Declined)?;
+                snapshot.lsn = registration.view_lsn.ok_or(Declined::InstanceState)?;
             }
         }
         snapshot.lsn = *self.read_lsn.get_or_insert(snapshot.lsn);
@@ -189,20 +190,19 @@ impl Context for Execution<'_> {
     }
 
     fn lock(&mut self, request: LockRequest) -> Attempt<TableSnapshot> {
-        let name = name_lock(request.table, request.index, request.key).ok_or(Declined)?;
+        let name = name_lock(request.table, request.index, request.key).ok_or(Declined::Value)?;
         let mut state = self.shared.latch();
         let snapshot = self.open_for_locking(&mut state, request.table, request.mode)?;
         let session = self.transaction.session;
         let held = state.locks.count_held(session);
-        if held >= MAX_LOCKS || self.is_queued {
-            return Err(Declined);
-        }
+        require(held < MAX_LOCKS, Declined::LargeTransaction)?;
+        require(!self.is_queued, Declined::LockWait)?;
         self.transaction.statement.earlier_locks.get_or_insert(held);
         // Another attempt would generate other ids, while it kept the locks on the first ones.
         let may_wait = request.may_wait && self.transaction.statement.generated_ids.is_empty();
         let grant = state.locks.acquire(session, name, request.mode, may_wait);
         self.is_queued = grant == Grant::Queued;
-        if grant == Grant::Granted { Ok(snapshot) } else { Err(Declined) }
+        if grant == Grant::Granted { Ok(snapshot) } else { Err(Declined::LockWait) }
     }
 
     fn read_latest(&mut self, table: TableId, mode: LockMode) -> Attempt<TableSnapshot> {
@@ -212,7 +212,7 @@ impl Context for Execution<'_> {
     fn check_no_gap_locks(&mut self, table: TableId, row: &Bytes) -> Attempt<()> {
         let mut state = self.shared.latch();
         if state.gaps.get(&table).is_some_and(|gaps| gaps.iter().any(|(_, gap)| gap.may_cover(row))) {
-            return Err(Declined);
+            return Err(Declined::GapLock);
         }
         state.register(self.transaction.session, table, OPENS).inserted.push((table, row.clone()));
         self.transaction.is_registered = true;
@@ -228,7 +228,7 @@ impl Context for Execution<'_> {
         transaction.written_rows += 1;
         transaction.written_bytes += change.before.iter().chain(&change.after).map(|row| row.len()).sum::<usize>();
         if transaction.written_rows > MAX_WRITTEN_ROWS || transaction.written_bytes > MAX_WRITTEN_BYTES {
-            return Err(Declined);
+            return Err(Declined::LargeTransaction);
         }
         let writes = transaction.writes.entry(table).or_default();
         if let Some(earlier) = writes.get(&key) {
@@ -242,13 +242,13 @@ impl Context for Execution<'_> {
     fn generate_ids(&mut self, table: TableId, count: u64) -> Attempt<u64> {
         // A schema change or a bulk insert that has locked the table relies on its counter standing still.
         self.read_latest(table, LockMode::Exclusive)?;
-        let values = self.shared.counters.reserve(table, count).ok_or(Declined)?;
+        let values = self.shared.counters.reserve(table, count).ok_or(Declined::InstanceState)?;
         self.transaction.statement.generated_ids.push((table, values.clone()));
         Ok(values.start)
     }
 
     fn record_id(&mut self, table: TableId, value: u64) -> Attempt<()> {
-        self.shared.counters.reserve(table, 0).ok_or(Declined)?;
+        self.shared.counters.reserve(table, 0).ok_or(Declined::InstanceState)?;
         self.transaction.statement.explicit_ids.push((table, value));
         Ok(())
     }

@@ -9,7 +9,7 @@ use super::SessionId;
 use super::counters::Counters;
 use super::gaps::Gap;
 use super::locks::LockTable;
-use crate::context::{Attempt, Declined, TableId, TableSnapshot};
+use crate::context::{Attempt, Declined, TableId, TableSnapshot, require};
 use crate::store::record::Bytes;
 use crate::store::{Store, Table};
 
@@ -54,13 +54,14 @@ impl State {
     fn check_use(&self, table: TableId, uses: Uses) -> Attempt<()> {
         let is_blocked = self.blocked.get(&table).is_some_and(|blocked| blocked & uses != 0);
         let is_read_only = !self.is_writer || self.has_global_read_lock;
-        if is_blocked || (is_read_only && uses != OPENS) { Err(Declined) } else { Ok(()) }
+        require(!is_blocked, Declined::LockWait)?;
+        require(!is_read_only || uses == OPENS, Declined::InstanceState)
     }
 
     /// Returns the table's newest visible rows, if `uses` are allowed.
     pub fn open(&mut self, id: TableId, uses: Uses) -> Attempt<TableSnapshot> {
         self.check_use(id, uses)?;
-        let (store, table) = self.readable.get(&id).ok_or(Declined)?.clone();
+        let (store, table) = self.readable.get(&id).ok_or(Declined::NotInRowStore)?.clone();
         *self.hits.entry(id).or_default() += 1;
         Ok(TableSnapshot { store, table, lsn: self.visible_lsn })
     }
