@@ -11,6 +11,7 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 use super::Core;
 use super::protocol::{Frame, append_packet, read_frame};
 use super::runner::{Effects, Runner, Settings, Wait};
+use super::statement::Action;
 use super::statistics::Record;
 use super::worker::Worker;
 use crate::context::{Attempt, Declined};
@@ -182,14 +183,20 @@ impl Connection {
     }
 
     /// Gives up the socket and the transaction. A command is undone unless its commit is in flight.
+    ///
+    /// KILL never ends a COMMIT, whose error would leave the transaction open. Python repeats a queued one.
     pub fn leave(&mut self, core: &Core, is_killed: bool) -> Departure {
         self.send_acknowledgement(core);
         self.stop_watching();
         self.socket = None;
         let submitted = self.runner.wait.take_if(|wait| matches!(wait, Wait::Commit { is_submitted: true, .. }));
-        let is_waiting = matches!(self.runner.wait, Some(Wait::Lock { .. }));
-        let declined = self.declined.take().or(is_waiting.then_some(Declined::LockWait));
-        let killed = self.describe_waiting().filter(|_| is_killed).inspect(|_| self.remove_command());
+        let (is_interruptible, declined) = match &self.runner.wait {
+            Some(Wait::Lock { .. }) => (true, Some(Declined::LockWait)),
+            Some(Wait::Commit { statement, .. }) => (!matches!(statement.action, Action::Commit), None),
+            None => (false, self.declined.take()),
+        };
+        let killed =
+            self.describe_waiting().filter(|_| is_killed && is_interruptible).inspect(|_| self.remove_command());
         self.runner.cancel(core);
         let transaction = self.runner.transaction.take().map(|transaction| transaction.hand_over(&core.shared));
         let mut commit = None;
