@@ -14,7 +14,7 @@ from typing import Any
 from aurora_mysql.catalog.duckdb_schema import duckdb_type
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, DELTA_KINDS, INTERNAL_DATABASE, Catalog, CatalogDelta, Table
 from aurora_mysql.engine.keys import Key, TableKeys
-from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange, diff_rows
+from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange, diff_rows, is_same_row
 from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED
 
 #: Holds tables while a backtrack restores them. Clients can't use this name in USE or GRANT.
@@ -60,7 +60,7 @@ class TableDiff:
                 if present is not None:
                     deletes.append(self.keys.key_values(present))
                     deleted.append(present)
-            elif past != present:
+            elif present is None or not is_same_row(present, past):
                 upserts.append(past)
                 changed.append(None if present is None else diff_rows(present, past))
         if not upserts and not deletes:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import compress, count, repeat
+from math import copysign
 from operator import is_not
 from typing import Any
 
@@ -50,10 +51,15 @@ def diff_rows(old: Row, new: Row) -> tuple[Any, ...]:
     diff: list[Any] = []
     # A new row is derived from the old one, so unchanged values are the same objects.
     for position in compress(count(), map(is_not, old, new)):
-        before = old[position]
-        if before != new[position]:
+        before, after = old[position], new[position]
+        if before != after or (before.__class__ is float and copysign(1, before) != copysign(1, after)):
             diff += (position, before)
     return tuple(diff)
+
+
+def is_same_row(old: Row, new: Row) -> bool:
+    """Return True if storing `new` in place of `old` changes nothing. Unlike ``==``, this tells 0 from -0."""
+    return old == new and not diff_rows(old, new)
 
 
 @dataclass(slots=True)

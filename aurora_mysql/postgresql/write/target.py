@@ -159,7 +159,4 @@ class Assignments:
         if not target.triggers.has("BEFORE", "UPDATE"):
             target.enforce_not_null(new, ctx, lenient=False)
         row = target.apply_on_update(old, tuple(new), self._positions, ctx)
-        row = await replace_row(plan_ctx, target, ctx, tx, old, row, lenient=False)
-        if row == old and any(type(a) is float and str(a) != str(b) for a, b in zip(old, row, strict=True)):
-            tx.update(target.table, old, row)  # the engine takes 0 and -0 as equal, and has written nothing
-        return row
+        return await replace_row(plan_ctx, target, ctx, tx, old, row, lenient=False)

@@ -13,9 +13,21 @@ from aurora_mysql.redo.record import Row
 
 
 class RowSearch:
-    """Matches the columns at `positions` for one transaction, with one table scan for each batch of images."""
+    """Matches the columns at `positions` for one transaction, with one table scan for each batch of images.
 
-    def __init__(self, tx: PrefetchingTransaction, table: Table, positions: tuple[int, ...], time_slice: TimeSlice):
+    With `is_signed`, 0 doesn't match -0.
+    """
+
+    def __init__(
+        self,
+        tx: PrefetchingTransaction,
+        table: Table,
+        positions: tuple[int, ...],
+        time_slice: TimeSlice,
+        *,
+        is_signed: bool,
+    ) -> None:
+        self._is_signed = is_signed
         self._tx, self._table, self._positions, self._time_slice = tx, table, positions, time_slice
         self._keys = tx.engine.keys_of(table)
         self._pick = make_picker(positions)
@@ -26,6 +38,8 @@ class RowSearch:
 
     def _get_values(self, row: Row) -> Key:
         values = self._pick(row)
+        if self._is_signed and 0 in values:
+            values = tuple(repr(value) if value.__class__ is float and not value else value for value in values)
         if not any(self._is_json):
             return values
         # A document that was copied as text has lost its type tags and the trailing zeros of its decimals.
@@ -47,7 +61,8 @@ class RowSearch:
     async def lock_row(self, image: Row) -> Row | None:
         """Return one row with the values of `image`, locked. The caller must update or delete it."""
         tx, table, values = self._tx, self._table, self._get_values(image)
-        if own := tx.own_images(table).find_one(("search", self._positions), self._get_values, values):
+        own_rows = tx.own_images(table)
+        if own := own_rows.find_one(("search", self._positions, self._is_signed), self._get_values, values):
             return own
         await self.prefetch([image])
         candidates = self._committed[values]

@@ -23,7 +23,7 @@ from aurora_mysql.sql.dml.rows.row_changes import check_and_update
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter
 
 #: The searches of a transaction, by table id and the positions that they compare.
-Searches = dict[tuple[int, tuple[int, ...]], RowSearch]
+Searches = dict[tuple[int, tuple[int, ...], bool], RowSearch]
 #: A unique index, and the values that will be looked up in it.
 Lookups = tuple[Table, Index, Iterable[Key]]
 
@@ -86,16 +86,17 @@ class TableApplier:
         for search, images in by_search.items():
             await search.prefetch(images)
 
-    def _get_search(self, tx: PrefetchingTransaction, image: Row) -> RowSearch:
+    def _get_search(self, tx: PrefetchingTransaction, image: Row, *, is_signed: bool = True) -> RowSearch:
         table = self.table
         positions = tuple(
             at for at, value in enumerate(image) if value is not MISSING and not table.columns[at].generated
         )
         if not positions:
             raise mysql_error(1032, f"{table.database}.{table.name}")
-        if (table.id, positions) not in self._searches:
-            self._searches[table.id, positions] = RowSearch(tx, table, positions, TimeSlice(self._ctx))
-        return self._searches[table.id, positions]
+        key = (table.id, positions, is_signed)
+        if key not in self._searches:
+            self._searches[key] = RowSearch(tx, table, positions, TimeSlice(self._ctx), is_signed=is_signed)
+        return self._searches[key]
 
     async def apply(self, tx: PrefetchingTransaction, before: Row | None, after: Row | None) -> None:
         table = self.table
@@ -128,6 +129,8 @@ class TableApplier:
         table, key = self.table, self._keys.key_values(image)
         if MISSING in key:
             row = await self._get_search(tx, image).lock_row(image)
+            if row is None:  # a row that was copied as text may have lost the sign of a zero
+                row = await self._get_search(tx, image, is_signed=False).lock_row(image)
         else:
             row = tx.lock_row_now(table, key)[1] or await tx.get_for_update(table, key)
         if row is None:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from aurora_mysql.catalog.model import UNIQUE_MULTI_VALUED
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.errors import CorruptRecordError
-from aurora_mysql.redo.record import Row, RowsBefore, TableChange
+from aurora_mysql.redo.record import Row, RowsBefore, TableChange, is_same_row
 
 #: A row before and after a change. None means that the row doesn't exist.
 RowChange = tuple[Row | None, Row | None]
@@ -47,7 +47,7 @@ def _list_updates(changes: Sequence[TableChange]) -> Iterator[tuple[Row, Row]]:
         before = _get_before(change)
         if before.upserts is not None:
             for old, new in zip(before.old_rows(change.upserts), change.upserts, strict=True):
-                if old is not None and old != new:
+                if old is not None and not is_same_row(old, new):
                     yield old, new
 
 

@@ -14,7 +14,7 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
-from aurora_mysql.redo.record import Row
+from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import FastWrite, Plan, PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.constraints import BulkConstraintChecker
@@ -191,13 +191,15 @@ class UpdatePlan:
                     old = await tx.get_for_update(table, key) or old
                 try:
                     new = await self._apply_assignments(target, old, row, number, ctx, tx, params)
-                    for view, at in self.view_checks if new != old else ():
+                    differs = not is_same_row(old, new)
+                    for view, at in self.view_checks if differs else ():
                         if not row[at]:
                             raise mysql_error(1369, view)
-                    if new != old or target.writer.triggers:
-                        changed += old != await replace_row(
+                    if differs or target.writer.triggers:
+                        stored = await replace_row(
                             plan_ctx, target.writer, ctx, tx, old, new, lenient=lenient, ignore=self.ignore
                         )
+                        changed += not is_same_row(old, stored)
                 except MySQLError as error:
                     if not self.ignore or not is_ignorable(error):
                         raise

@@ -63,6 +63,14 @@ impl Value<'_> {
         matches!(self, Self::Null)
     }
 
+    /// Returns true if storing one value in place of the other changes nothing. Unlike `==`, this tells 0 from -0.
+    pub fn is_identical(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Float(one), Self::Float(other)) => one.to_bits() == other.to_bits(),
+            _ => self == other,
+        }
+    }
+
     /// Appends the value to an encoded row. Of a huge string, it copies only enough to make the row too large.
     pub fn write(self, row: &mut Vec<u8>) {
         let (tag, number, data): (u8, i128, &[u8]) = match self {

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
@@ -210,6 +211,12 @@ class BulkUpdate:
         return await run_in_executor(executor, select_changed_rows, writer, rows, columns, self._assigned, ctx)
 
 
+def _compute_sign_mask(old: Any, new: Any) -> Any:
+    """Return a mask of the floating-point values whose sign bits differ."""
+    old_signs, new_signs = (np.signbit(pc.fill_null(side, 0).to_numpy(zero_copy_only=False)) for side in (old, new))
+    return pa.array(old_signs != new_signs)
+
+
 def select_changed_rows(
     writer: TableWriter, old: ColumnRows, columns: Columns, assigned: set[int], ctx: SessionContext
 ) -> tuple[ColumnRows, ColumnsBefore]:
@@ -219,6 +226,8 @@ def select_changed_rows(
     changing = set()
     for position in assigned:
         differs = compute_diff_mask(old.column(position), columns[position])
+        if pa.types.is_floating(columns[position].type):  # 0 equals -0, but changing the sign changes the row
+            differs = pc.or_(differs, _compute_sign_mask(old.column(position), columns[position]))
         if pc.any(differs).as_py():
             mask = pc.or_(mask, differs)
             changing.add(position)

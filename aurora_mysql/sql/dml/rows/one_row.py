@@ -24,7 +24,7 @@ from aurora_mysql.engine.transaction.row_needs import RowNeeds, checks_parents
 from aurora_mysql.engine.transaction.row_write import Images, RowWrite, is_writable_now, newest_in_memory
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.redo.record import Row, RowsBefore, TableChange
+from aurora_mysql.redo.record import Row, RowsBefore, TableChange, diff_rows, is_same_row
 from aurora_mysql.sql.context.plan import LATER, Later, ResultCallback
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.rows.large_json import decline_large_json
@@ -106,10 +106,9 @@ class OneRowUpdate(OneRowWrite):
         self._assigned = {position for position, _, _ in assignments}
         stamped = {p for p, column in enumerate(writer.columns) if column.on_update is not None} - self._assigned
         self._stamps = bool(stamped)
-        self._changing = sorted(self._assigned | stamped)
         #: Ranges that others keep free are of an index: a row that keeps its values there comes into none.
         indexed = {self._table.position[name.lower()] for index in self._table.indexes for name in index.columns}
-        self._moves = not indexed.isdisjoint(self._changing)
+        self._moves = not indexed.isdisjoint(self._assigned | stamped)
 
     def inside(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Ok | None:
         if self._writer.checks or ctx.busy_tables:
@@ -125,7 +124,7 @@ class OneRowUpdate(OneRowWrite):
             tx.unlock_absent(table, key)
             return updated(ctx, 0, 0)
         new = self._image(old, params, ctx)
-        if new == old:
+        if new is not None and is_same_row(old, new):
             return updated(ctx, 1, 0)
         if new is None or not tx.update_now(table, old, new, moves=self._moves):
             ctx.last_insert_id = ids
@@ -151,14 +150,10 @@ class OneRowUpdate(OneRowWrite):
         done: Ok | Later | None
         if new is None:
             done = None
-        elif new == old:
+        elif not (before := diff_rows(old, new)):
             done = updated(ctx, 1, 0) if is_writable_now(engine, table, key) else None
         else:
-            before: list[Any] = []
-            for position in self._changing:
-                if old[position] != new[position]:
-                    before += (position, old[position])
-            change = TableChange(table.id, (new,), (), RowsBefore((tuple(before),), ()))
+            change = TableChange(table.id, (new,), (), RowsBefore((before,), ()))
             done = self._log(ctx, key, (old, new), change, isolation, partial(told, updated(ctx, 1, 1)))
         if done is None:
             ctx.last_insert_id = ids

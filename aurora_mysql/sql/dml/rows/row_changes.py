@@ -8,7 +8,7 @@ from contextlib import contextmanager, nullcontext
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.redo.record import Row
+from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.rows import foreign_keys
@@ -80,7 +80,7 @@ async def replace_row(
         new = await triggers.fire("BEFORE", "UPDATE", old, new, ctx, tx)
         new = writer.enforce_not_null(new, ctx, lenient=lenient)
     new = await writer.generate(new, ctx, tx)
-    if new != old:
+    if not is_same_row(old, new):
         with _undo_on_error(tx) if ignore else _NO_UNDO:
             await check_and_update(plan_ctx, writer, ctx, tx, old, new)
     if triggers.has("AFTER", "UPDATE"):

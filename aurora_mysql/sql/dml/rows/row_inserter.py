@@ -13,7 +13,7 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.row_needs import checks_parents
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.redo.record import Row
+from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.rows import foreign_keys
@@ -412,7 +412,7 @@ class RowInserter:
             if not rules.replace or id_conflicts:
                 self._reuse_id(row, new_id and not id_conflicts)
                 raise writer.build_duplicate_error(index, row)
-            if other == row and index.unique and index is writer.unique[-1] and self._can_skip_delete:
+            if is_same_row(other, row) and index.unique and index is writer.unique[-1] and self._can_skip_delete:
                 await self._replace_identical(row)
                 return
             await delete_row(self.plan_ctx, table, writer.triggers, ctx, tx, other)
@@ -477,8 +477,8 @@ class RowInserter:
                 new[position] = self.converters[position](value, self.number, ctx.warn)
         changed = writer.apply_on_update(old, tuple(new), {position for position, _ in assignments}, ctx)
         self.duplicates += 1
-        if (changed != old or writer.triggers) and old != await replace_row(
-            self.plan_ctx, writer, ctx, tx, old, changed, lenient=self.nulls_lenient
+        if (writer.triggers or not is_same_row(old, changed)) and not is_same_row(
+            old, await replace_row(self.plan_ctx, writer, ctx, tx, old, changed, lenient=self.nulls_lenient)
         ):
             self.affected += 2
             if writer.auto_position is not None:

@@ -9,7 +9,7 @@ from functools import partial
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.redo.record import Row
+from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import LATER, Later, ResultCallback
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.rows.one_row import OneRowDelete, OneRowUpdate, OneRowWrite, updated
@@ -73,7 +73,7 @@ class SomeRowsUpdate(OneRowUpdate):
             if new is None:
                 ctx.last_insert_id = ids
                 return None
-            if new != old:
+            if not is_same_row(old, new):
                 changes.append((old, new))
         if self._moves and not all(tx.enters_now(table, new, old) for old, new in changes):
             ctx.last_insert_id = ids

@@ -15,7 +15,7 @@ from aurora_mysql.catalog.values.implicit_default import implicit_default
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
-from aurora_mysql.redo.record import Row
+from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
@@ -318,7 +318,7 @@ class TableWriter:
 
     def apply_on_update(self, old: Row, new: Row, assigned: set[int], ctx: SessionContext) -> Row:
         """Return `new` with its ON UPDATE CURRENT_TIMESTAMP columns set, if it differs from `old`."""
-        if new == old:
+        if is_same_row(old, new):
             return new
         row: list[Value] | None = None
         for position, now in self.iter_on_update_values(assigned, ctx):

@@ -48,11 +48,11 @@ impl<'a> Execution<'a> {
     ) -> Attempt<bool> {
         let (table, old) = (target.primary_key.table, self.decode(row.data));
         self.set_slots(target.first_slot, old);
-        if self.assign(target, &assignments.explicit)? == old {
+        if self.assign(target, &assignments.explicit)?.iter().zip(old).all(|(new, old)| new.is_identical(old)) {
             return Ok(false);
         }
         let new = &*self.arena.alloc_slice_copy(self.assign(target, &assignments.automatic)?);
-        let has_changed = |position: usize| old[position] != new[position];
+        let has_changed = |position: usize| !old[position].is_identical(&new[position]);
         let changes_any =
             |test: fn(&Column) -> bool| (0..old.len()).any(|at| test(&target.columns[at]) && has_changed(at));
         require(!changes_any(|column| column.is_fixed), Declined::Constraint)?;

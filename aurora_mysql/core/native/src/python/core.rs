@@ -186,7 +186,7 @@ fn convert_changes<'py>(py: Python<'py>, table: TableId, changes: &[RowChange]) 
 fn diff_rows<'py>(py: Python<'py>, before: &[u8], after: &[u8]) -> PyResult<Bound<'py, PyTuple>> {
     let mut diff = Vec::new();
     for (position, (old, new)) in (0..).zip(Values(before).zip(Values(after))) {
-        if old != new {
+        if !old.is_identical(&new) {
             diff.extend([to_object(py, Value::Int(position))?, to_object(py, old)?]);
         }
     }

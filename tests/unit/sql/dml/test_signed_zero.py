@@ -1,0 +1,127 @@
+"""Changing only the sign of a zero changes a row, as in MySQL, and the redo has the old sign."""
+
+from __future__ import annotations
+
+import pytest
+
+from aurora_mysql.backup.redo_diff import RedoDiff
+from aurora_mysql.binlog.row_reader import MISSING
+from aurora_mysql.engine.transaction.prefetching import PrefetchingTransaction
+from aurora_mysql.replication.replica.table_applier import TableApplier
+from aurora_mysql.replication.source.row_order import order_rows
+from aurora_mysql.sql.context.plan import make_runtime_context
+from aurora_mysql.sql.execution import native_statements
+from tests.support.local_server import query, run_local_server
+from tests.support.schema_session import with_session
+
+NEGATE = "UPDATE t SET f = -f WHERE id = 1"
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    with run_local_server(tmp_path_factory.mktemp("zero")) as running:
+        yield running
+
+
+@pytest.fixture
+def session(server):
+    with server.connect() as connection:
+        query(connection, "CREATE TABLE t (id INT PRIMARY KEY, f DOUBLE, g FLOAT, a INT, k INT, KEY (k))")
+        query(connection, "INSERT INTO t VALUES (1, 0, 0, 1, 1)")
+        yield connection
+        query(connection, "DROP TABLE t")
+
+
+@pytest.fixture
+def commits(server, monkeypatch):
+    logged, enqueue = [], server.volume.log.enqueue
+    monkeypatch.setattr(
+        server.volume.log, "enqueue", lambda item, *rest: (logged.append(item.commit), enqueue(item, *rest))
+    )
+    return logged
+
+
+def read_rows(session):
+    """Return the rows as text, which shows the signs."""
+    return [repr(row) for row in query(session, "SELECT * FROM t ORDER BY id")]
+
+
+def list_events(server, commit):
+    engine = server.services.engine
+    events = order_rows(engine.keys_of(engine.catalog.tables["d", "t"]), commit.changes)
+    return [(repr(tuple(old)), repr(tuple(new))) for old, new in events]
+
+
+@pytest.mark.parametrize(
+    ("sql", "affected"),
+    [
+        (NEGATE, 1),
+        ("UPDATE t SET f = -f, a = a + 1 WHERE id = 1", 1),
+        ("UPDATE t SET g = -g WHERE id = 1", 1),
+        ("UPDATE t SET f = -f WHERE k = 1", 1),
+        ("UPDATE t SET f = -f", 1),
+        ("UPDATE t JOIN (SELECT 1 AS id) one USING (id) SET f = -f", 1),
+        ("INSERT INTO t (id) VALUES (1) ON DUPLICATE KEY UPDATE f = -f", 2),
+    ],
+)
+def test_sign_changes_on_every_path(server, session, commits, monkeypatch, sql, affected):
+    """The repeated statement runs on the general path, on the fast path and, if it is covered, natively."""
+    monkeypatch.setattr(native_statements, "COMPILE_AFTER", 4)
+    for _ in range(8):
+        (old,) = read_rows(session)
+        assert session.cursor().execute(sql) == affected
+        (new,) = read_rows(session)
+        assert ("-0.0" in old) != ("-0.0" in new)
+        assert list_events(server, commits[-1]) == [(old, new)]
+
+
+@pytest.mark.parametrize("zero", ["0", "-0", "-0.0", "0.0 * -1", "-CAST(a - 1 AS DECIMAL)", "f"])
+@pytest.mark.parametrize("where", ["id = 1", "TRUE"])
+def test_exact_zero_has_no_sign(session, zero, where):
+    assert [session.cursor().execute(f"UPDATE t SET f = {zero} WHERE {where}") for _ in range(3)] == [0, 0, 0]
+
+
+def test_replace_stores_the_other_zero(session):
+    assert session.cursor().execute("REPLACE INTO t VALUES (1, -0e0, 0, 1, 1)") == 2
+    assert read_rows(session) == ["(1, -0.0, 0.0, 1, 1)"]
+
+
+def test_bulk_update_changes_only_rows_with_the_other_sign(server, session, commits):
+    query(session, "INSERT INTO t VALUES " + ",".join(f"({n}, 0, 0, 1, 1)" for n in range(2, 20_001)))
+    query(session, NEGATE)
+    assert session.cursor().execute("UPDATE t SET f = -ABS(f)") == 19_999
+    assert all("-0.0" in row for row in read_rows(session))
+    assert list_events(server, commits[-1])[0] == ("(2, 0.0, 0.0, 1, 1)", "(2, -0.0, 0.0, 1, 1)")
+
+
+def test_changed_sign_sets_the_update_time(session):
+    query(session, "ALTER TABLE t ADD changed DATETIME ON UPDATE CURRENT_TIMESTAMP")
+    query(session, NEGATE)
+    assert query(session, "SELECT changed IS NOT NULL FROM t") == [(1,)]
+
+
+def test_backtrack_restores_the_sign(server, session, commits):
+    query(session, NEGATE)
+    diff = RedoDiff(server.services.engine.catalog)
+    diff.feed(commits[-1])
+    (table,) = diff.tables.values()
+    assert repr(table.undo_change().upserts) == "[(1, 0.0, 0.0, 1, 1)]"
+
+
+def test_replica_tells_rows_without_a_key_apart_by_sign(tmp_path):
+    async def work(session):
+        await session.run("CREATE TABLE t (f DOUBLE, a INT)")
+        await session.rows("t", [(0.0, 1, 1), (0.0, 1, 2), (0.0, 2, 3), (-0.0, 2, 4), (0.0, 3, 5)])
+        applier = TableApplier(
+            session.engine.catalog.tables["d", "t"], make_runtime_context(session.services, session.ctx), {}
+        )
+        changes = [((0.0, 1, MISSING), (-0.0, 1, MISSING))] * 2 + [((0.0, 2, MISSING), None)]
+        changes.append(((-0.0, 3, MISSING), None))  # the replica's copy has lost its sign
+        tx = PrefetchingTransaction(session.engine, session.ctx)
+        await applier.prepare(tx, changes)
+        for before, after in changes:
+            await applier.apply(tx, before, after)
+        await tx.commit()
+        return await session.read("t")
+
+    assert sorted(repr(row[:2]) for row in with_session(tmp_path, work)) == ["(-0.0, 1)", "(-0.0, 1)", "(-0.0, 2)"]
