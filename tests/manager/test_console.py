@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlsplit
 
 import pytest
 
 from aurora_mysql.manager.console.commands import COMMANDS
 from aurora_mysql.manager.console.pages import CLUSTER_PAGES
+from tests.support.cluster import wait_for
 from tests.support.console import ConsoleClient, get_administrator_key
-from tests.support.manager import connect
+from tests.support.manager import connect, query
 
 pytestmark = pytest.mark.cluster
 
@@ -118,6 +120,21 @@ def test_destructive_buttons_ask_first(console, shared_cluster):
         for wrong in ({"client": "other@host"}, {"session": "1 OR 1"}, {"instance": "other"}):
             assert console.run("shared", "kill", confirmed="yes", **client | wrong)[0] == 400
         assert find_client(connection) == client
+
+
+def test_pages_name_the_shared_disk_and_the_blocking_lock(console, shared_cluster):
+    def wait_for_text(page, text):
+        wait_for(lambda: text in console.request(f"/console/clusters/shared/{page}").text, 30, text)
+
+    wait_for_text("overview", "All zones share one machine and one disk.")
+    query(shared_cluster, "CREATE DATABASE locks")
+    query(shared_cluster, "CREATE TABLE locks.t AS SELECT 1 AS n")
+    with ThreadPoolExecutor(1) as pool, connect(shared_cluster, autocommit=False) as holder:
+        holder.query("UPDATE locks.t SET n = 2")
+        deletion = pool.submit(query, shared_cluster, "DELETE FROM locks.t")
+        wait_for_text("sessions", "Blocks others with an exclusive lock on the whole table `locks`.`t`")
+    deletion.result()
+    query(shared_cluster, "DROP DATABASE locks")
 
 
 def test_text_of_users_stays_text(console, shared_cluster):

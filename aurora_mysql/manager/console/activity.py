@@ -23,7 +23,8 @@ _SESSIONS = """SELECT ID AS id, USER AS user, HOST AS host, DB AS db, COMMAND AS
     LEFT(INFO, 1000) AS statement FROM information_schema.PROCESSLIST"""
 _TRANSACTIONS = """SELECT trx_mysql_thread_id AS id, trx_rows_locked AS rows_locked, trx_rows_modified AS rows_modified
     FROM information_schema.INNODB_TRX"""
-_WAITS = "SELECT waiting_pid, blocking_pid, wait_age_secs, locked_table FROM sys.innodb_lock_waits"
+_WAITS = """SELECT waiting_pid, blocking_pid, wait_age_secs, locked_table, locked_type, blocking_lock_mode
+    FROM sys.innodb_lock_waits"""
 _DIGESTS = """SELECT SCHEMA_NAME AS db, DIGEST AS digest, DIGEST_TEXT AS text, QUERY_SAMPLE_TEXT AS sample,
     COUNT_STAR AS calls, SUM_TIMER_WAIT / 1e9 AS total_ms, AVG_TIMER_WAIT / 1e9 AS average_ms,
     MAX_TIMER_WAIT / 1e9 AS max_ms, SUM_LOCK_TIME / 1e9 AS lock_ms, SUM_ERRORS AS errors,
@@ -58,8 +59,13 @@ class ClusterReader:
         queries = (f"{_SESSIONS} ORDER BY COMMAND = 'Sleep', ID", _TRANSACTIONS, _WAITS)
         sessions, transactions, waits = await asyncio.gather(*map(self._query, queries))
         open_transactions = {(row["instance"], row["id"]): row for row in transactions}
+        locks: dict[tuple[str, int], set[str]] = {}
+        for wait in waits:
+            if wait["locked_table"]:
+                locks.setdefault((wait["instance"], wait["blocking_pid"]), set()).add(describe_lock(wait))
         for row in sessions:
             row["transaction"] = open_transactions.get((row["instance"], row["id"]))
+            row["blocking_locks"] = sorted(locks.get((row["instance"], row["id"]), ()))
         sessions.sort(
             key=lambda row: (row["command"] == "Sleep" and not row["transaction"], row["instance"], row["id"])
         )
@@ -87,6 +93,16 @@ class ClusterReader:
         if result["truncated"]:
             self.problems[name] = "there are more rows than the console reads"
         return [dict(zip(result["columns"], row, strict=True), instance=name) for row in result["rows"]]
+
+
+def describe_lock(wait: Row) -> str:
+    """Name the blocking lock of a wait. A lock on a whole table or on a gap counts as no locked row."""
+    table, mode = wait["locked_table"], wait["blocking_lock_mode"]
+    if mode in ("G", "I"):
+        return f"a lock on a gap between rows of {table}"
+    strength = "a shared lock" if mode in ("S", "IS") else "an exclusive lock"
+    is_whole_table = wait["locked_type"] == "TABLE" and mode in ("S", "X")
+    return f"{strength} on {'the whole table' if is_whole_table else 'rows of'} {table}"
 
 
 def build_chains(sessions: list[Row], waits: list[Row]) -> list[Blocker]:

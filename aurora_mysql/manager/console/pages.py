@@ -13,6 +13,7 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.manager.console import activity, charts
 from aurora_mysql.manager.console.access import KILL_SESSION, LIST_SESSIONS, LIST_STATEMENTS, ClusterAccess, UserAccess
 from aurora_mysql.manager.console.formatting import to_seconds
+from aurora_mysql.manager.console.placement import Placement
 from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.network.roster import ZONES
@@ -44,7 +45,9 @@ async def _fetch_health(cluster: ClusterAccess) -> tuple[Params, Params | None]:
 
 async def _load_overview(cluster: ClusterAccess, query: Query) -> Params:
     instances, (status, health) = await asyncio.gather(cluster.list_instances(), _fetch_health(cluster))
-    variables = {"zones": group_by_zone(instances, status), "health": health, "status": status}
+    variables: Params = {"zones": group_by_zone(instances, status), "health": health, "status": status}
+    copies = (status.get("volume") or {}).get("copies", ())
+    variables["placement"] = await cluster.user.manager.get_component(Placement).describe(copies)
     try:
         return variables | {"charts": await charts.load_charts(cluster, charts.OVERVIEW, charts.DEFAULT_RANGE)}
     except ApiError as error:
