@@ -32,7 +32,10 @@ _EVENT_BYTES = 1000
 
 @dataclass(frozen=True, slots=True)
 class LogOptions:
-    """The fixed settings of an instance's logs. `exports` names the logs that are always sent to CloudWatch."""
+    """The fixed settings of an instance's logs. `exports` names the logs that are always sent to CloudWatch.
+
+    `has_destination` is true if the configuration file asks for CloudWatch, or says where it is.
+    """
 
     directory: Path
     cluster_name: str
@@ -41,6 +44,7 @@ class LogOptions:
     exports: Collection[str] = ()
     region: str = ""
     endpoint: str = ""
+    has_destination: bool = False
 
 
 class QueryLogs:
@@ -71,6 +75,7 @@ class QueryLogs:
         self._audit_filter: AuditFilter | None = None
         self._batch_timer: asyncio.TimerHandle | None = None
         self._is_general_on = self._is_slow_on = False
+        self._group_enables_upload = False
         #: By connection id, for the statements that were running when the settings changed: the earlier settings.
         self._earlier_filters: dict[int, AuditFilter] = {}
         self._earlier_general: set[int] = set()
@@ -83,6 +88,14 @@ class QueryLogs:
         self._read_variables()
 
     # -- settings -----------------------------------------------------------------------------------------------
+
+    def set_group_upload(self, is_enabled: bool) -> None:
+        """Record whether a parameter group sets `server_audit_logs_upload`. Call it before the variable changes.
+
+        In a group, the variable asks for the manager's log group, which reads the files. Statements must then not go
+        to whichever AWS account this machine happens to have credentials for.
+        """
+        self._group_enables_upload = is_enabled
 
     def _read_variables(self) -> None:
         self._services.statements.flush()  # statements that have ended are audited with the previous settings
@@ -99,7 +112,8 @@ class QueryLogs:
         if self._is_general_on and not is_general_on:
             self._earlier_general.update(running)
         self._audit_filter, self._is_general_on = audit_filter, is_general_on
-        self.exports[AUDIT].is_enabled = get("server_audit_logs_upload")
+        may_upload = self._options.has_destination or not self._group_enables_upload
+        self.exports[AUDIT].is_enabled = may_upload and get("server_audit_logs_upload")
         self._update_subscriptions()
         self._start_threads()
 

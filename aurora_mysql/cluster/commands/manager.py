@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import argparse
 import importlib
+import os
+import re
 import shlex
 import shutil
 import subprocess
@@ -19,6 +21,13 @@ from aurora_mysql.util.private_files import check_owner
 
 _VERSION_TIMEOUT_S = 10.0
 _RESET_TIMEOUT_S, _POLL_INTERVAL_S = 15.0, 0.05
+#: Older versions ignore AWS_ENDPOINT_URL, for some services and regions or for all.
+_MIN_AWS_CLI = (2, 13)
+#: These would combine the manager's key with another session's token or expiry, or make tools ignore its address.
+_CONFLICTING_VARIABLES = (
+    *("AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN", "AWS_CREDENTIAL_EXPIRATION"),
+    "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",
+)
 
 
 def _reset_key(directory: ManagerDir) -> None:
@@ -38,15 +47,16 @@ def _reset_key(directory: ManagerDir) -> None:
         directory.key_reset_path.unlink(missing_ok=True)
 
 
-def _has_aws_cli_1() -> bool:
-    """Return True if the `aws` on the PATH is version 1, which ignores AWS_ENDPOINT_URL for RDS in us-east-1."""
+def _find_aws_cli_version() -> tuple[int, int] | None:
+    """Return the major and minor version of the `aws` on the PATH, or None if there is none."""
     if (program := shutil.which("aws")) is None:
-        return False
+        return None
     try:
         done = subprocess.run([program, "--version"], capture_output=True, timeout=_VERSION_TIMEOUT_S, check=False)
     except (OSError, subprocess.TimeoutExpired):
-        return False  # a program that doesn't run sends nothing
-    return b"aws-cli/1." in done.stdout + done.stderr
+        return None  # a program that doesn't run sends nothing
+    match = re.search(rb"aws-cli/([0-9]+)\.([0-9]+)", done.stdout + done.stderr)
+    return None if match is None else (int(match[1]), int(match[2]))
 
 
 class ManagerCommands:
@@ -93,12 +103,17 @@ class ManagerCommands:
             "AWS_ACCESS_KEY_ID": key["id"],
             "AWS_SECRET_ACCESS_KEY": key["secret"],
             "AWS_DEFAULT_REGION": address["region"],
+            "AWS_REGION": address["region"],
         }
         print("\n".join(f"export {name}={shlex.quote(value)}" for name, value in variables.items()))
-        if address["region"] == "us-east-1" and _has_aws_cli_1():
+        # Only if needed, because programs parse the output as a list of `export` commands.
+        if conflicting := [name for name in _CONFLICTING_VARIABLES if name in os.environ]:
+            print("unset", *conflicting)
+        if (version := _find_aws_cli_version()) is not None and version < _MIN_AWS_CLI:
             print(
-                "aurora-mysql: warning: version 1 of the AWS CLI sends `aws rds` commands to AWS, not to the manager:"
-                ' add --endpoint-url "$AWS_ENDPOINT_URL" to each, or install version 2',
+                f"aurora-mysql: warning: version {version[0]}.{version[1]} of the AWS CLI can send commands to AWS, not"
+                ' to the manager: add --endpoint-url "$AWS_ENDPOINT_URL" to each, or install version'
+                f" {_MIN_AWS_CLI[0]}.{_MIN_AWS_CLI[1]} or later",
                 file=sys.stderr,
             )
         return 0

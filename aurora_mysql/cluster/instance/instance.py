@@ -260,7 +260,7 @@ class Instance(InstanceContext):
         self._scheduler = EventScheduler(executor)
         self.replication = Replication(executor, reader.first_lsn)
         self._server = SqlServer(executor, services, build_server_options(self.directory, config, self.root))
-        self._parameters = GroupParameters(self._server, self.spec.id)
+        self._parameters = GroupParameters(self._server, self.query_logs, self.spec.id)
         self.managed.watch("parameters", self._parameters.apply)
         follow_security_groups(self.managed, self._server.firewall)
         self._custom_endpoints.follow_settings()

@@ -20,6 +20,8 @@ def build_log_options(instance: InstanceContext) -> LogOptions:
         exports=split_list(config.cloudwatch_exports),
         region=config.cloudwatch_region,
         endpoint=config.cloudwatch_endpoint,
+        has_destination=config.server_audit_logs_upload
+        or any((config.cloudwatch_exports, config.cloudwatch_region, config.cloudwatch_endpoint)),
     )
 
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.query_logs.service import QueryLogs
 from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED
 
@@ -23,8 +24,8 @@ class GroupParameters:
         pending: the variables that a restart would change.
     """
 
-    def __init__(self, server: SqlServer, instance_id: str) -> None:
-        self._server, self._instance_id = server, instance_id
+    def __init__(self, server: SqlServer, query_logs: QueryLogs, instance_id: str) -> None:
+        self._server, self._query_logs, self._instance_id = server, query_logs, instance_id
         self._applied: dict[str, Any] | None = None
         self.pending: list[str] = []
 
@@ -41,6 +42,7 @@ class GroupParameters:
         self._applied = values
         self.pending = [name for name in entry.get("deferred", ()) if values.get(name) != wanted.get(name)]
         server, variables = self._server, self._server.services.variables
+        self._query_logs.set_group_upload(bool(values.get("server_audit_logs_upload")))
         variables.set_parameters(values, forwards_writes=settings.get("forwards_writes", False))
         requires_tls = bool(variables.global_value("require_secure_transport"))
         server.settings = replace(server.settings, require_secure_transport=requires_tls)

@@ -19,6 +19,7 @@ from aurora_mysql.manager.services.logs.files import KINDS
 from aurora_mysql.manager.services.logs.pages import Page, merge_pages
 from aurora_mysql.manager.services.logs.patterns import parse_pattern
 from aurora_mysql.manager.services.logs.stream import Event, Position, Scan
+from aurora_mysql.manager.services.parameter_groups.delivery import is_audit_upload_enabled
 from aurora_mysql.query_logs.batches import MAX_BATCH_EVENTS
 
 SERVICE = Service("logs", machine_requests={READ_LOGS: read_local_logs})
@@ -42,8 +43,9 @@ class _Group:
 def _list_groups(manager: Manager) -> dict[str, _Group]:
     groups = {}
     for identifier, cluster in manager.clusters.items():
+        exported = cluster.attributes.get("EnabledCloudwatchLogsExports", ())
         for kind in KINDS:
-            if kind in cluster.attributes.get("EnabledCloudwatchLogsExports", ()):
+            if kind in exported or (kind == "audit" and is_audit_upload_enabled(manager, cluster)):
                 name = f"/aws/rds/cluster/{identifier}/{kind}"
                 groups[name] = _Group(name, manager.format_arn("logs", f"log-group:{name}"), cluster, kind)
     return groups

@@ -33,6 +33,13 @@ def derive_settings(manager: Manager, cluster: ClusterRef) -> Settings:
     return {"cluster": _merge(shared), "instances": instances, "forwards_writes": forwards_writes}
 
 
+def is_audit_upload_enabled(manager: Manager, cluster: ClusterRef) -> bool:
+    """Return True if the parameter groups set `server_audit_logs_upload` for the cluster or one of its instances."""
+    settings = derive_settings(manager, cluster)
+    entries = () if settings is None else (settings["cluster"], *settings["instances"].values())
+    return any(entry["values"].get("server_audit_logs_upload") for entry in entries)
+
+
 def _merge(*groups: hooks.Record) -> dict[str, Any]:
     values: dict[str, Any] = {}
     deferred: set[str] = set()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import stat
 from pathlib import Path
 
@@ -14,6 +15,9 @@ from aurora_mysql.manager.core.errors import ApiError
 
 _DEFAULT_ALIAS = "alias/aws/rds"
 _MAX_KEY_FILE_BYTES = 1024
+_KEY_ID, _ALIAS = r"([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|mrk-[0-9a-f]{32})", r"alias/[\w/-]{1,250}"
+#: AWS's forms: a key's id or alias, or the ARN of either.
+_KMS_KEY = re.compile(rf"{_KEY_ID}|{_ALIAS}|arn:aws[a-z-]*:kms:[a-z0-9-]+:\d{{12}}:(key/{_KEY_ID}|{_ALIAS})", re.ASCII)
 
 
 def format_default_key_id(manager: Manager) -> str:
@@ -26,12 +30,15 @@ def resolve_key(manager: Manager, key_id: str) -> str:
     The default is the manager's `[encryption] key`, or else a file in the manager's directory.
     """
     configured = manager.config.encryption_key
-    if key_id in ("", _DEFAULT_ALIAS, format_default_key_id(manager)):
+    # An ARN of RDS's own alias may have been copied from any account.
+    if key_id in ("", _DEFAULT_ALIAS) or (key_id.startswith("arn:") and key_id.endswith(f":{_DEFAULT_ALIAS}")):
         return configured or f"local:{_ensure_key_file(manager.directory.root / 'default.key')}"
     # Options such as `endpoint` would let a caller direct requests with this machine's AWS credentials anywhere.
     if key_id == configured or _is_key_file(key_id) or (key_id.startswith("kms:") and "?" not in key_id):
         return key_id
-    message = f"KmsKeyId must be {_DEFAULT_ALIAS}, local:/path/to/existing.key, or kms:KEY without options."
+    if _KMS_KEY.fullmatch(key_id):
+        return f"kms:{key_id}"
+    message = "KmsKeyId must be a KMS key's id, alias or ARN, local:/path/to/existing.key, or kms:KEY without options."
     raise ApiError("KMSKeyNotAccessibleFault", message)
 
 

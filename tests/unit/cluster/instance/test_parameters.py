@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from aurora_mysql.cluster.instance.parameters import GroupParameters
+from aurora_mysql.query_logs.service import LogOptions, QueryLogs
 from aurora_mysql.session.settings import ServerOptions
 from tests.support.local_server import query, run_local_server
 
@@ -14,7 +15,8 @@ from tests.support.local_server import query, run_local_server
 @pytest.fixture
 def server(tmp_path):
     with run_local_server(tmp_path) as local:
-        yield SimpleNamespace(services=local.services, connect=local.connect, settings=ServerOptions(tmp_path))
+        logs = local.call(lambda: QueryLogs(local.services, LogOptions(tmp_path / "log", "shop")))
+        yield SimpleNamespace(**vars(local), connect=local.connect, settings=ServerOptions(tmp_path), logs=logs)
 
 
 def run(server, sql):
@@ -23,7 +25,7 @@ def run(server, sql):
 
 
 def test_a_persisted_value_overrides_the_group_and_other_changes_leave_set_global_alone(server):
-    parameters = GroupParameters(server, "one")
+    parameters = GroupParameters(server, server.logs, "one")
     run(server, "SET PERSIST wait_timeout = 100")
     values = {"wait_timeout": 200, "net_read_timeout": 7, "net_write_timeout": 8}
     parameters.apply({"cluster": {"values": values}, "instances": {"two": {"values": {"net_read_timeout": 9}}}})
@@ -35,7 +37,7 @@ def test_a_persisted_value_overrides_the_group_and_other_changes_leave_set_globa
 
 
 def test_deferred_changes_and_resets_wait_for_a_restart(server):
-    parameters = GroupParameters(server, "one")
+    parameters = GroupParameters(server, server.logs, "one")
     parameters.apply({"cluster": {"values": {"wait_timeout": 200}, "deferred": ["wait_timeout"]}})
     assert parameters.pending == []
     parameters.apply({"cluster": {"values": {"net_read_timeout": 7}, "deferred": ["wait_timeout", "net_read_timeout"]}})
@@ -45,7 +47,7 @@ def test_deferred_changes_and_resets_wait_for_a_restart(server):
 
 def test_write_forwarding_implies_session_consistency_unless_a_group_sets_it(server):
     parameters, variables, name = (
-        GroupParameters(server, "one"),
+        GroupParameters(server, server.logs, "one"),
         server.services.variables,
         "aurora_replica_read_consistency",
     )
@@ -56,7 +58,7 @@ def test_write_forwarding_implies_session_consistency_unless_a_group_sets_it(ser
 
 
 def test_binlog_format_switches_the_binary_log_without_a_restart(server):
-    parameters = GroupParameters(server, "one")
+    parameters = GroupParameters(server, server.logs, "one")
     for value, is_on in (("OFF", False), ("ROW", True), ("OFF", False)):
         parameters.apply({"cluster": {"values": {"binlog_format": value}, "deferred": ["binlog_format"]}})
         assert (server.services.variables.global_value("log_bin"), parameters.pending) == (is_on, [])
