@@ -345,6 +345,15 @@ ERRORS: dict[int, tuple[str, str]] = {
     1766: ("HY000", "The system variable %s cannot be set when there is an ongoing transaction."),
     3998: ("HY000", "Cannot cast value to TIMESTAMP WITH TIME ZONE."),
     4091: ("HY000", "XA: Temporary tables cannot be accessed inside XA transactions when xa_detach_on_prepare=ON"),
+    4095: (
+        "HY000",
+        "Delimiter '%s' in position %d in datetime value '%s' at row %d is deprecated. Prefer the standard '%s'.",
+    ),
+    4096: (
+        "HY000",
+        "Delimiter '%s' in position %d in datetime value '%s' at row %d is superfluous and is deprecated. "
+        "Please remove.",
+    ),
     63985: ("HY000", "S3 API returned error: %s"),
     1406: ("22001", "Data too long for column '%s' at row %d"),
     1407: ("42000", "Bad SQLSTATE: '%s'"),
@@ -536,6 +545,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     3141: ("22032", 'Invalid JSON text in argument %d to function %s: "%s" at position %d.%s'),
     3143: ("42000", "Invalid JSON path expression. The error is around character position %d.%s"),
     3149: ("42000", "In this situation, path expressions may not contain the * and ** tokens or an array range."),
+    3151: ("22032", "The JSON object contains a key name that is too long."),
     3152: ("42000", "JSON column '%s' supports indexing only via generated columns on a specified JSON path."),
     3153: ("42000", "The path expression '$' is not allowed in this context."),
     3154: ("42000", "The oneOrAll argument to %s may take these values: 'one' or 'all'."),
