@@ -249,6 +249,11 @@ class Table:
     def key_positions(self) -> tuple[int, ...]:
         return tuple(self.position[c.lower()] for c in self.key_columns)
 
+    @property
+    def checks_by_name(self) -> list[Check]:
+        """The CHECK constraints in the order in which MySQL lists and evaluates them."""
+        return sorted(self.checks, key=lambda check: check.name.lower())
+
     @cached_property
     def user_columns(self) -> tuple[Column, ...]:
         """The columns that the definition names, invisible ones included."""

@@ -67,7 +67,7 @@ class TableWriter:
         #: CHECK constraints, and the CHECK OPTIONs (error 1369) of the views that the statement writes through.
         self.checks: list[tuple[str, int, RowExpression]] = [
             (check.name, 3819, RowExpression(parse_stored_expression(check.expression), table, plan_ctx))
-            for check in table.checks
+            for check in table.checks_by_name
             if check.enforced
         ]
         #: The partitioning expression, whose value error 1526 reports when no partition matches.
