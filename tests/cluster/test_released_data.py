@@ -2,7 +2,9 @@
 
 `released/<commit>/` holds data directories written by that commit, a test-only key for the encrypted one, and the query
 results expected from each. In c48d5da's directory the second instance has no database file, so it replays all redo,
-which converts columns to and from DECIMALs of more than 38 digits and rebuilds collation keys.
+which converts columns to and from DECIMALs of more than 38 digits and rebuilds collation keys. So does the second
+instance of 0cb672b, whose directory also has a binary log, a prepared XA transaction, tables that were created through
+the PostgreSQL endpoint, and a manager's state. All keys and passwords in these directories exist only for this test.
 """
 
 from __future__ import annotations
@@ -11,18 +13,25 @@ import hashlib
 import json
 import shutil
 import tarfile
+from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import psycopg
+import pymysql
 import pytest
 import zstandard
 
 from aurora_mysql.cluster.state.instance_list import free_port
-from tests.support.cluster import Cluster
+from tests.support.cluster import Cluster, wait_for
+from tests.support.manager import ManagerProcess
+from tests.support.skips import HAS_POSTGRESQL, NO_POSTGRESQL
 
 pytestmark = pytest.mark.cluster
 
-ARCHIVES = sorted((Path(__file__).parent / "released").glob("*/*.tar.zst"))
+RELEASED = Path(__file__).parent / "released"
+ARCHIVES = sorted(RELEASED.glob("*/*.tar.zst"))
 PASSWORDS = {"admin": "rel-Secret-1", "app": "app-Secret-1", "ro": "ro-Secret-1"}
 #: The recorded queries other than table contents, as (user, statements...).
 QUERIES = {
@@ -79,15 +88,22 @@ def replace_ports(state_file: Path) -> None:
         for name in owner.keys() & {"port", "reader_port", "metrics_port"}:
             owner[name] = free_port("127.0.0.1")
     state_file.write_text(json.dumps(state))
+    for port_file in state_file.parent.glob("*-port"):
+        port_file.write_text(f"{free_port('127.0.0.1')}\n")
+
+
+def unpack(archive: Path, directory: Path) -> tuple[str, dict[str, Any]]:
+    """Unpack `archive` into `directory`. Return the name of its folder, and the results that its release gave."""
+    with zstandard.open(archive) as stream, tarfile.open(fileobj=stream, mode="r|") as files:
+        files.extractall(directory)
+    name = archive.name.partition(".")[0]
+    replace_ports(directory / name / "data" / "cluster.json")
+    return name, json.loads(archive.with_name(f"{name}.json").read_text())
 
 
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda path: f"{path.parent.name}/{path.name}")
 def test_released_data_opens(tmp_path: Path, archive: Path) -> None:
-    with zstandard.open(archive) as stream, tarfile.open(fileobj=stream, mode="r|") as files:
-        files.extractall(tmp_path)
-    name = archive.name.partition(".")[0]
-    replace_ports(tmp_path / name / "data" / "cluster.json")
-    seen = json.loads(archive.with_name(f"{name}.json").read_text())
+    name, seen = unpack(archive, tmp_path)
     key, config = tmp_path / "local.key", ""
     if name == "sealed":
         shutil.copy(archive.parent / "local.key", key)
@@ -115,3 +131,74 @@ def test_released_data_opens(tmp_path: Path, archive: Path) -> None:
     finally:
         cluster.close()
         restored.close()
+
+
+@pytest.fixture(scope="module")
+def third_release(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, dict[str, Any]]]:
+    """Return a running cluster on the data of 0cb672b, and the results that this release gave."""
+    directory = tmp_path_factory.mktemp("released")
+    name, seen = unpack(RELEASED / "0cb672b" / "plain.tar.zst", directory)
+    config = "[manager]\nenabled = true\nport = 0\n[endpoints]\nrouting = false\n"
+    config += "postgresql_port = 0\n" if HAS_POSTGRESQL else ""
+    with closing(Cluster(directory / name, readers=0, config=config)) as cluster:
+        cluster.start()
+        yield cluster, seen
+        cluster.assert_clean_logs()
+
+
+def test_a_released_binary_log_keeps_its_events_and_continues(third_release: tuple[Cluster, dict[str, Any]]) -> None:
+    cluster, seen = third_release
+    for file, (count, digest) in seen["binlog"]["events"].items():
+        events = query_as(cluster, "admin", f"SHOW BINLOG EVENTS IN '{file}' LIMIT {count}")
+        assert hashlib.sha256(repr(events).encode()).hexdigest()[:16] == digest, file
+    query_as(cluster, "admin", "UPDATE shop.big SET v = 'new' WHERE id = 7")
+
+    def has_logged_the_update() -> bool:
+        newest = query_as(cluster, "admin", "SHOW BINARY LOGS")[-1][0]
+        return "(shop.big)" in repr(query_as(cluster, "admin", f"SHOW BINLOG EVENTS IN '{newest}'")[-3:])
+
+    wait_for(has_logged_the_update, 30, "the update to be logged", every_s=0.1)
+    ((executed,),) = query_as(cluster, "admin", "SELECT @@GLOBAL.gtid_executed")
+    (source, _, old_last), (same_source, _, last) = seen["binlog"]["gtids"].rpartition("-"), executed.rpartition("-")
+    assert same_source == source and int(last) > int(old_last)
+
+
+def test_a_released_xa_transaction_keeps_its_locks_and_commits(third_release: tuple[Cluster, dict[str, Any]]) -> None:
+    cluster, _ = third_release
+    assert query_as(cluster, "admin", "XA RECOVER") == ((1, 8, 0, "transfer"),)
+    with pytest.raises(pymysql.OperationalError, match="3572"):
+        query_as(cluster, "admin", "SELECT * FROM shop.accounts WHERE id = 1 FOR UPDATE NOWAIT")
+    rows = query_as(cluster, "admin", "XA COMMIT 'transfer'", "SELECT * FROM shop.accounts ORDER BY id")
+    assert rows == ((1, "ann", 70), (2, "bob", 100), (4, "dee", 30))
+
+
+@pytest.mark.skipif(not HAS_POSTGRESQL, reason=NO_POSTGRESQL)
+def test_released_postgresql_tables_keep_their_types_and_rules(third_release: tuple[Cluster, dict[str, Any]]) -> None:
+    cluster, seen = third_release
+    host, port = cluster.endpoints["postgresql"]
+    with psycopg.connect(host=host, port=port, dbname="shop", user="admin", password=PASSWORDS["admin"]) as session:
+        for sql, rows in seen["postgresql"].items():
+            assert list(map(list, session.execute(sql))) == rows, sql
+        assert session.execute("INSERT INTO authors (name) VALUES ('new') RETURNING id, active").fetchone() == (3, True)
+        session.execute("DELETE FROM authors WHERE id = 1")
+        assert session.execute("SELECT title FROM books").fetchall() == [("Two",)]
+        with pytest.raises(psycopg.errors.CheckViolation):
+            session.execute("UPDATE books SET price = 0")
+        session.rollback()
+
+
+def test_a_released_manager_keeps_its_identities_and_resources(third_release: tuple[Cluster, dict[str, Any]]) -> None:
+    cluster, seen = third_release
+    manager = ManagerProcess(cluster.data_dir.parent).attach()
+    iam = manager.client("iam")
+    (old_key,) = iam.list_access_keys(UserName="ann")["AccessKeyMetadata"]
+    assert old_key["AccessKeyId"].endswith(seen["manager"]["key_id_ending"])
+    key = iam.create_access_key(UserName="ann")["AccessKey"]
+    as_ann = manager.client("sts", key["AccessKeyId"], key["SecretAccessKey"])
+    role = as_ann.assume_role(RoleArn=seen["manager"]["role"], RoleSessionName="audit")["Credentials"]
+    rds = manager.client("rds", role["AccessKeyId"], role["SecretAccessKey"], role["SessionToken"])
+    parameters = rds.describe_db_cluster_parameters(DBClusterParameterGroupName="strict", Source="user")["Parameters"]
+    assert {item["ParameterName"]: item["ParameterValue"] for item in parameters} == {"require_secure_transport": "ON"}
+    (group,) = manager.client("ec2").describe_security_groups(GroupNames=["office"])["SecurityGroups"]
+    assert [rule["IpRanges"] for rule in group["IpPermissions"]] == [[{"CidrIp": "10.1.0.0/16"}]]
+    assert manager.client("secretsmanager").get_secret_value(SecretId="app")["SecretString"] == PASSWORDS["app"]

@@ -12,7 +12,7 @@ import pytest
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.util.postgresql_programs import find_postgresql
 
-#: The beginnings of the skip reasons that CI accepts, each with why `scripts/test` cannot prevent the skip.
+#: The beginnings of the skip reasons that CI accepts, each with why `scripts/test --system` cannot prevent the skip.
 EXPECTED = {
     "this kernel has no io_uring": "sandboxes often forbid io_uring",
     "this file system has no direct writes": "the temporary directory may be on a file system without O_DIRECT",
@@ -28,16 +28,27 @@ def needs_programs(*names: str) -> pytest.MarkDecorator:
     return pytest.mark.skipif(bool(missing), reason=f"not installed: {', '.join(missing)}")
 
 
+def _has_postgresql() -> bool:
+    try:
+        find_postgresql()
+    except ConfigError:
+        return False
+    return True
+
+
+HAS_POSTGRESQL = _has_postgresql()
+NO_POSTGRESQL = "not installed: postgresql"
+
+
 def require_postgresql() -> Path:
     """Return the directory of PostgreSQL's server programs, or skip the test."""
-    try:
-        return find_postgresql().directory
-    except ConfigError:
-        pytest.skip("not installed: postgresql")
+    if not HAS_POSTGRESQL:
+        pytest.skip(NO_POSTGRESQL)
+    return find_postgresql().directory
 
 
 NO_MYSQLCLIENT = "the mysqlclient driver is not installed"
-#: Skips a test that uses mysqlclient, which `scripts/test` installs only where it can be compiled.
+#: Skips a test that uses mysqlclient, which `scripts/test --system` installs only where it can be compiled.
 needs_mysqlclient = pytest.mark.skipif(importlib.util.find_spec("MySQLdb") is None, reason=NO_MYSQLCLIENT)
 
 
