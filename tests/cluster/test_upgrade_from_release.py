@@ -33,7 +33,6 @@ def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, last_release: Pa
             load.wait_for_commits()
             upgraded = cluster.cli("upgrade", timeout_s=240)
             assert upgraded.returncode == 0, upgraded.stderr
-            load.has_old_instances = False
             load.wait_for_commits()
 
             assert {name for name, pid in cluster.pids().items() if old_pids.get(name) == pid} == {"supervisor"}

@@ -28,7 +28,6 @@ def test_old_and_new_machines_work_together(tmp_path: Path, last_release: Path, 
                 load.wait_for_commits()
                 install(working_tree, tmp_path / f"site-{number}")
                 fleet[number].run("upgrade")
-            load.has_old_instances = False
             load.wait_for_commits()
             load.stop_and_check_sessions()
         fleet.wait_healthy()

@@ -18,7 +18,7 @@ import pytest
 from tests.support.cluster import ROOT
 from tests.support.prepare import CRATE, run_prepare
 
-LAST_RELEASE = "c48d5da73bcdfa2c28ca77dd240784c89616787e"
+LAST_RELEASE = "0cb672b782e65af7f9a6869894b3d850ed5d55e1"
 _PROJECT_FILES = ("pyproject.toml", "README.md", "aurora_mysql", "replicas")
 MATURIN = Path(sys.executable).with_name("maturin")
 CARGO_HOME = Path(os.environ.get("CARGO_HOME") or Path.home() / ".cargo")
@@ -62,13 +62,28 @@ def lock_build() -> Iterator[None]:
 
 
 @pytest.fixture(scope="session")
-def last_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return an installation of the last release, built from the repository's history."""
-    archive = subprocess.run(["git", "-C", ROOT, "archive", LAST_RELEASE, *_PROJECT_FILES], capture_output=True)
-    assert archive.returncode == 0, f"this test needs the full history (git fetch --unshallow): {archive.stderr!r}"
-    with tempfile.TemporaryDirectory() as source:
-        subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-        return _build(Path(source), tmp_path_factory.mktemp("last-release"))
+def last_release() -> Path:
+    """Return an installation of the last release, which is built once from the repository's history and then kept."""
+    installation = CARGO_TARGET_DIR / "releases" / f"{LAST_RELEASE}-{sys.implementation.cache_tag}"
+    with lock_build():
+        if not installation.exists():
+            installation.parent.mkdir(exist_ok=True)
+            with tempfile.TemporaryDirectory(dir=installation.parent) as scratch:
+                _build_last_release(Path(scratch)).rename(installation)
+    return installation
+
+
+def _build_last_release(scratch: Path) -> Path:
+    archive = subprocess.run(["git", "-C", ROOT, "archive", LAST_RELEASE, *_PROJECT_FILES, "conf"], capture_output=True)
+    if archive.returncode != 0:
+        pytest.skip("needs the repository's history: run git fetch --unshallow")
+    source, target = scratch / "source", scratch / "target"
+    source.mkdir()
+    # Cargo compares modification times, so it would mistake one version's build for the other's. The release therefore
+    # gets a copy of the compiled dependencies, and sources that are newer than that copy.
+    shutil.copytree(CARGO_TARGET_DIR / "release", target / "release")
+    subprocess.run(["tar", "-x", "--touch", "-C", source], input=archive.stdout, check=True)
+    return _build(source, scratch / "site", CARGO_TARGET_DIR=str(target), CARGO_NET_OFFLINE="false")
 
 
 @pytest.fixture(scope="session")
@@ -90,14 +105,10 @@ def install(installation: Path, site: Path) -> None:
     assert Path(imported.stdout.strip()).is_relative_to(site), imported.stdout
 
 
-def _build(source: Path, directory: Path) -> Path:
+def _build(source: Path, directory: Path, **variables: str) -> Path:
     """Build a wheel and install it with its bytecode, so that the copies of the installation need not compile it."""
-    _run_pip("install", "--no-build-isolation", "--target", str(directory), str(source))
-    return directory
-
-
-def _run_pip(command: str, *arguments: str) -> None:
-    options = ("--no-deps", "--no-index", "--disable-pip-version-check")
-    pip = [sys.executable, "-m", "pip", command, *options, *arguments]
-    done = subprocess.run(pip, env=os.environ | build_cargo_environment(), capture_output=True, text=True)
+    options = ("--no-deps", "--no-index", "--no-build-isolation", "--disable-pip-version-check")
+    pip = [sys.executable, "-m", "pip", "install", *options, "--target", str(directory), str(source)]
+    done = subprocess.run(pip, env=os.environ | build_cargo_environment() | variables, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
+    return directory

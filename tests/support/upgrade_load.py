@@ -9,8 +9,6 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from decimal import Decimal
 from typing import Any
 
-import pymysql
-
 from tests.support.cluster import wait_for
 
 #: Opens a session on the "cluster" or the "reader" endpoint.
@@ -38,15 +36,10 @@ def run(session: Any, *statements: str) -> tuple[Any, ...]:
 
 
 class UpgradeLoad:
-    """Runs the clients, as a context manager. No client reconnects, and an error fails the test.
-
-    The exception is a fault of release c48d5da: a read view that begins while a reader applies two schema changes in a
-    row gets error 1412 for unaltered tables. Clear `has_old_instances` when the upgrade is complete.
-    """
+    """Runs the clients, as a context manager. No client reconnects, and an error fails the test."""
 
     def __init__(self, connect: Connect) -> None:
         self._connect = connect
-        self.has_old_instances = True
         self._stop = threading.Event()
         self._pool = ThreadPoolExecutor(8)
         self._clients: list[Future[None]] = []
@@ -131,15 +124,8 @@ class UpgradeLoad:
         )
 
     def _read(self, session: Any, _number: int) -> None:
-        may_be_old = self.has_old_instances
-        try:
-            ((rows,),) = run(session, "BEGIN", "SELECT COUNT(*) FROM d.entries WHERE name LIKE 'pair%'")
-            ((expected,),) = run(session, "SELECT 2 * n FROM d.total")
-        except pymysql.OperationalError as error:
-            if error.args[0] != 1412 or not may_be_old:
-                raise
-            run(session, "ROLLBACK")
-            return
+        ((rows,),) = run(session, "BEGIN", "SELECT COUNT(*) FROM d.entries WHERE name LIKE 'pair%'")
+        ((expected,),) = run(session, "SELECT 2 * n FROM d.total")
         run(session, "COMMIT")
         assert rows == expected, f"a reader showed part of a transaction: {rows} rows, not {expected}"
         self._most_rows_read = max(self._most_rows_read, rows)
