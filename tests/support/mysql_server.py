@@ -15,7 +15,7 @@ from tests.support.peer_server import WITHOUT_SYNCS, PeerServer
 from tests.support.prepare import run_prepare
 
 #: The reason for skipping a test that needs MySQL.
-MISSING = "needs MySQL 8.0: run scripts/test with micromamba on the PATH, or set MYSQL_PREFIX"
+MISSING = "needs MySQL 8.0: run scripts/test --system with micromamba on the PATH, or set MYSQL_PREFIX"
 _TIME_ZONES = Path("/usr/share/zoneinfo")
 
 
