@@ -57,7 +57,7 @@ class PlanContext:
         plan_bytes: the size of a cacheable plan.
         temporaries: objects whose cycles are broken after planning; see :meth:`planning`.
         single_use: the statement is too large to cache, so its plan need not work for other literals.
-        reordered: `params` are not in the order of the SQL text.
+        rewrites_literals: `params` differ from the literals of the SQL text in sign or order.
         stores_values: the query's values are stored or computed with, so quotients keep digits that clients don't see.
         assigned_variables: the user variables that may change between planning and the moment they are read.
     """
@@ -79,7 +79,7 @@ class PlanContext:
     plan_bytes: int = 0
     temporaries: list[exp.Expression | Cyclic] | None = None
     single_use: bool = False
-    reordered: bool = False
+    rewrites_literals: bool = False
     stores_values: bool = False
     assigned_variables: set[str] = field(default_factory=set)
 

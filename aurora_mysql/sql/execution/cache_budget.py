@@ -52,7 +52,7 @@ _MAX_ENTRY_DIVISOR = 4
 class CachedPlan:
     plan: Plan
     needs: tuple[ContextPrivileges, ...]
-    #: The plan depends on no literal's value or size, and takes them in the order of the text.
+    #: The plan depends on no literal's value or size, and takes them with the sign and in the order of the text.
     is_generic: bool = False
     #: (user, host, active roles, catalog version) combinations that have passed the privilege check.
     allowed_for: set[tuple[str, str, tuple[tuple[str, str], ...], int]] = field(default_factory=set)

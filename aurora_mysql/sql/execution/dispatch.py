@@ -70,7 +70,7 @@ def plan_parameterized(shape: Fingerprint, statement: Statement, plan_ctx: PlanC
         apply_auto_is_null(tree, plan_ctx)
     if not plan_ctx.settings.backslash_escapes:
         remove_default_escapes(tree)
-    plan_ctx.reordered = shape.tail_params > 0
+    plan_ctx.rewrites_literals = shape.rewrites_literals
     plan_ctx.stores_values = statement.tokens[-1] == STORED_VALUE
     if tree.meta.get("ignore"):
         for query in tree.find_all(exp.Query):

@@ -125,7 +125,7 @@ class NativeStatements:
             return None
         self._planning.check_privileges(ctx, cached)
         shape = parameterize(statement)
-        if not same_values(shape.params, params):
+        if shape.rewrites_literals or not same_values(shape.params, params):
             return None
         plan_ctx = self._planning.context(ctx, statement.text, shape.params)
         with plan_ctx.planning():

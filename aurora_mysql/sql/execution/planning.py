@@ -25,6 +25,7 @@ from aurora_mysql.sql.syntax.column_names import add_sized_columns, list_used_pa
 from aurora_mysql.sql.syntax.fingerprint import Fingerprint, parameterize
 from aurora_mysql.sql.syntax.mode_rewrite import split_in_mode
 from aurora_mysql.sql.syntax.nested_calls import may_be_foldable, try_fold
+from aurora_mysql.sql.syntax.sql_mode import SqlMode
 from aurora_mysql.sql.syntax.statement import Statement, bind
 from aurora_mysql.sql.transactions import statements
 
@@ -147,15 +148,17 @@ class Planning:
             plan_ctx = self.context(ctx, statement.text, ())
             return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx), None), plan_ctx.params
         shape = parameterize(statement)
-        key = (shape.key, levels, *self.environment(ctx))
+        key = (shape.key, shape.rewrites_literals, levels, *self.environment(ctx))
         cached = self._plans.get(key, shape.params)
         if cached is None:
             plan_ctx = self.context(ctx, statement.text, shape.params)
             cached = self._cache_plan(plan_ctx, _build_plan(shape, statement, plan_ctx), key)
         return cached, shape.params
 
-    async def split_in_thread(self, ctx: SessionContext, sql: str) -> list[Statement]:
-        return await self._threads.run(ctx, len(sql), partial(self.split, ctx, sql))
+    async def split_in_thread(self, ctx: SessionContext, sql: str, mode: SqlMode | None = None) -> list[Statement]:
+        """Split long SQL text according to `mode`, which defaults to the session's sql_mode."""
+        mode = ctx.settings.sql_mode if mode is None else mode
+        return await self._threads.run(ctx, len(sql), partial(split_in_mode, sql, mode))
 
     async def bind_in_thread(self, ctx: SessionContext, statement: Statement, values: Sequence[Value]) -> Statement:
         chars = sum([len(value) for value in values if isinstance(value, _STRING_TYPES)])
@@ -182,7 +185,7 @@ class Planning:
         for _ in range(MAX_REPLANS):
             environment, catalog = self.environment(ctx), self._engine.catalog
             if shape is not None:
-                key = (shape.key, levels, *environment)
+                key = (shape.key, shape.rewrites_literals, levels, *environment)
                 cached = self._plans.get(key, shape.params)
                 if cached is not None:
                     return cached, shape.params
@@ -203,7 +206,7 @@ class Planning:
             plan_ctx.pinned_params.update(list_used_params(headings, plan.columns or ()))
             headings = {}
         plan_ctx.pinned_params |= plan_ctx.inlined_params or set()
-        universal = not (plan_ctx.pinned_params or plan_ctx.sized_params or plan_ctx.reordered)
+        universal = not (plan_ctx.pinned_params or plan_ctx.sized_params or plan_ctx.rewrites_literals)
         cached = CachedPlan(plan, plan_ctx.needs.collect(), is_generic=universal, headings=headings)
         cached.repeatable_params = frozenset(plan_ctx.repeatable_params)
         if plan.cacheable:

@@ -29,6 +29,9 @@ class Fingerprint:
     For an INSERT with uniform rows, `tokens` has only the first row, and `params` has `rows` rows of `row_params`
     values each. The `tail_params` values of ON DUPLICATE KEY UPDATE follow the first row's.
 
+    `rewrites_literals` is True if the tokens make `params` differ from the literals of the text: a minus sign is part
+    of a value, or the order differs. Comparing the values can't show that, because -0 equals 0.
+
     If the statement may contain list parameters (see :mod:`.list_rewrite`), `without_lists` returns its fingerprint
     with one parameter per literal.
     """
@@ -41,6 +44,7 @@ class Fingerprint:
     rows: int = 1
     row_params: int = 0
     tail_params: int = 0
+    rewrites_literals: bool = False
     flags: list[str] = field(default_factory=list)
     row_alias: str = ""
     row_columns: list[str] = field(default_factory=list)
@@ -303,7 +307,7 @@ def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Finge
         return None
     first: list[str] | None = None
     params: list[Value] = []
-    index, rows, row_params = start + 1, 0, 0
+    index, rows, row_params, has_minus = start + 1, 0, 0, False
     while index < len(tokens) and tokens[index] == "(":
         signature: list[str] = []
         depth, count = 0, len(params)
@@ -333,7 +337,7 @@ def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Finge
                 signature.append("?v")
                 # Negating a Decimal with the minus operator would round it to the default context's 28 digits.
                 params.append(value.copy_negate() if isinstance(value, Decimal) and value else -value)
-                index += 1
+                index, has_minus = index + 1, True
             elif token in ("NULL", "null"):
                 if not starts_value or tokens[index + 1 : index + 2] not in ([","], [")"]):
                     return None
@@ -366,7 +370,8 @@ def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Finge
     normalized = [*tokens[: start + 1], *first, *trailing]
     positions = [i for i, token in enumerate(normalized) if token[0] == "?"]
     kinds = [normalized[i][1:] for i in positions]
-    return Fingerprint(" ".join(normalized), params, kinds, normalized, positions, rows, row_params, len(tail))
+    key, is_rewritten = " ".join(normalized), has_minus or bool(tail)
+    return Fingerprint(key, params, kinds, normalized, positions, rows, row_params, len(tail), is_rewritten)
 
 
 def literal_key(value: Value) -> tuple[type, Any]:

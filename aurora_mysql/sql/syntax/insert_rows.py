@@ -35,6 +35,8 @@ _LITERAL = rf"(?>((?:_binary\s*+)?{_STRING}|{_HEX}|-?\d{{1,18}}(?:\.\d{{1,10}})?
 #: Splits the first row into strings, punctuation and the text in between.
 _ROW_TOKEN = re.compile(rf"{_STRING}|[(),]|[^'(),]+", re.DOTALL)
 _LITERAL_CELL = re.compile(rf"\s*+{_LITERAL}\s*+", re.DOTALL)
+#: A negative number with space after its sign. The fingerprint negates it, so its digits alone are not its value.
+_SPACED_NEGATIVE_CELL = re.compile(r"\s*+-\s++[\d.]++\s*+")
 #: A statement with a longer first row goes through the tokenizer.
 _MAX_ROW_LENGTH = 32_768
 
@@ -73,7 +75,7 @@ def try_read_rows(sql: str) -> InsertRows | None:
             converters.append(_parse_literals)
             continue
         normalized = cut_as_written(cell)
-        if normalized is None or not trustworthy(*normalized, normalized[1]):
+        if normalized is None or _SPACED_NEGATIVE_CELL.fullmatch(cell) or not trustworthy(*normalized, normalized[1]):
             return None
         parts, kinds = (
             normalized[0][::2],

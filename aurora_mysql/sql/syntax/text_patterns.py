@@ -9,6 +9,7 @@ from typing import Any
 
 from aurora_mysql.core._native import split_literals
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.syntax.fingerprint import literal_key
 from aurora_mysql.sql.syntax.statement import SHORT_DECIMAL_DIGITS
 
 #: What stands between a text's quotes. Other escapes than these mean something else to LIKE, or nothing.
@@ -33,13 +34,13 @@ def cut_as_written(sql: str) -> Cut | None:
 
 
 def same_values(some: Sequence[Value], others: Sequence[Value]) -> bool:
-    """Equal one by one, types as well."""
-    return len(some) == len(others) and all(type(a) is type(b) and a == b for a, b in zip(some, others, strict=True))
+    """Return True if the values are pairwise identical, including their types, signs and scales."""
+    return len(some) == len(others) and all(literal_key(a) == literal_key(b) for a, b in zip(some, others, strict=True))
 
 
 def trustworthy(key: Sequence[str], literals: Sequence[Value], lifted: Sequence[Value]) -> bool:
-    """Whether the full tokeniser found the same literals in the text (beside NULLs, which stand in the key), and
-    nothing in the key leaves a doubt."""
+    """Return True if the tokenizer found the same literals (apart from NULLs, which stay in the key), and the key has
+    no quote or comment. The caller must know from the tokens that `lifted` are unchanged literals in their order."""
     return same_values(literals, [value for value in lifted if value is not None]) and all(
         not _UNSURE.search(part) and part.count("`") % 2 == 0 for part in key[::2]
     )

@@ -22,7 +22,7 @@ from tests.rig.observation import (
     record_warnings,
 )
 
-Parameter = int | Decimal | str
+Parameter = int | float | Decimal | str | None
 
 _INTEGER_BYTES = {
     FIELD_TYPE.TINY: 1, FIELD_TYPE.SHORT: 2, FIELD_TYPE.YEAR: 2, FIELD_TYPE.INT24: 4, FIELD_TYPE.LONG: 4,
@@ -36,10 +36,10 @@ _ANY_DECIMALS = 31
 def observe_prepared(connection: Any, sql: str, parameters: Sequence[Parameter], *, times: int = 1) -> Observation:
     """Execute `sql` `times` times and return the last answer (for CALL, its first result). Raises LostConnection."""
     try:
-        number = _prepare(connection, sql)
+        number = prepare(connection, sql)
         try:
             for _ in range(times):
-                found, has_warnings = _execute(connection, number, parameters)
+                found, has_warnings = execute(connection, number, parameters)
         finally:
             connection._execute_command(COMMAND.COM_STMT_CLOSE, number)
     except pymysql.MySQLError as error:
@@ -51,7 +51,8 @@ def observe_prepared(connection: Any, sql: str, parameters: Sequence[Parameter],
     return found
 
 
-def _prepare(connection: Any, sql: str) -> bytes:
+def prepare(connection: Any, sql: str) -> bytes:
+    """Return the id of a new prepared statement. Raises PyMySQL's errors."""
     connection._execute_command(COMMAND.COM_STMT_PREPARE, sql)
     _, number, *counts = connection._read_packet().read_struct("<B4sHH")
     for _ in range(sum(count + 1 for count in counts if count)):
@@ -59,11 +60,14 @@ def _prepare(connection: Any, sql: str) -> bytes:
     return number
 
 
-def _execute(connection: Any, number: bytes, parameters: Sequence[Parameter]) -> tuple[Observation, bool]:
+def execute(connection: Any, number: bytes, parameters: Sequence[Parameter]) -> tuple[Observation, bool]:
+    """Return the answer of a prepared statement, and whether it has warnings. Raises PyMySQL's errors."""
     payload = number + struct.pack("<BI", 0, 1)
     if parameters:
         kinds, values = zip(*map(_encode_parameter, parameters), strict=True)
-        payload += bytes((len(parameters) + 7) // 8) + b"\1" + struct.pack(f"<{len(kinds)}H", *kinds) + b"".join(values)
+        nulls = sum(1 << at for at, value in enumerate(parameters) if value is None)
+        payload += nulls.to_bytes((len(parameters) + 7) // 8, "little")
+        payload += b"\1" + struct.pack(f"<{len(kinds)}H", *kinds) + b"".join(values)
     connection._execute_command(COMMAND.COM_STMT_EXECUTE, payload)
     found, end = _read_result(connection)
     has_warnings = end.warning_count > 0
@@ -74,6 +78,10 @@ def _execute(connection: Any, number: bytes, parameters: Sequence[Parameter]) ->
 
 
 def _encode_parameter(value: Parameter) -> tuple[int, bytes]:
+    if value is None:
+        return FIELD_TYPE.NULL, b""
+    if isinstance(value, float):
+        return FIELD_TYPE.DOUBLE, struct.pack("<d", value)
     if isinstance(value, int):
         return FIELD_TYPE.LONGLONG, struct.pack("<q", value)
     kind, text = (FIELD_TYPE.VAR_STRING, value) if isinstance(value, str) else (FIELD_TYPE.NEWDECIMAL, f"{value:f}")
