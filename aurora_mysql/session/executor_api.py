@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Coroutine, Sequence
 from typing import Any, Protocol
 
 from aurora_mysql.catalog.model import User
-from aurora_mysql.sql.context.prepared_statement import Prepared
+from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.execution.fast_path import Encoding, Shortcuts
 from aurora_mysql.sql.result import Result, ResultColumn, Value
@@ -39,7 +39,9 @@ class ExecutorLike(Protocol):
         """Yield one result per statement in `sql`. An error ends the iteration."""
         ...
 
-    async def prepare(self, ctx: SessionContext, sql: str) -> Prepared: ...
+    async def prepare(self, ctx: SessionContext, source: StatementSource) -> Prepared:
+        """Prepare a statement in the database and sql_mode of `source`, which need not be the session's."""
+        ...
 
     def call_prepared(
         self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]

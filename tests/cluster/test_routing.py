@@ -12,6 +12,7 @@ import pymysql
 import pytest
 from pymysql.constants import CLIENT
 
+from tests.rig.ways.binary_protocol import execute, prepare
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 
 pytestmark = pytest.mark.cluster
@@ -189,6 +190,27 @@ def test_prepared_statements_work_on_both_sides(cluster, endpoint):
         cursor = connection.cursor()
         cursor.execute("SELECT LAST_INSERT_ID()")
         assert cursor.fetchall() == [(0,)]
+
+
+def test_prepared_statements_keep_their_database_and_syntax_on_both_sides(connect, endpoint):
+    session, other = connect(endpoint), f"other_{endpoint}"
+    session.run(f"CREATE DATABASE {other}")
+    for database in ("shop", other):
+        session.run(f"CREATE TABLE {database}.in_{endpoint} AS SELECT '{database}' AS place, 0 AS n")
+    session.run("SET sql_mode = 'ANSI_QUOTES'")
+    read, write = f'SELECT "place", "n", @@innodb_read_only FROM in_{endpoint}', f'UPDATE in_{endpoint} SET n = "n" + 1'
+    reading, writing = prepare(session.connection, read), prepare(session.connection, write)
+    calling = prepare(session.connection, 'SELECT "add_item"()')  # a write only with ANSI_QUOTES
+    for sql in (f"PREPARE r FROM '{read}'", f"PREPARE w FROM '{write}'", f"USE {other}", "SET sql_mode = DEFAULT"):
+        session.run(sql)
+    execute(session.connection, writing, [])
+    session.run("EXECUTE w")
+    assert execute(session.connection, calling, [])[0].rows == [["1"]]
+    assert session.on_reader("EXECUTE r") == ("shop", 2)
+    wait_for(lambda: execute(session.connection, reading, [])[0].rows == [["shop", "2", "1"]], 10, "a reader's row")
+    session.run("BEGIN")  # the writer runs the read too
+    assert execute(session.connection, reading, [])[0].rows == [["shop", "2", "0"]]
+    assert session.run(f"SELECT place, n FROM in_{endpoint}") == [(other, 0)]
 
 
 def test_a_compressed_session_reaches_readers_and_the_writer(cluster, endpoint):

@@ -15,6 +15,7 @@ import pytest
 
 from aurora_mysql.session.mysql.protocol.wire import frame
 from aurora_mysql.session.mysql.session_transfer import RESUME, build_resume_request
+from tests.rig.ways.binary_protocol import execute, prepare
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 from tests.support.raw_client import RawClient
 
@@ -44,6 +45,10 @@ def test_sessions_survive_upgrade(tmp_path: Path, readers: int) -> None:
         )
         app = cluster.connect(user="app", password="", autocommit=True)
         rows(app, "SET ROLE r")
+        moved, quoted = cluster.connect(database="d", autocommit=True), 'SELECT "id" FROM t WHERE id = 1'
+        rows(moved, "SET sql_mode = 'ANSI_QUOTES'", f"PREPARE q FROM '{quoted}'")
+        quoted_id = prepare(moved, quoted)
+        rows(moved, "USE mysql", "SET sql_mode = DEFAULT")
         with_more = cluster.connect(database="d", autocommit=True)
         rows(with_more, "CREATE TEMPORARY TABLE own (i INT)")
         binary = mysql.connector.connect(
@@ -92,6 +97,7 @@ def test_sessions_survive_upgrade(tmp_path: Path, readers: int) -> None:
         assert now.pop("supervisor") == pids.pop("supervisor") and not set(now.values()) & set(pids.values())
 
         assert rows(idle, question) == before and rows(idle, "EXECUTE p") == ((7,),)
+        assert rows(moved, "EXECUTE q") == ((1,),) and execute(moved, quoted_id, [])[0].rows == [["1"]]
         assert rows(encrypted, tls_question) == tls_status
         assert rows(app, "SELECT COUNT(*) FROM d.t") == ((1 + 2 * len(written),),)
         with pytest.raises(pymysql.OperationalError, match="1142"):

@@ -23,6 +23,7 @@ from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.sql.context.connection_events import ConnectionEvents
 from aurora_mysql.sql.context.login_controls import LoginControls
+from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import StatusCounters
 from aurora_mysql.sql.context.session import SessionContext
@@ -65,10 +66,14 @@ VARIABLES: dict[str, Any] = {
 
 @dataclass
 class FakePrepared:
-    sql: str
+    source: StatementSource
     param_count: int
     columns: list[ResultColumn]
     shared: bool = False
+
+    @property
+    def sql(self) -> str:
+        return self.source.sql
 
 
 @dataclass
@@ -147,7 +152,8 @@ class FakeExecutor:
         ctx.user_variables.clear()
         self.reset.append(ctx.connection_id)
 
-    async def prepare(self, ctx: SessionContext, sql: str) -> FakePrepared:
+    async def prepare(self, ctx: SessionContext, source: StatementSource) -> FakePrepared:
+        sql = source.sql
         if sql.startswith("broken"):
             raise mysql_error(1064, sql, 1)
         columns = [column(f"p{i}") for i in range(sql.count("?"))] if sql.lower().startswith("select") else []
@@ -155,7 +161,7 @@ class FakeExecutor:
         if answer is not None:
             result = answer(ctx)
             columns = result.columns if isinstance(result, ResultSet) else []
-        return FakePrepared(sql, sql.count("?"), columns)
+        return FakePrepared(source, sql.count("?"), columns)
 
     def call_prepared(self, ctx: SessionContext, prepared: Any, params: Sequence[Value]) -> None:
         """None of the statements here is a CALL."""

@@ -71,6 +71,7 @@ class NativeSession:
     def try_execute(self, payload: bytes, statement_id: int, statement: Statement) -> bool:
         """Start a COM_STMT_EXECUTE in the core. Return False, with nothing done, if Python must run it."""
         is_plain = payload[5:6] == b"\0" and not (statement.long_data or statement.error or statement.cursor)
+        is_plain = is_plain and statement.prepared.source.database == self._handler.ctx.database
         if not is_plain or len(payload) > LONGEST_CHARS or (table := self._find_table()) is None:
             return False
         packed = types_of(payload, statement.param_count, statement.types)
@@ -103,7 +104,7 @@ class NativeSession:
         self, table: Shortcuts, payload: bytes, statement: Statement, types: tuple[int, ...]
     ) -> _native.Statement | None:
         native, kinds = table.native, list_kinds(types)
-        key = (statement.sql, kinds)
+        key = statement.prepared.make_key(kinds)
         if (known := native.count_execution(key, len(statement.sql))) is not None:
             reader = Reader(payload, _PARAMETERS_OFFSET)
             values = read_parameters(reader, len(types), types, {}, "utf-8")[0] if types else []

@@ -16,7 +16,7 @@ from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.session.mysql.replies import Replies
 from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.statement_state import Statement
-from aurora_mysql.sql.context.prepared_statement import Prepared
+from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.result import LocalInfile, ResultSet, Value
 
 CURSOR_READ_ONLY = 1
@@ -60,8 +60,14 @@ class PreparedStatements:
             ],
         ]
 
-    def restore(self, statement_id: int, prepared: Prepared, sql: str, types: Sequence[int] | None) -> None:
-        self._statements[statement_id] = Statement(prepared, sql, prepared.param_count, types)
+    @property
+    def sources(self) -> dict[int, StatementSource]:
+        return {statement_id: statement.prepared.source for statement_id, statement in self._statements.items()}
+
+    async def restore(self, statement_id: int, source: StatementSource, types: Sequence[int] | None) -> None:
+        """Prepare a statement that another process has prepared. Raises MySQLError, for example without its table."""
+        prepared = await self._executor.prepare(self._handler.ctx, source)
+        self._statements[statement_id] = Statement(prepared, source.sql, prepared.param_count, types)
         self._server.prepared_count += 1
 
     @property
@@ -116,7 +122,7 @@ class PreparedStatements:
     async def _prepare(self, sql: str) -> None:
         handler = self._handler
         try:
-            prepared = await self._executor.prepare(handler.ctx, sql)
+            prepared = await self._executor.prepare(handler.ctx, handler.ctx.make_source(sql))
         except MySQLError:
             # The statement will never be executed, so this is the only record of the attempt.
             self._server.services.statements.begin(handler.ctx, "Prepare", sql)

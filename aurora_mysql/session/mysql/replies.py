@@ -189,14 +189,14 @@ class Replies:
 
     def to_execution(self, statement: Statement, payload: bytes) -> bytes | None:
         """The answer to COM_STMT_EXECUTE."""
-        table = self._binary_table()
+        table, source = self._binary_table(), statement.prepared.source
         if table is None:
             return None
         short = statement.fast_path
         if short is None or short.table is not table:
             # Another session may have executed the same text.
             types = types_of(payload, statement.param_count, statement.types)
-            short = None if types is None else table.executions.get((statement.sql, types))
+            short = None if types is None else table.executions.get((source, types))
             if short is None:
                 return None
             statement.fast_path, statement.types = short, short.types
@@ -211,14 +211,15 @@ class Replies:
         if handler.password_expired or (statement.param_count and statement.types is None):
             return
         table, short = self._table(binary=True), statement.fast_path
-        if table is None:
+        source = statement.prepared.source
+        if table is None or source.database != handler.ctx.database:  # the table's plans are for another database
             statement.fast_path = None
         elif short is None or not short.is_for(table, statement.types or ()):
             statement.fast_path = short = ShortExecution.of(
                 table, handler.ctx, statement.prepared, statement.types or (), params
             )
             if short is not None and len(statement.sql) <= LONGEST_CHARS:
-                table.keep(table.executions, (statement.sql, short.packed_types), short, len(statement.sql))
+                table.keep(table.executions, (source, short.packed_types), short, len(statement.sql))
 
     def text_of(self, sql: str) -> PreparedText | None:
         """What a session like this one has prepared."""

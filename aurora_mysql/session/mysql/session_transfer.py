@@ -20,6 +20,7 @@ from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.protocol import server_packets
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
+from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 
 log = logging.getLogger(__name__)
@@ -29,7 +30,7 @@ RESUME = b"\0\0\0\0resume-1 "
 #: SessionContext attributes copied by name, so they must not be renamed. The receiver ignores unknown ones.
 _FIELDS = (
     *("login_user", "login_host", "database", "variables", "user_variables", "autocommit", "next_isolation"),
-    *("next_read_only", "last_insert_id", "row_count", "found_rows", "prepared_sql", "found_rows_flag", "tls"),
+    *("next_read_only", "last_insert_id", "row_count", "found_rows", "found_rows_flag", "tls"),
     *("multi_statements", "local_infile", "program_name", "client_library", "connected_at_s", "status"),
 )
 
@@ -46,12 +47,19 @@ def try_serialize_session(handler: CommandHandler) -> bytes | None:
     if ctx.transaction is not None or ctx.temporary or ctx.table_locks or ctx.named_locks or statements is None:
         return None
     document = {
-        "context": {name: getattr(ctx, name) for name in _FIELDS},
+        "context": {
+            **{name: getattr(ctx, name) for name in _FIELDS},
+            "prepared_sql": {name: source.sql for name, source in ctx.prepared_sql.items()},
+        },
         "id": ctx.connection_id,
         "account": [ctx.user.user, ctx.user.host],
         "roles": [[list(role) for role in roles] for roles in (ctx.roles, ctx.mandatory_roles)],
         "client": [handler.connection.peer_host, handler.capabilities, handler.collation_id, handler.password_expired],
         "statements": statements,
+        "origins": [
+            [key, source.database, source.sql_mode]
+            for key, source in (*handler.statements.sources.items(), *ctx.prepared_sql.items())
+        ],
     }
     try:
         data: bytes = msgpack.packb(document, default=pack_value, strict_types=True, unicode_errors="surrogateescape")
@@ -82,13 +90,7 @@ async def resume(connection: Channel, payload: bytes, logged_in: Callable[[Comma
     handler.begin()
     try:
         connection.max_packet_bytes = int(server.executor.session_variable(ctx, "max_allowed_packet"))
-        last_id, statements = session["statements"]
-        for statement_id, sql, types in statements:
-            try:
-                handler.statements.restore(statement_id, await server.executor.prepare(ctx, sql), sql, types)
-            except MySQLError as error:  # the table was dropped; the client gets an error when it executes
-                log.info("connection %d: a statement can't be prepared again: %s", ctx.connection_id, error)
-        handler.statements.set_last_id(last_id)
+        await _restore_statements(handler, session)
         logged_in(handler)
     except BaseException:
         handler.end()
@@ -97,6 +99,25 @@ async def resume(connection: Channel, payload: bytes, logged_in: Callable[[Comma
     connection.send(server_packets.PLAIN_OK)
     connection.client_capabilities = capabilities
     connection.start_compression()
+
+
+async def _restore_statements(handler: CommandHandler, session: dict[str, Any]) -> None:
+    """Prepare the statements again, in the session's database and sql_mode if the sender didn't keep their own."""
+    ctx = handler.ctx
+    origins = {key: origin for key, *origin in session.get("origins", ())}
+
+    def make_source(key: int | str, sql: str) -> StatementSource:
+        return StatementSource(sql, *origins[key]) if key in origins else ctx.make_source(sql)
+
+    for name, sql in session["context"].get("prepared_sql", {}).items():
+        ctx.prepared_sql[name] = make_source(name, sql)
+    last_id, statements = session["statements"]
+    for statement_id, sql, types in statements:
+        try:
+            await handler.statements.restore(statement_id, make_source(statement_id, sql), types)
+        except MySQLError as error:  # the table was dropped; the client gets an error when it executes
+            log.info("connection %d: a statement can't be prepared again: %s", ctx.connection_id, error)
+    handler.statements.set_last_id(last_id)
 
 
 def _restore_context(connection: Channel, session: dict[str, Any]) -> SessionContext:

@@ -10,6 +10,7 @@ from typing import Final, Protocol
 
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.routing.state_tracker import StateTracker
+from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.execution.classifier import MAX_CLASSIFIED_CHARS, Access, Classifier
@@ -44,17 +45,17 @@ class ReadPolicy:
 
     def try_classify(self, handler: CommandHandler, tracker: StateTracker, payload: bytes) -> Access | None:
         """Return what a command needs on a reader, or None if :meth:`classify` must be used."""
-        sql = _find_sql(handler, tracker, payload)
-        if sql is None:
+        source = _find_source(handler, tracker, payload)
+        if source is None:
             return Access.WRITE
-        access = self._classifier.try_classify(self._engine.catalog, handler.ctx, sql)
+        access = self._classifier.try_classify(self._engine.catalog, handler.ctx, source)
         return None if access is None else self._apply_session_state(handler, payload, access)
 
     async def classify(self, handler: CommandHandler, tracker: StateTracker, payload: bytes) -> Access:
-        sql = _find_sql(handler, tracker, payload)
-        if sql is None:
+        source = _find_source(handler, tracker, payload)
+        if source is None:
             return Access.WRITE
-        access = await self._classifier.classify(self._engine.catalog, handler.ctx, sql)
+        access = await self._classifier.classify(self._engine.catalog, handler.ctx, source)
         return self._apply_session_state(handler, payload, access)
 
     def _apply_session_state(self, handler: CommandHandler, payload: bytes, access: Access) -> Access:
@@ -109,11 +110,11 @@ class ReadPolicy:
         return await outcome
 
 
-def _find_sql(handler: CommandHandler, tracker: StateTracker, payload: bytes) -> str | None:
-    """Return the SQL text that a command runs or prepares, or None if the command needs the writer in any case."""
+def _find_source(handler: CommandHandler, tracker: StateTracker, payload: bytes) -> StatementSource | None:
+    """Return the statement that a command runs or prepares, or None if the command needs the writer in any case."""
     if payload[0] == 0x17:
         opens_cursor = payload[5:6] != b"\0"  # COM_STMT_FETCH goes to the writer
-        return None if opens_cursor else tracker.find_sql(payload)
+        return None if opens_cursor else tracker.find_source(payload)
     if len(payload) > MAX_CLASSIFIED_CHARS or _OBVIOUS_WRITE.match(payload):
         return None
-    return handler.decode(payload[1:].rstrip(b"\0"))
+    return handler.ctx.make_source(handler.decode(payload[1:].rstrip(b"\0")))

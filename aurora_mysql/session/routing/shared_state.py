@@ -13,6 +13,10 @@ IDENTITY: Final = "identity"
 LIMITS: Final = "limits"
 #: The prefix of a prepared statement's key, which ends with its id. The value is [SQL text, parameter types].
 STATEMENT: Final = "statement:"
+#: The prefix of the key of a statement made by the SQL statement PREPARE. The value is its SQL text.
+PREPARED_SQL: Final = "prepared:"
+#: Precedes either of these keys. The value is the [database, sql_mode] in which the statement was prepared.
+ORIGIN: Final = "origin:"
 
 
 class SharedState:
@@ -25,6 +29,10 @@ class SharedState:
         self.lsn = 0
 
     def update(self, changes: Changes) -> None:
+        # An origin ends with its statement, also if an instance that knows no origins closes or replaces that.
+        for key, value in changes.items():
+            if value is None or key.startswith(PREPARED_SQL):
+                self.values.pop(ORIGIN + key, None)
         _apply(self.values, changes)
         self.version += 1
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import operator
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 import msgpack
@@ -13,15 +13,15 @@ from aurora_mysql.redo.values import pack_value, unpack_value
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.routing.link_protocol import Changes, Counters
-from aurora_mysql.session.routing.shared_state import IDENTITY, LIMITS, STATEMENT
+from aurora_mysql.session.routing.shared_state import IDENTITY, LIMITS, ORIGIN, PREPARED_SQL, STATEMENT
+from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext, Warning_
 
 _SETTINGS: Final = "settings"
 _WARNINGS: Final = "warnings"
 _LAST_STATEMENT_ID: Final = "last_statement_id"
-#: The prefixes of the keys of user variables, and of statements made by the SQL statement PREPARE.
+#: The prefix of the keys of user variables.
 _VARIABLE: Final = "variable:"
-_PREPARED_SQL: Final = "prepared:"
 
 #: SessionContext attributes that are sent by name, so they must not be renamed.
 _IDENTITY_FIELDS = (
@@ -35,7 +35,7 @@ _SETTING_FIELDS = (
 _get_settings = operator.attrgetter(*_SETTING_FIELDS)
 #: The msgpack extension for an integer of more than 64 bits.
 _BIG_INTEGER = 64
-_UNKNOWN: Final = object()
+_MISSING: Final = object()
 
 
 class StateTracker:
@@ -50,10 +50,12 @@ class StateTracker:
         self._settings: tuple[Any, ...] = ()
         self._warnings: list[Warning_] = []
         self._user_variables: dict[str, Any] = {}
-        self._prepared_sql: dict[str, str] = {}
+        self._prepared_sql: dict[str, StatementSource] = {}
         self._last_statement_id = 0
-        #: The SQL text and parameter types of every prepared statement, including those that are not prepared here.
-        self._statements: dict[int, tuple[str, Any]] = {}
+        #: The source and parameter types of every prepared statement, including those that are not prepared here.
+        self._statements: dict[int, tuple[StatementSource, Any]] = {}
+        #: The keys of origins that an older router has kept after it closed their statements.
+        self._unused_origins: list[str] = []
 
     @property
     def counters(self) -> Counters:
@@ -64,6 +66,8 @@ class StateTracker:
         """Return what has changed since the last call. `payload` is the only command that has run since then."""
         handler, changes = self._handler, Changes()
         ctx = handler.ctx
+        while self._unused_origins:
+            changes[self._unused_origins.pop()] = None
         is_new = ctx is not self._ctx
         if is_new:
             self._ctx = ctx
@@ -76,9 +80,12 @@ class StateTracker:
             self._warnings = list(ctx.warnings)
             changes[_WARNINGS] = _pack([(one.level, one.errno, one.message) for one in ctx.warnings])
         if ctx.user_variables or self._user_variables:
-            _collect_mapping(_VARIABLE, ctx.user_variables, self._user_variables, changes)
+            for name, value in _find_changes(ctx.user_variables, self._user_variables):
+                changes[_VARIABLE + name] = None if value is _MISSING else _pack(value)
         if ctx.prepared_sql or self._prepared_sql:
-            _collect_mapping(_PREPARED_SQL, ctx.prepared_sql, self._prepared_sql, changes)
+            for name, source in _find_changes(ctx.prepared_sql, self._prepared_sql):
+                changes[PREPARED_SQL + name] = None if source is _MISSING else _pack(source.sql)
+                changes[ORIGIN + PREPARED_SQL + name] = None if source is _MISSING else _pack_origin(source)
         if is_new or payload[:1] != b"\x03":
             self._collect_statements(payload, changes, is_new=is_new)
         return changes or None
@@ -94,13 +101,13 @@ class StateTracker:
         else:
             ids = []
         for statement_id in ids:
-            statement = statements.find(statement_id)
+            statement, key = statements.find(statement_id), f"{STATEMENT}{statement_id}"
             if statement is None:
                 if self._statements.pop(statement_id, None) is not None:
-                    changes[f"{STATEMENT}{statement_id}"] = None
-            elif (entry := (statement.sql, statement.types)) != self._statements.get(statement_id):
+                    changes[key] = changes[ORIGIN + key] = None
+            elif (entry := (statement.prepared.source, statement.types)) != self._statements.get(statement_id):
                 self._statements[statement_id] = entry
-                changes[f"{STATEMENT}{statement_id}"] = _pack(entry)
+                changes[key], changes[ORIGIN + key] = _pack((statement.sql, statement.types)), _pack_origin(entry[0])
         if statements.last_id != self._last_statement_id:
             self._last_statement_id = statements.last_id
             changes[_LAST_STATEMENT_ID] = _pack(statements.last_id)
@@ -110,12 +117,16 @@ class StateTracker:
         handler = self._handler
         ctx = self._ctx = handler.ctx
         ctx.row_count, ctx.found_rows, ctx.last_insert_id = counters
-        for key, data in changes.items() if changes else ():
+        if not changes:
+            return
+        if (settings := changes.get(_SETTINGS)) is not None:
+            self._apply_settings(_unpack(settings))  # first, because a statement without an origin takes them
+        for key, data in changes.items():
+            if key == _SETTINGS:
+                continue
             value: Any = None if data is None else _unpack(data)
             kind, _, name = key.partition(":")
-            if key == _SETTINGS:
-                self._apply_settings(value)
-            elif key == _WARNINGS:
+            if key == _WARNINGS:
                 self._warnings = [Warning_(*fields) for fields in value]
                 ctx.warnings[:] = self._warnings
             elif key == _LAST_STATEMENT_ID:
@@ -124,19 +135,15 @@ class StateTracker:
             elif key == LIMITS:
                 handler.connection.max_packet_bytes = value[1]
             elif f"{kind}:" == STATEMENT:
-                self._apply_statement(int(name), value)
-            elif f"{kind}:" in (_VARIABLE, _PREPARED_SQL):
-                is_variable = f"{kind}:" == _VARIABLE
-                for mapping in (
-                    (ctx.user_variables, self._user_variables)
-                    if is_variable
-                    else (ctx.prepared_sql, self._prepared_sql)
-                ):
-                    if data is None:
-                        mapping.pop(name, None)
-                    else:
-                        mapping[name] = value
-        if changes and handler.tracker is not None:
+                self._apply_statement(int(name), value, changes.get(ORIGIN + key))
+                if data is None and ORIGIN + key not in changes:
+                    self._unused_origins.append(ORIGIN + key)
+            elif f"{kind}:" == _VARIABLE:
+                _assign(name, _MISSING if data is None else value, ctx.user_variables, self._user_variables)
+            elif f"{kind}:" == PREPARED_SQL:
+                source = _MISSING if data is None else self._make_source(value, changes.get(ORIGIN + key))
+                _assign(name, source, ctx.prepared_sql, self._prepared_sql)
+        if handler.tracker is not None:
             handler.tracker.changes()  # the instance that made the changes has reported them to the client
 
     def _apply_settings(self, settings: dict[str, Any]) -> None:
@@ -150,20 +157,31 @@ class StateTracker:
         self._settings = (*_get_settings(ctx), handler.password_expired)
         handler.replies.forget()
 
-    def _apply_statement(self, statement_id: int, entry: tuple[str, Any] | None) -> None:
+    def _make_source(self, sql: str, origin: bytes | None) -> StatementSource:
+        """Return a statement's source. An older instance sends no origin, so the session's stands in for it."""
+        return self._handler.ctx.make_source(sql) if origin is None else StatementSource(sql, *_unpack(origin))
+
+    def _apply_statement(self, statement_id: int, entry: tuple[str, Any] | None, origin: bytes | None) -> None:
         statements = self._handler.statements
         if entry is None:
             self._statements.pop(statement_id, None)
             statements.remove(statement_id)
             return
-        self._statements[statement_id] = entry
+        known = self._statements.get(statement_id)
+        only_types_changed = origin is None and known is not None and known[0].sql == entry[0]
+        source = known[0] if known is not None and only_types_changed else self._make_source(entry[0], origin)
+        self._statements[statement_id] = source, entry[1]
         if (statement := statements.find(statement_id)) is not None:
             statement.types, statement.fast_path = entry[1], None
 
-    def find_sql(self, payload: bytes) -> str | None:
-        """Return the text of the prepared statement that the command names, or None if there is no such statement."""
+    def find_source(self, payload: bytes) -> StatementSource | None:
+        """Return the source of the prepared statement that the command names, or None if there is none."""
         entry = self._statements.get(read_statement_id(payload))
         return None if entry is None else entry[0]
+
+    def find_sql(self, payload: bytes) -> str | None:
+        source = self.find_source(payload)
+        return None if source is None else source.sql
 
     @property
     def has_unprepared(self) -> bool:
@@ -179,8 +197,7 @@ class StateTracker:
 
     async def prepare(self, statement_id: int) -> None:
         """Prepare a statement that another copy has prepared. Raises MySQLError, for example if its table is gone."""
-        handler, (sql, types) = self._handler, self._statements[statement_id]
-        handler.statements.restore(statement_id, await handler.executor.prepare(handler.ctx, sql), sql, types)
+        await self._handler.statements.restore(statement_id, *self._statements[statement_id])
 
 
 def read_statement_id(payload: bytes) -> int:
@@ -218,16 +235,28 @@ def _describe_identity(handler: CommandHandler) -> dict[str, Any]:
     }
 
 
-def _collect_mapping(prefix: str, current: Mapping[str, Any], known: dict[str, Any], changes: Changes) -> None:
-    """Add the differences between `current` and `known` to `changes`, and update `known`."""
+def _find_changes(current: Mapping[str, Any], known: dict[str, Any]) -> Iterator[tuple[str, Any]]:
+    """Yield the entries of `current` that differ from `known`, with `_MISSING` for removed ones, and update `known`."""
     for name, value in current.items():
-        if known.get(name, _UNKNOWN) is not value:  # 1 and 1.0 are equal, but they are different values
+        if known.get(name, _MISSING) is not value:  # 1 and 1.0 are equal, but they are different values
             known[name] = value
-            changes[prefix + name] = _pack(value)
+            yield name, value
     if len(known) > len(current):
         for name in known.keys() - current.keys():
             del known[name]
-            changes[prefix + name] = None
+            yield name, _MISSING
+
+
+def _assign(name: str, value: Any, *mappings: dict[str, Any]) -> None:
+    for mapping in mappings:
+        if value is _MISSING:
+            mapping.pop(name, None)
+        else:
+            mapping[name] = value
+
+
+def _pack_origin(source: StatementSource) -> bytes:
+    return _pack((source.database, source.sql_mode))
 
 
 def _pack(value: Any) -> bytes:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.syntax.statement import PARAMETERIZED_STATEMENTS, Statement
@@ -23,16 +24,36 @@ def can_be_prepared(keyword: str) -> bool:
     return keyword in _PREPARABLE or keyword in PARAMETERIZED_STATEMENTS
 
 
+class StatementSource(NamedTuple):
+    """A statement's text, with the current database and the sql_mode in which the client sent it.
+
+    As in MySQL, a prepared statement keeps this database, and the syntax of this mode. Flags that don't affect the
+    syntax, such as strictness, are those of the session at each execution.
+    """
+
+    sql: str
+    database: str
+    sql_mode: str
+
+
 @dataclass(slots=True)
 class Prepared:
     """A prepared statement. Each execution gets its plan from the plan cache."""
 
-    sql: str
+    source: StatementSource
     statement: Statement
     param_count: int
     columns: list[ResultColumn] | None = None
     #: True if equivalent sessions may share it (see :mod:`aurora_mysql.sql.execution.fast_path`).
     shared: bool = True
+
+    @property
+    def sql(self) -> str:
+        return self.source.sql
+
+    def make_key(self, kinds: tuple[str, ...] | None) -> Hashable:
+        """Return the key in the text cache for parameters of these kinds. Use it only in the statement's database."""
+        return self.source.sql, (self.source.sql_mode, kinds)
 
     def values(self, params: Sequence[Value]) -> Sequence[Value]:
         """Return all literals of the statement in order, with `params` in place of the ``?`` placeholders."""

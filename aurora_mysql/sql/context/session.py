@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from aurora_mysql.catalog.model import Catalog, User
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
 from aurora_mysql.redo.record import TableChange
+from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.context.variable_definitions import VARIABLES
@@ -58,6 +59,7 @@ class SessionContext:
         busy_tables: (database, table) of the tables whose triggers are running.
         locks_program_reads: a write is running, so subqueries in its triggers and functions take locks.
         stored_calls: results of the stored functions called by the query that is being bound.
+        prepared_sql: the statements made by the SQL statement PREPARE, by lower-case name.
         found_rows_flag: CLIENT_FOUND_ROWS was negotiated: UPDATE counts matched rows, not changed ones.
         multi_statements: CLIENT_MULTI_STATEMENTS is on.
         local_infile: CLIENT_LOCAL_FILES is on.
@@ -100,7 +102,7 @@ class SessionContext:
     row_count: int = -1
     found_rows: int = 0
     warnings: list[Warning_] = field(default_factory=list)
-    prepared_sql: dict[str, str] = field(default_factory=dict)
+    prepared_sql: dict[str, StatementSource] = field(default_factory=dict)
     found_rows_flag: bool = False
     multi_statements: bool = False
     local_infile: bool = False
@@ -162,6 +164,10 @@ class SessionContext:
         self.variables, self.settings = variables, SessionSettings.from_variables(variables)
         self.long_query_time_s = variables.get("long_query_time", _LONG_QUERY_TIME_S)
         self.has_plain_ids = variables.get("auto_increment_increment", 1) == 1 and not variables.get("insert_id")
+
+    def make_source(self, sql: str) -> StatementSource:
+        """Return `sql` with the current database and sql_mode."""
+        return StatementSource(sql, self.database, self.settings.sql_mode_text)
 
     @property
     def shown_info(self) -> str | None:

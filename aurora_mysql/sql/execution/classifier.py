@@ -13,6 +13,7 @@ from itertools import pairwise
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variable_definitions import VARIABLES
 from aurora_mysql.sql.ddl.plan import SYSTEM_SCHEMAS
@@ -71,28 +72,29 @@ class Classifier:
         self._definitions = _Definitions(Catalog())
         self._cache: dict[Hashable, Access] = {}
 
-    def try_classify(self, catalog: Catalog, ctx: SessionContext, sql: str) -> Access | None:
-        """Return what `sql` needs, or None if it is so long that :meth:`classify` must be used."""
+    def try_classify(self, catalog: Catalog, ctx: SessionContext, source: StatementSource) -> Access | None:
+        """Return what `source` needs, or None if it is so long that :meth:`classify` must be used."""
+        sql = source.sql
         if len(sql) > LONG_SQL_THRESHOLD:
             return Access.WRITE if len(sql) > MAX_CLASSIFIED_CHARS else None
         definitions = self._get_definitions(catalog)
         normalized = cut(sql) if "\\" not in sql else None
         text = normalized[0] if normalized is not None and trustworthy(normalized[0], (), ()) else sql
-        key = (text, ctx.settings.sql_mode, ctx.database)
+        key = (text, source.sql_mode, source.database)
         access = self._cache.get(key)
         if access is None:
-            access, is_cacheable = _classify_text(sql, ctx, definitions)
+            access, is_cacheable = _classify_text(source, ctx, definitions)
             if is_cacheable:
                 if len(self._cache) >= _MAX_CACHED:
                     self._cache.clear()
                 self._cache[key] = access
         return access
 
-    async def classify(self, catalog: Catalog, ctx: SessionContext, sql: str) -> Access:
-        """Return what `sql` needs, tokenizing long text in a thread."""
-        access = self.try_classify(catalog, ctx, sql)
+    async def classify(self, catalog: Catalog, ctx: SessionContext, source: StatementSource) -> Access:
+        """Return what `source` needs, tokenizing long text in a thread."""
+        access = self.try_classify(catalog, ctx, source)
         if access is None:
-            access, _ = await asyncio.to_thread(_classify_text, sql, ctx, self._get_definitions(catalog))
+            access, _ = await asyncio.to_thread(_classify_text, source, ctx, self._get_definitions(catalog))
         return access
 
     def _get_definitions(self, catalog: Catalog) -> _Definitions:
@@ -179,12 +181,12 @@ def _try_split(sql: str, mode: SqlMode) -> list[Statement] | None:
         return None
 
 
-def _classify_text(sql: str, ctx: SessionContext, definitions: _Definitions) -> tuple[Access, bool]:
-    """Return what `sql` needs, and whether that depends only on the text, the SQL mode and the database."""
-    statements = _try_split(sql, ctx.settings.sql_mode)
+def _classify_text(source: StatementSource, ctx: SessionContext, definitions: _Definitions) -> tuple[Access, bool]:
+    """Return what `source` needs, and whether that is independent of the session."""
+    statements = _try_split(source.sql, parse_sql_mode(source.sql_mode))
     if not statements:
         return Access.WRITE, True
-    kinds = [_classify_statement(statement, ctx, definitions) for statement in statements]
+    kinds = [_classify_statement(statement, source.database, ctx, definitions) for statement in statements]
     # In a batch, a statement that changes the session may change where the next one must run.
     access = reduce(lambda first, second: min(max(first, second), Access.WRITE), kinds)
     if len(statements) > 1 and any(statement.type not in _QUERIES for statement in statements):
@@ -192,15 +194,16 @@ def _classify_text(sql: str, ctx: SessionContext, definitions: _Definitions) -> 
     return access, all(statement.type != "EXECUTE" for statement in statements)
 
 
-def _classify_statement(statement: Statement, ctx: SessionContext, definitions: _Definitions) -> Access:
+def _classify_statement(statement: Statement, database: str, ctx: SessionContext, definitions: _Definitions) -> Access:
     keyword, tokens = statement.type, statement.tokens
     if keyword in _QUERIES:
-        return definitions.scan(tokens, ctx.database)
+        return definitions.scan(tokens, database)
     words = [token.lower() for token in tokens if len(token) <= _MAX_NAME_CHARS]
     if keyword == "EXECUTE":
-        sql = ctx.prepared_sql.get(words[1].strip("`")) if len(words) > 1 else None
-        is_short = sql is not None and len(sql) <= LONG_SQL_THRESHOLD
-        return _classify_text(sql or "", ctx, definitions)[0] if is_short else Access.WRITE
+        source = ctx.prepared_sql.get(words[1].strip("`")) if len(words) > 1 else None
+        if source is None or len(source.sql) > LONG_SQL_THRESHOLD:
+            return Access.WRITE
+        return _classify_text(source, ctx, definitions)[0]
     if keyword == "BEGIN" or words[:2] == ["start", "transaction"]:
         return Access.BEGIN_READ_ONLY if "only" in words else Access.WRITE if "write" in words else Access.BEGIN
     if keyword in ("COMMIT", "ROLLBACK"):
@@ -208,13 +211,13 @@ def _classify_statement(statement: Statement, ctx: SessionContext, definitions: 
     if keyword in _INSTANCE_READS or keyword == "PREPARE":
         return Access.INSTANCE_READ
     if keyword in ("EXPLAIN", "DO"):
-        return max(definitions.scan(tokens, ctx.database), Access.INSTANCE_READ)
+        return max(definitions.scan(tokens, database), Access.INSTANCE_READ)
     if keyword == "SET":
-        return _classify_set(words, tokens, ctx, definitions)
+        return _classify_set(words, tokens, database, definitions)
     return Access.LOCAL if keyword in _LOCAL or words[:2] == ["drop", "prepare"] else Access.WRITE
 
 
-def _classify_set(words: list[str], tokens: list[str], ctx: SessionContext, definitions: _Definitions) -> Access:
+def _classify_set(words: list[str], tokens: list[str], database: str, definitions: _Definitions) -> Access:
     """Classify SET. SET GLOBAL is local, because it changes only the instance that runs it."""
     if any(word.lstrip("@").partition(".")[0] in _PERSIST for word in words):
         return Access.WRITE
@@ -222,4 +225,4 @@ def _classify_set(words: list[str], tokens: list[str], ctx: SessionContext, defi
         return Access.WRITE
     if words[1:2] == ["role"]:
         return Access.INSTANCE_READ  # it reads the grants
-    return max(definitions.scan(tokens[1:], ctx.database), Access.INSTANCE_READ) if "(" in words else Access.LOCAL
+    return max(definitions.scan(tokens[1:], database), Access.INSTANCE_READ) if "(" in words else Access.LOCAL

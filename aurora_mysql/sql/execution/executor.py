@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import logging
-from collections.abc import AsyncIterator, Callable, Coroutine, Hashable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Hashable, Sequence
+from contextlib import aclosing
 from time import perf_counter
 from typing import Any
 
@@ -16,7 +17,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.plan import Plan
-from aurora_mysql.sql.context.prepared_statement import Prepared, can_be_prepared
+from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
@@ -25,28 +26,30 @@ from aurora_mysql.sql.context.statement_stats import counter_of
 from aurora_mysql.sql.dml.bulk.values_scanner import ScannedValues, scan
 from aurora_mysql.sql.dml.insert import InsertPlan
 from aurora_mysql.sql.dml.scanned_insert import ScannedInsert
-from aurora_mysql.sql.execution import sql_prepare
+from aurora_mysql.sql.execution import prepared_plans, sql_prepare
 from aurora_mysql.sql.execution.autocommit import run_plan
 from aurora_mysql.sql.execution.cache_budget import CachedPlan, detach_and_measure
 from aurora_mysql.sql.execution.fast_path import Encoding, Shortcuts, ShortcutTables
 from aurora_mysql.sql.execution.hints import applying_hints, read_hints
-from aurora_mysql.sql.execution.planning import LONG_SQL_THRESHOLD, MAX_REPLANS, should_bind_in_thread
+from aurora_mysql.sql.execution.planning import LONG_SQL_THRESHOLD, MAX_REPLANS
+from aurora_mysql.sql.execution.prepared_plans import bind_any, record_source, use_database_of
 from aurora_mysql.sql.execution.session_operations import SessionOperations
 from aurora_mysql.sql.execution.text_cache import KnownStatement, KnownStatements, cut, nulls_of
 from aurora_mysql.sql.expressions.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
-from aurora_mysql.sql.routines.call import procedure_name
+from aurora_mysql.sql.routines.call import is_stored_call
 from aurora_mysql.sql.routines.interpreter import call
-from aurora_mysql.sql.syntax.column_names import format_literals, literal_texts, name_columns, name_result_columns
+from aurora_mysql.sql.syntax.column_names import format_literals, literal_texts, name_result_columns
 from aurora_mysql.sql.syntax.fingerprint import parameterize
 from aurora_mysql.sql.syntax.grammar.statements import check_parameters
 from aurora_mysql.sql.syntax.insert_rows import try_read_rows
 from aurora_mysql.sql.syntax.lexer import syntax_error
 from aurora_mysql.sql.syntax.portability.scan import find_form_warnings
 from aurora_mysql.sql.syntax.portability.window import FormWarning
-from aurora_mysql.sql.syntax.statement import PARAMETERIZED_STATEMENTS, Statement, bind, literal_kinds
-from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut, same_values, trustworthy
+from aurora_mysql.sql.syntax.statement import Statement, bind, literal_kinds
+from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut, trustworthy
 from aurora_mysql.sql.transactions import statements as verbs
+from aurora_mysql.util.closing_stream import close
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 from aurora_mysql.util.redaction import statement_prefix
 
@@ -111,11 +114,13 @@ class Executor(SessionOperations):
                     self.services.statements.end(ctx)
                     self.services.statements.begin(ctx, "Query", statement.text)
                 ctx.running.sql, ctx.running.type = only or statement.text, statement.type
-            if statement.type == "EXECUTE" and sql_prepare.is_call(self.planning, ctx, statement):
-                statement = sql_prepare.bind_execute(self.planning, ctx, statement)
-            if statement.type == "CALL" and self._is_stored(ctx, statement):
-                async for result in self._call(ctx, statement):
-                    yield result
+            source = None
+            if statement.type == "EXECUTE" and sql_prepare.is_stored_call(ctx, statement):
+                source, statement = sql_prepare.bind_execute(ctx, statement)
+            if source is not None or is_stored_call(statement, ctx.database):
+                async with aclosing(self._call(ctx, statement, source or ctx.make_source(statement.text))) as results:
+                    async for result in results:
+                        yield result
             else:
                 yield await self.run(ctx, statement, text=only)
 
@@ -192,13 +197,10 @@ class Executor(SessionOperations):
                 raise
         raise mysql_error(1412)
 
-    def _is_stored(self, ctx: SessionContext, statement: Statement) -> bool:
-        """Return True if the CALL names a stored procedure rather than a built-in one."""
-        return procedure_name(statement, ctx.database)[0].lower() != "mysql"
-
-    async def _call(self, ctx: SessionContext, statement: Statement) -> AsyncIterator[Result]:
+    async def _call(
+        self, ctx: SessionContext, statement: Statement, source: StatementSource
+    ) -> AsyncGenerator[Result, None]:
         """Yield the result sets of a procedure, then its OK."""
-
         self.services.status["Com_call_procedure"] += 1
         if ctx.running is not None:
             ctx.running.type = "CALL"
@@ -206,8 +208,13 @@ class Executor(SessionOperations):
         ctx.warnings.clear()
         ctx.row_count = 0
         try:
-            async for result in call(self, statement, ctx, None, None):
-                yield result
+            with use_database_of(source, self.engine, ctx):
+                results = call(self, statement, ctx, None, None)
+                try:
+                    async for result in results:
+                        yield result
+                finally:
+                    await close(results)  # it restores the database that was current inside this block
         except MySQLError as error:
             ctx.warn("Error", error.errno, error.message)
             ctx.row_count = -1
@@ -394,51 +401,31 @@ class Executor(SessionOperations):
 
     # -- prepared statements ------------------------------------------------------------------------------------
 
-    async def prepare(self, ctx: SessionContext, sql: str) -> Prepared:
-        """Validate a statement and determine its result columns, using dummy values for the parameters."""
-        long = len(sql) > LONG_SQL_THRESHOLD
-        statements = await self.planning.split_in_thread(ctx, sql) if long else self.planning.split(ctx, sql)
-        if len(statements) != 1:
-            raise mysql_error(1065) if not statements else syntax_error(statements[1].text, 0)
-        statement = statements[0]
-        if statement.type in ("PREPARE", "EXECUTE", "DEALLOCATE", "USE", "LOAD", "LOCK", "RESIGNAL", "GET"):
-            raise mysql_error(1295)
-        if not can_be_prepared(statement.type):
-            raise syntax_error(statement.text, 0)
-        prepared = Prepared(sql, statement, statement.param_count)
-        if statement.type in PARAMETERIZED_STATEMENTS or statement.type in ("SHOW", "DESCRIBE", "DESC", "EXPLAIN"):
-            probe = statement
-            if statement.param_count:
-                probe = await self._bind(ctx, statement, [1] * statement.param_count)
-            cached, values = await self.planning.plan_any(ctx, probe)
-            self.planning.check_privileges(ctx, cached)
-            prepared.columns = cached.plan.columns
-            if cached.headings and prepared.columns is not None:
-                prepared.columns = name_columns(prepared.columns, cached.headings, values, literal_texts(probe))
-            prepared.shared = cached.plan.cacheable
-        return prepared
+    async def prepare(self, ctx: SessionContext, source: StatementSource) -> Prepared:
+        """Validate a statement in the database and sql_mode of `source`, and determine its result columns."""
+        with use_database_of(source, self.engine, ctx):
+            return await prepared_plans.prepare(self.planning, ctx, source)
 
     def call_prepared(
         self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]
     ) -> AsyncIterator[Result] | None:
         """Return the results of a prepared CALL of a stored procedure, or None for any other statement."""
-        if prepared.statement.type != "CALL" or not self._is_stored(ctx, prepared.statement):
+        if not is_stored_call(prepared.statement, prepared.source.database):
             return None
-        return self._call(ctx, bind(prepared.statement, params))
-
-    async def _bind(self, ctx: SessionContext, statement: Statement, params: Sequence[Value]) -> Statement:
-        if should_bind_in_thread(params):
-            return await self.planning.bind_in_thread(ctx, statement, params)
-        return bind(statement, params)
+        record_source(ctx, prepared.source)
+        return self._call(ctx, bind(prepared.statement, params), prepared.source)
 
     async def execute_prepared(self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> Result:
+        record_source(ctx, prepared.source)
+        with use_database_of(prepared.source, self.engine, ctx):
+            return await self._bind_and_run(ctx, prepared, params)
+
+    async def _bind_and_run(self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> Result:
         kinds = literal_kinds(params)
         # NULL, bytes and negative numbers stay in the text and change the fingerprint.
         if kinds is None or (prepared.statement.hints and read_hints(prepared.statement).changes_session):
-            if should_bind_in_thread(params):
-                return await self.run(ctx, await self.planning.bind_in_thread(ctx, prepared.statement, params))
-            return await self.run(ctx, bind(prepared.statement, params))
-        key, environment = (prepared.sql, kinds), self.planning.environment(ctx)
+            return await self.run(ctx, await bind_any(self.planning, ctx, prepared.statement, params))
+        key, environment, catalog = prepared.make_key(kinds), self.planning.environment(ctx), self.engine.catalog
         entry = self._text_cache.get(key, environment)
         if entry is not None:
             values = entry.params(prepared.values(params))
@@ -450,44 +437,26 @@ class Executor(SessionOperations):
                 self._run_cached(ctx, entry, values, lambda: bind(prepared.statement, params)),
                 prepared.statement,
             )
-        statement = await self._bind(ctx, prepared.statement, params)
-        shape = _new_shape(statement.type, ctx.settings)
+        statement = await bind_any(self.planning, ctx, prepared.statement, params)
         result = await self.run(ctx, statement)
-        if verbs.is_transaction_control(statement):
-            self._text_cache.learn(
-                key,
-                environment,
-                KnownStatement(None, statement.type, counter_of(statement.type), statement, shape=shape),
-            )
-        elif statement.type in PARAMETERIZED_STATEMENTS:
-            cached, extracted = await self.planning.plan_any(ctx, statement)
-            values = prepared.values(params)
-            columns = None
-            if cached.headings and cached.plan.columns is not None:
-                columns = name_columns(cached.plan.columns, cached.headings, extracted, literal_texts(statement))
-            entry = KnownStatement(
-                cached,
-                statement.type,
-                counter_of(statement.type),
-                None,
-                nulls_of(extracted),
-                columns,
-                warnings=find_form_warnings(statement),
-                shape=shape,
-            )
-            if cached.plan.cacheable and cached.is_generic and same_values(entry.params(values), extracted):
+        # The statement, or a function that it called, may have changed what a plan depends on.
+        if self.engine.catalog is catalog and self.planning.environment(ctx) == environment:
+            entry = await prepared_plans.try_make_entry(self.planning, ctx, prepared, statement, params)
+            if entry is not None:
                 self._text_cache.learn(key, environment, entry)
         return result
 
     async def _sql_prepared(self, ctx: SessionContext, statement: Statement) -> Result:
         """PREPARE name FROM 'text'|@v, EXECUTE name [USING @a, ...], DEALLOCATE|DROP PREPARE name."""
         if statement.type == "EXECUTE":
-            bound = sql_prepare.bind_execute(self.planning, ctx, statement)
+            source, bound = sql_prepare.bind_execute(ctx, statement)
             limit_ms = 0 if ctx.programs else _get_time_limit_ms(ctx, bound.type, bound)
-            return await (self._run_within(limit_ms, self._run(ctx, bound)) if limit_ms else self._run(ctx, bound))
+            with use_database_of(source, self.engine, ctx):
+                work = self._run(ctx, bound)
+                return await (self._run_within(limit_ms, work) if limit_ms else work)
         if statement.type == "PREPARE":
-            name, source = sql_prepare.parse_prepare(ctx, statement)
-            ctx.prepared_sql[name] = (await self.prepare(ctx, source)).sql
+            name, sql = sql_prepare.parse_prepare(ctx, statement)
+            ctx.prepared_sql[name] = (await self.prepare(ctx, ctx.make_source(sql))).source
             if ctx.running is not None and ctx.running.type == "PREPARE":
                 ctx.running.privileges.clear()  # no table has been used yet
             return Ok(info="Statement prepared")

@@ -114,7 +114,7 @@ class Shortcuts:
 
     def of_prepared(self, ctx: SessionContext, prepared: Prepared, kinds: tuple[str, ...]) -> Any:
         """The shortcut of a prepared statement for values of these kinds, None when it has none (yet)."""
-        known = self._text_cache.get((prepared.sql, kinds), self.environment)
+        known = self._text_cache.get(prepared.make_key(kinds), self.environment)
         return None if known is None else self._make(ctx, known) or None
 
     def keep(self, cache: dict[Any, Any], key: Hashable, value: object, text_bytes: int) -> None:

@@ -24,6 +24,11 @@ def procedure_name(statement: Statement, database: str) -> tuple[str, str]:
     return database, name
 
 
+def is_stored_call(statement: Statement, database: str) -> bool:
+    """Return True for a CALL of a stored procedure rather than a built-in one. Raises 1064."""
+    return statement.type == "CALL" and procedure_name(statement, database)[0].lower() != "mysql"
+
+
 def _unquote(token: str) -> str:
     return token[1:-1].replace("``", "`") if token.startswith("`") else token
 

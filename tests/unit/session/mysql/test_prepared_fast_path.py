@@ -10,7 +10,7 @@ import pytest
 
 from aurora_mysql.session.mysql.replies import Replies
 from aurora_mysql.session.mysql.statement_state import Statement
-from aurora_mysql.sql.context.prepared_statement import Prepared
+from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.syntax.statement import split
 
 
@@ -20,10 +20,10 @@ def test_statements_without_parameters_use_the_fast_path(monkeypatch: pytest.Mon
     table = SimpleNamespace(of_prepared=lambda ctx, prepared, kinds: "reply", executions={}, keep=lambda *_: None)
     monkeypatch.setattr(Replies, "_table", lambda self, *, binary: table)
     replies = Replies.__new__(Replies)
-    handler: Any = SimpleNamespace(password_expired=False, ctx=None)
+    handler: Any = SimpleNamespace(password_expired=False, ctx=SimpleNamespace(database="d"))
     replies._handler = handler
     parsed = split(sql)[0]
-    statement = Statement(Prepared(sql, parsed, 0), sql, 0)
+    statement = Statement(Prepared(StatementSource(sql, "d", ""), parsed, 0), sql, 0)
     replies.learn(statement, ())
     assert statement.fast_path is not None and statement.fast_path.reply == "reply"
     wanted = [value for _, value in parsed.literals.values()]

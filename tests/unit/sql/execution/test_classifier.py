@@ -71,8 +71,9 @@ CASES = {
 
 
 def classify(classifier, catalog, sql):
-    ctx = SessionContext(1, User("u"), database="d", prepared_sql={"reads": "SELECT ?"})
-    return asyncio.run(classifier.classify(catalog, ctx, sql))
+    ctx = SessionContext(1, User("u"), database="d")
+    ctx.prepared_sql["reads"] = ctx.make_source("SELECT ?")
+    return asyncio.run(classifier.classify(catalog, ctx, ctx.make_source(sql)))
 
 
 @pytest.mark.parametrize("access", list(CASES), ids=lambda access: access.name)

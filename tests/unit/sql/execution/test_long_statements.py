@@ -162,7 +162,7 @@ def test_large_parameters_are_bound_off_the_event_loop(tmp_path: Path, monkeypat
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
         runs, ctx, here = Executor(schema.services), schema.ctx, threading.get_ident()
         for count, value, off_loop in ((1, "a", False), (2, "a" * 10_000, True), (500, "a", True)):
-            prepared = await runs.prepare(ctx, f"SELECT LENGTH(CONCAT({', '.join('?' * count)}))")
+            prepared = await runs.prepare(ctx, ctx.make_source(f"SELECT LENGTH(CONCAT({', '.join('?' * count)}))"))
             threads.clear()
             result = await runs.execute_prepared(ctx, prepared, [value] * count)
             assert await rows_in(result) == [(count * len(value),)]
