@@ -191,6 +191,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     1144: ("42000", "Illegal GRANT/REVOKE command; please consult the manual to see which privileges can be used"),
     1146: ("42S02", "Table '%s.%s' doesn't exist"),
     1147: ("42000", "There is no such grant defined for user '%s' on host '%s' on table '%s'"),
+    1149: ("42000", "You have an error in your SQL syntax; check the manual for the right syntax to use"),
     1153: ("08S01", "Got a packet bigger than 'max_allowed_packet' bytes"),
     1156: ("08S01", "Got packets out of order"),
     1157: ("08S01", "Couldn't uncompress communication packet"),
@@ -564,6 +565,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     3513: ("HY000", "Binary operands of bitwise operators must be of equal length"),
     3523: ("HY000", "Unknown authorization ID `%s`@`%s`"),
     3530: ("HY000", "`%s`@`%s` is not granted to `%s`@`%s`"),
+    3619: ("HY000", "Illegal privilege level specified for %s"),
     3628: (
         "HY000",
         "The role `%s`@`%s` is a mandatory role and can't be revoked or dropped. The restriction can be lifted by "
@@ -649,6 +651,12 @@ ERRORS: dict[int, tuple[str, str]] = {
     ),
     3768: ("HY000", "Default value expression of column '%s' cannot refer to an auto-increment column."),
     3855: ("HY000", "Column '%s' has a partitioning function dependency and cannot be dropped or renamed."),
+    3835: ("HY000", "GRANT ... AS is currently supported only for global privileges."),
+    3836: (
+        "HY000",
+        "Either some of the authorization IDs in the AS clause are invalid or the current user lacks privileges to "
+        "execute the statement.",
+    ),
     3837: ("HY000", "Column '%s' has a functional index dependency and cannot be dropped or renamed."),
     3818: ("HY000", "Check constraint '%s' cannot refer to an auto-increment column."),
     # Spatial data
@@ -741,6 +749,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     3820: ("HY000", "Check constraint '%s' refers to non-existing column '%s'."),
     3822: ("HY000", "Duplicate check constraint name '%s'."),
     3821: ("HY000", "Check constraint '%s' is not found in the table."),
+    3929: ("HY000", "Dynamic privilege '%s' is not registered with the server."),
     3940: ("HY000", "Constraint '%s' does not exist."),
     3948: ("42000", "Loading local data is disabled; this must be enabled on both the client and server sides"),
     3579: ("HY000", "Window name '%s' is not defined."),
