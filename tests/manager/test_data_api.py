@@ -129,6 +129,8 @@ def test_transactions_and_batches(api):
 
 
 def test_bad_requests(api):
+    with refused("near 'y, :p' at line 1"):
+        api.execute("SELECT :p FROM t x y, :p", parameters=[text("p", "t%")])
     with refused("BadRequest.*Cannot find parameter: b"):
         api.execute("SELECT :a, :b", parameters=[text("a", "x")])
     with refused("BadRequest.*as DATE"):

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource, can_be_prepared
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementShape
@@ -64,7 +64,12 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
         probe = statement
         if statement.param_count:
             probe = await bind_any(planning, ctx, statement, [1] * statement.param_count)
-        cached, values = await planning.plan_any(ctx, probe)
+        try:
+            cached, values = await planning.plan_any(ctx, probe)
+        except MySQLError as error:
+            if error.errno == 1064 and probe.text != statement.text:
+                await planning.plan_any(ctx, statement)  # fails too, but quotes no dummy value
+            raise
         planning.check_privileges(ctx, cached)
         prepared.columns = cached.plan.columns
         if cached.headings and prepared.columns is not None:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.large_values import convert_value
 from aurora_mysql.manager.services.data_api import values
-from aurora_mysql.manager.services.data_api.placeholders import bind_parameters
+from aurora_mysql.manager.services.data_api.placeholders import bind_parameters, restore_placeholders
 from aurora_mysql.manager.services.data_api.sessions import Login, Sessions, convert_database_error
 from aurora_mysql.manager.services.data_api.sql_client import Result, SqlClient
 from aurora_mysql.manager.services.rds.names import resolve_name
@@ -65,6 +67,16 @@ async def _bind(sql: str, parameter_sets: list[list[Params]]) -> tuple[str, list
         raise convert_database_error(error) from None
 
 
+async def _execute(
+    client: SqlClient, call: Call, sql: str, bound: list[list[values.Parameter]], *, keeps_rows: bool
+) -> list[Result]:
+    """Run the prepared form `sql` of the request's statement."""
+    try:
+        return await client.execute(sql, bound, keeps_rows=keeps_rows)
+    except MySQLError as error:
+        raise await convert_value(sql, partial(restore_placeholders, error, call.params["sql"])) from None
+
+
 @SERVICE.action(
     "ExecuteStatement",
     f"{_TARGET} sql database parameters transactionId includeResultMetadata continueAfterTimeout resultSetOptions "
@@ -79,7 +91,7 @@ async def execute_statement(call: Call) -> Params:
 
     async def run(client: SqlClient) -> Result:
         # Some statements can't be prepared.
-        return (await client.execute(sql, bound, keeps_rows=True))[0] if bound[0] else await client.query(sql)
+        return (await _execute(client, call, sql, bound, keeps_rows=True))[0] if bound[0] else await client.query(sql)
 
     result = await call.manager.get_component(Sessions).run(
         login,
@@ -111,7 +123,9 @@ async def batch_execute_statement(call: Call) -> Params:
     login = _find_login(call)
     sql, bound = await _bind(_read_sql(call), call.params.get("parameterSets", []))
     results = await call.manager.get_component(Sessions).run(
-        login, call.params.get("transactionId") or None, lambda client: client.execute(sql, bound, keeps_rows=False)
+        login,
+        call.params.get("transactionId") or None,
+        lambda client: _execute(client, call, sql, bound, keeps_rows=False),
     )
     return {"updateResults": [{"generatedFields": _list_generated(result)} for result in results]}
 

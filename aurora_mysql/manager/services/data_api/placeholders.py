@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from itertools import pairwise
 
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.services.data_api.values import Parameter, encode_parameter
-from aurora_mysql.sql.syntax.lexer import tokenize
+from aurora_mysql.sql.syntax.lexer import NEAR_CHARACTERS, syntax_error, tokenize
 
 #: A placeholder can be repeated, so the bound values can be much larger than the request.
 MAX_BOUND_BYTES, MAX_BOUND_VALUES = 8 << 20, 200_000
@@ -20,7 +22,7 @@ def bind_parameters(sql: str, parameter_sets: list[list[Params]]) -> tuple[str, 
         InvalidParameter: a value is missing or invalid.
         MySQLError: the statement can't be tokenized.
     """
-    text, names = _replace_placeholders(sql)
+    parts, names = _split_at_placeholders(sql)
     if max(1, len(names)) * len(parameter_sets) > MAX_BOUND_VALUES:
         raise InvalidParameter(f"A request can bind at most {MAX_BOUND_VALUES} values.")
     bound = []
@@ -31,10 +33,29 @@ def bind_parameters(sql: str, parameter_sets: list[list[Params]]) -> tuple[str, 
         bound.append([values[name] for name in names])
     if sum(len(data) for row in bound for _, data in row) > MAX_BOUND_BYTES:
         raise InvalidParameter(f"A request can bind at most {MAX_BOUND_BYTES >> 20} MiB.")
-    return text, bound
+    return "?".join(parts), bound
 
 
-def _replace_placeholders(sql: str) -> tuple[str, list[str]]:
+def restore_placeholders(error: MySQLError, sql: str) -> MySQLError:
+    """Return the error of a prepared statement. A syntax error then quotes `sql`, with ``:name`` instead of ``?``."""
+    match = re.search(r"near '(.*\?.*)' at line [0-9]+$", error.message, re.DOTALL) if error.errno == 1064 else None
+    if match is None:
+        return error
+    parts, names = _split_at_placeholders(sql)
+    text, quoted = "?".join(parts).rstrip("; \t\r\n"), match[1]
+    # The quotation runs to the end of the statement unless it is cut.
+    position = text.rfind(quoted.rstrip("; \t\r\n")) if len(quoted) < NEAR_CHARACTERS else text.find(quoted)
+    if position < 0:
+        return error
+    mark = shift = 0
+    for part, name in zip(parts, names, strict=False):
+        if (mark := mark + len(part) + 1) <= position:
+            shift += len(name)
+    return syntax_error(sql, position + shift)
+
+
+def _split_at_placeholders(sql: str) -> tuple[list[str], list[str]]:
+    """Return the texts around the placeholders, and the placeholders' names."""
     parts, names, position = [], [], 0
     for colon, token in pairwise(tokenize(sql)):
         if token.kind == "param":
@@ -43,4 +64,4 @@ def _replace_placeholders(sql: str) -> tuple[str, list[str]]:
             parts.append(sql[position : colon.start])
             names.append(token.text)
             position = token.end
-    return "?".join((*parts, sql[position:])), names
+    return [*parts, sql[position:]], names
