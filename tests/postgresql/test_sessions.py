@@ -15,7 +15,7 @@ from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from aurora_mysql.iam.identities import Identities
 from aurora_mysql.iam.login_tokens import CONNECT, SETTINGS_NAME
-from tests.support.cluster import wait_for
+from tests.support.cluster import PASSWORD, wait_for
 from tests.support.iam import format_policy, sign_token
 from tests.support.local_server import query
 
@@ -187,3 +187,32 @@ def test_sessions_that_wait_for_the_mirror_block_nobody(endpoint, pg, mysql, dat
             waiting.pgconn.send_query(sql.encode())
         assert query(mysql, "SELECT RANK() OVER () FROM t") == [(1,)]
         assert pg.execute("SELECT sum(id) FROM t").fetchall() == [(1,)]
+
+
+def test_read_only_and_offline_mode(endpoint, mysql, database):
+    query(mysql, f"CREATE USER {database} IDENTIFIED BY 'pw'")
+    query(mysql, f"GRANT ALL ON {database}.* TO {database}")
+    with (
+        endpoint.connect(database, user=database, password="pw") as app,
+        endpoint.connect(database, user=database, password="pw", autocommit=False) as earlier,
+    ):
+        app.execute("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
+        earlier.execute("INSERT INTO t VALUES (2)")
+        try:
+            query(mysql, "SET GLOBAL read_only = ON")
+            with pytest.raises(psycopg.errors.ReadOnlySqlTransaction):
+                earlier.commit()
+            for sql in ("INSERT INTO t VALUES (3)", "DELETE FROM t", "TRUNCATE t", "CREATE TABLE u (n int)"):
+                with pytest.raises(psycopg.errors.ReadOnlySqlTransaction):
+                    app.execute(sql)
+            with pytest.raises(psycopg.errors.ReadOnlySqlTransaction), app.cursor().copy("COPY t FROM STDIN") as copy:
+                copy.write_row((4,))
+            assert app.execute("SELECT id FROM t").fetchall() == [(1,)]
+            query(mysql, "SET GLOBAL offline_mode = ON")
+            for connection in (app, earlier):
+                with pytest.raises(psycopg.OperationalError):
+                    connection.execute("SELECT 1")
+            assert_refused("offline mode", endpoint, database, "pw", database)
+            log_in(endpoint, "admin", PASSWORD)
+        finally:
+            query(mysql, "SET GLOBAL read_only = OFF, offline_mode = OFF")

@@ -95,7 +95,7 @@ class PostgresqlServer:
         task.add_done_callback(self._tasks.discard)
 
     async def _serve(self, channel: Channel, address: str) -> None:
-        timer = self._server.loop.call_later(self._server.settings.connect_timeout_s, self._expire_login, channel)
+        timer = asyncio.create_task(self._expire_login(channel))
         try:
             request = await read_request(channel, self._server.tls_context)
             if not isinstance(request, CancelRequest):
@@ -111,9 +111,16 @@ class PostgresqlServer:
             self._logins.pop(channel, None)
             channel.close()
 
-    def _expire_login(self, channel: Channel) -> None:
-        if channel in self._logins:
-            channel.close()
+    async def _expire_login(self, channel: Channel) -> None:
+        loop = self._server.loop
+        opened_s = loop.time()
+        while channel in self._logins:
+            now_s = loop.time()
+            remaining_s = self._server.compute_login_deadline_s(opened_s, channel.read_since_s or now_s) - now_s
+            if remaining_s <= 0:
+                channel.close()
+                return
+            await asyncio.sleep(remaining_s)
 
     async def _run_session(self, channel: Channel, address: str, request: LoginRequest) -> None:
         events, host = self._services.connection_events, display_host(address)

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.commands import CommandHandler
+from aurora_mysql.session.mysql.init_connect import run_init_connect
 from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.protocol.client_packets import LoginRequest, parse_login
 from aurora_mysql.session.mysql.session_setup import (
@@ -36,6 +37,14 @@ async def log_in(connection: Channel, payload: bytes, logged_in: Callable[[Comma
         report_failed_login(connection, request, exc)
         raise
     connection.server.services.connection_events.report_login(handler.ctx)
+    try:
+        await run_init_connect(handler)
+    except MySQLError as error:
+        connection.close(error)
+        return
+    except BaseException:
+        connection.close()  # the session is open already, and must not run commands without its initialization
+        raise
     handler.send_ok()
     connection.client_capabilities = request.capabilities
     connection.start_compression()

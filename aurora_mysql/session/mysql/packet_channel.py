@@ -124,9 +124,15 @@ class PacketChannel(asyncio.Protocol, ABC):
             # Keepalive detects clients whose machine has vanished, so that their locks are released.
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
 
+    def _note_login_progress(self) -> None:
+        """Restart connect_timeout, because the client has sent something."""
+        self.idle_since_s = self.loop.time()
+
     def data_received(self, data: bytes) -> None:
-        if self.phase == Phase.CLOSED:
-            return
+        if self.phase != Phase.COMMAND:
+            if self.phase == Phase.CLOSED:
+                return
+            self._note_login_progress()
         if (tls := self._tls) is not None:
             if (tls.waiting or not tls.established) and self._handshakes.defer(tls, data, self.data_received):
                 return

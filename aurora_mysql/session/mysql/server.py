@@ -178,15 +178,14 @@ class SqlServer(ConnectionOwner):
         for other in list(self.other_sessions.values()):
             other.check_timeouts(now_s)
         for connection in list(self._half_open):
-            if now_s - connection.opened_s < self.settings.connect_timeout_s:
-                break  # they are in order of arrival
-            log.info(
-                "connection %d from %s: no login within %g s",
-                connection.connection_id,
-                connection.peer_host,
-                self.settings.connect_timeout_s,
-            )
-            connection.close()
+            if now_s >= self.compute_login_deadline_s(connection.opened_s, connection.idle_since_s):
+                log.info(
+                    "connection %d from %s: no login within %.0f s",
+                    connection.connection_id,
+                    connection.peer_host,
+                    now_s - connection.opened_s,
+                )
+                connection.close()
         for connection in list(self._sessions.values()):
             if connection.handler is not None and connection.handler.native.is_in_core:
                 connection.handler.native.refresh_activity()

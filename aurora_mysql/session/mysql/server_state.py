@@ -23,6 +23,9 @@ from aurora_mysql.util.threads import ThreadPool
 
 log = logging.getLogger(__name__)
 
+#: A whole login may take this many times connect_timeout, which is one for each step of a login with TLS.
+_MAX_LOGIN_TIMEOUTS = 6
+
 
 class ServerState(ABC):
     """The part of `SqlServer` that logins and commands use."""
@@ -68,6 +71,11 @@ class ServerState(ABC):
     @prepared_count.setter
     def prepared_count(self, count: int) -> None:
         self.services.status["Prepared_stmt_count"] = count
+
+    def compute_login_deadline_s(self, opened_s: float, waiting_since_s: float) -> float:
+        """Return when a login expires. connect_timeout limits each wait for the client, as in MySQL."""
+        timeout_s = self.services.logins.connect_timeout_s or self.settings.connect_timeout_s
+        return min(waiting_since_s + timeout_s, opened_s + _MAX_LOGIN_TIMEOUTS * timeout_s)
 
     def refuse_over_limit(self) -> MySQLError:
         """Count a connection that exceeds max_connections, and return its error."""

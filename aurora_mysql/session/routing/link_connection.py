@@ -85,6 +85,8 @@ class LinkConnection(Connection):
             elif kind == link.INPUT:
                 super().data_received(body)
             elif kind == link.PING:
+                if self.phase != Phase.COMMAND:
+                    self._note_login_progress()
                 self._send_frame(encode_frame(link.PONG))
             elif kind == link.LOGIN:
                 self._begin_login()

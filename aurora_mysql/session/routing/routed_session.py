@@ -99,6 +99,10 @@ class RoutedSession(PacketChannel):
         else:
             self._start(self._log_in())
 
+    def _note_login_progress(self) -> None:
+        super()._note_login_progress()
+        self._writer.report_login_progress()
+
     def _refuse(self, error: MySQLError) -> None:
         self.send(server_packets.error(error, greeted=False))
         self.close()

@@ -120,6 +120,11 @@ class WriterSession:
                     raise ConnectionAbortedError("the login failed")
             await self._pause(deadline_s)
 
+    def report_login_progress(self) -> None:
+        """Restart the writer's connect_timeout. The writer sees neither the TLS handshake nor parts of packets."""
+        if self._opening is not None:
+            self._opening.ping()
+
     async def try_open(self) -> Link | None:
         """Try once to open the session on the current writer. Raises MySQLError if the writer refuses it."""
         if (target := self._find_writer()) is None:

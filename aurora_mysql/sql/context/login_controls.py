@@ -31,6 +31,14 @@ class LoginControls:
         self._failures: dict[tuple[str, str], _Count] = {}
         self._logins: dict[tuple[str, str], _Count] = {}
 
+    @property
+    def connect_timeout_s(self) -> float:
+        return float(self._get_global("connect_timeout"))
+
+    @property
+    def init_sql(self) -> str:
+        return str(self._get_global("init_connect") or "")
+
     def has_password_expired(self, user: User) -> bool:
         return has_password_expired(user, self._get_global("default_password_lifetime"), self.clock())
 

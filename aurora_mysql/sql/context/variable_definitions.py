@@ -166,7 +166,7 @@ VARIABLES: dict[str, Variable] = {
     "foreign_key_checks": Variable(APPLIED, True),
     "group_concat_max_len": _number(APPLIED, 1024, 4),
     "identity": _number(APPLIED, 0, scope="session"),
-    "init_connect": Variable(IGNORED, "", "global"),
+    "init_connect": Variable(APPLIED, "", "global"),
     "information_schema_stats_expiry": _number(HARMLESS, 86400, 0, 31536000),
     "innodb_flush_log_at_trx_commit": _number(IGNORED, 1, 0, 2, "global"),
     "innodb_deadlock_detect": Variable(APPLIED, True, "global"),
