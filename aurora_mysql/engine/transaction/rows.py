@@ -8,7 +8,9 @@ import duckdb
 
 from aurora_mysql.catalog.duckdb_schema import key_column_name, quote
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
 from aurora_mysql.engine.rowstore.lookup import NotLoadedError, TableView
@@ -42,6 +44,7 @@ class TransactionRows(TransactionView):
             found = stored.get(normal, lsn)
             if found is not None:
                 return found[0] if found else None
+        note_duckdb_reason(self._ctx, DuckDbReason.NOT_IN_ROW_STORE)
         return await self.get_from_duckdb(table, normal)
 
     async def get_from_duckdb(self, table: Table, normal: Key) -> Row | None:
@@ -77,6 +80,7 @@ class TransactionRows(TransactionView):
         """
         await self.use_table(table)
         if table.temporary or (self.isolation == "READ-UNCOMMITTED" and not latest):
+            note_duckdb_reason(self._ctx, DuckDbReason.SESSION_STATE)
             return None
         lsn = await self._take_view() if self._consistent and not latest else NEWEST
         store = self._engine.row_store
@@ -84,6 +88,7 @@ class TransactionRows(TransactionView):
         if stored is None or stored.keys.table is not table:
             return None
         if stored.readable is None and not await store.load(stored, only_if_small=only_if_small):
+            note_duckdb_reason(self._ctx, DuckDbReason.FULL_SCAN if only_if_small else DuckDbReason.NOT_IN_ROW_STORE)
             raise NotLoadedError
         return TableView(stored, lsn, self.own_images(table))
 
@@ -98,6 +103,7 @@ class TransactionRows(TransactionView):
         found = stored.get(normal, NEWEST)
         if found is not None:
             return found[0] if found else None
+        note_duckdb_reason(self._ctx, DuckDbReason.NOT_IN_ROW_STORE)
         recent = (await self._settled(table)).unapplied.index_rows()
         if normal in recent:
             return recent[normal]

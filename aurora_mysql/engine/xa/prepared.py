@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from aurora_mysql.catalog.model import User
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.locks.manager import LockOwner
 from aurora_mysql.engine.rows.buffer import RedoBuffer
@@ -36,6 +37,7 @@ class NoSession:
     variables: Mapping[str, Any] = field(default_factory=dict)
     seen_lsn: int = 0
     used_duckdb: bool = False
+    duckdb_reason: DuckDbReason | None = None
     table_locks: dict[tuple[str, str], str] = field(default_factory=dict)
     temporary: TemporaryTables = field(default_factory=TemporaryTables)
     schema_changes: Sequence[TableChange] = ()

@@ -26,10 +26,11 @@ from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.session.mysql.replies import Replies
 from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.session_setup import apply_charset
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.execution.text_cache import cut
 from aurora_mysql.sql.result import Result
-from aurora_mysql.sql.syntax.text_patterns import Cut
+from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut
 
 #: COM_REFRESH bits. TABLES comes last because FLUSH would parse the next word as a table name.
 _REFRESH = {1: "PRIVILEGES", 2: "LOGS", 8: "HOSTS", 16: "STATUS", 4: "TABLES"}
@@ -98,6 +99,7 @@ class CommandHandler(ResponseWriter):
         """End the command, and produce the record of its last statement."""
         ctx = self.ctx
         if ctx.running is not None:
+            self.native.refine_reason(ctx.running)
             self.server.services.statements.end(ctx)
         ctx.command = "Sleep"
         ctx.info = None
@@ -127,13 +129,16 @@ class CommandHandler(ResponseWriter):
                 return data or None
         elif code == 0x03:
             if len(payload) > THREAD_DECODE_THRESHOLD_BYTES:
+                self.native.decline(PythonReason.TOO_LARGE)
                 self._begin()
                 self._run_long(payload)
                 return None
             # Some clients include the C string's terminating NUL in the SQL text.
             sql = self.decode(payload[1:].rstrip(b"\0"))
             normalized = cut(sql) if "\\" not in sql or self.ctx.settings.backslash_escapes else None
-            if normalized is not None:
+            if normalized is None:
+                self.native.decline(PythonReason.TOO_LARGE if len(sql) > LONGEST_CHARS else PythonReason.TEXT)
+            else:
                 if self.native.try_query(payload, sql, normalized):
                     return None
                 data = self.replies.to_text(sql, normalized)

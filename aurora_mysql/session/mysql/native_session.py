@@ -10,6 +10,7 @@ from __future__ import annotations
 import logging
 import struct
 import time
+from collections.abc import Hashable
 from functools import partial
 from typing import Any
 
@@ -24,13 +25,17 @@ from aurora_mysql.session.mysql.replies import Replies
 from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context import fd_limit
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.native_statistics import ClientTag, expand_record
+from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.context.statement_recorder import identify_client
 from aurora_mysql.sql.execution import fast_path
 from aurora_mysql.sql.execution.fast_path import Shortcuts
+from aurora_mysql.sql.execution.native_statements import NativeStatements
+from aurora_mysql.sql.execution.text_cache import KnownStatement
 from aurora_mysql.sql.result import Ok
 from aurora_mysql.sql.syntax.statement import literal_kinds
-from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut
+from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut, is_plain_key
 
 log = logging.getLogger(__name__)
 
@@ -54,38 +59,73 @@ class NativeSession:
         self.is_in_core = self._is_lent = False
         #: The core has declined the next command already.
         self._skips_next = False
+        #: Why the core has declined a command when the session last left it, if the core knew.
+        self._declined: PythonReason | None = None
+        #: The statements and the key under which the running command was counted towards its compilation.
+        self._counted: tuple[NativeStatements, Hashable] | None = None
         self._inline_commands, self._lend_after = 0, LEND_AFTER
 
     # -- entering the core ------------------------------------------------------------------------------------------
 
     def try_query(self, payload: bytes, sql: str, normalized: Cut) -> bool:
-        """Start a COM_QUERY in the core. Return False, with nothing done, if Python must run it."""
+        """Start a COM_QUERY in the core. Return False, having only noted the reason, if Python must run it."""
         if (table := self._find_table()) is None:
-            return False
+            return self.decline(PythonReason.SESSION_STATE)
         native, (key, literals) = table.native, normalized
         compiled = native.compiled.get(key)
-        if compiled is None and (known := native.count_execution(key, len(sql))) is not None:
-            compiled = native.compile(self._handler.ctx, key, known, sql, literals)
-        return self._may_enter() and compiled is not None and self._enter(self._open(table), payload)
+        if compiled is None:
+            known = self._count_execution(native, key, sql)
+            if not isinstance(known, PythonReason):
+                compiled = native.compile(self._handler.ctx, key, known, sql, literals)
+            else:
+                compiled = PythonReason.TEXT if known is PythonReason.NOT_CACHED and not is_plain_key(key) else known
+        obstacle = self._find_obstacle()
+        if isinstance(compiled, PythonReason):
+            return self.decline(compiled)
+        if obstacle is not None:
+            return self.decline(obstacle)
+        return self._enter(self._open(table), payload) or self.decline(self._declined or PythonReason.TEXT)
 
     def try_execute(self, payload: bytes, statement_id: int, statement: Statement) -> bool:
-        """Start a COM_STMT_EXECUTE in the core. Return False, with nothing done, if Python must run it."""
-        is_plain = payload[5:6] == b"\0" and not (statement.long_data or statement.error or statement.cursor)
-        is_plain = is_plain and statement.prepared.source.database == self._handler.ctx.database
-        if not is_plain or len(payload) > LONGEST_CHARS or (table := self._find_table()) is None:
-            return False
+        """Start a COM_STMT_EXECUTE in the core. Return False, having only noted the reason, if Python must run it."""
+        if payload[5:6] != b"\0" or statement.long_data or statement.error or statement.cursor:
+            return self.decline(PythonReason.PARAMETER)
+        if len(payload) > LONGEST_CHARS:
+            return self.decline(PythonReason.TOO_LARGE)
+        if statement.prepared.source.database != self._handler.ctx.database or (table := self._find_table()) is None:
+            return self.decline(PythonReason.SESSION_STATE)
         packed = types_of(payload, statement.param_count, statement.types)
         if packed is None or len(packed) != 2 * statement.param_count:
-            return False
+            return self.decline(PythonReason.PARAMETER)
         types = struct.unpack(f"<{statement.param_count}H", packed)
-        compiled, may_enter = self._find_prepared(table, payload, statement, types), self._may_enter()
-        if compiled is None:
-            return False
+        compiled, obstacle = self._find_prepared(table, payload, statement, types), self._find_obstacle()
+        if isinstance(compiled, PythonReason):
+            return self.decline(compiled)
         if statement.types is None or tuple(statement.types) != types:
             statement.types, statement.fast_path = types, None
         session = self._open(table)
         session.bind_prepared(statement_id, compiled, packed)
-        return may_enter and self._enter(session, payload)
+        if obstacle is not None:
+            return self.decline(obstacle)
+        return self._enter(session, payload) or self.decline(self._declined or PythonReason.PARAMETER)
+
+    def decline(self, reason: PythonReason) -> bool:
+        """Note why Python runs the command, and return False."""
+        if not self._channel.may_use_core:
+            reason = PythonReason.INSTANCE_STATE if self._handler.server.is_draining else PythonReason.ENDPOINT
+        self._handler.ctx.python_reason = reason
+        return False
+
+    def refine_reason(self, running: RunningStatement) -> None:
+        """Replace the reason of a command that has ended on the general path, if running it has shown a better one."""
+        ctx, counted, self._counted = self._handler.ctx, self._counted, None
+        is_uncached = ctx.python_reason is PythonReason.NOT_CACHED
+        if (is_uncached or ctx.python_reason is PythonReason.JUST_LEFT_CORE) and literal_kinds(running.params) is None:
+            ctx.python_reason = PythonReason.PARAMETER
+        elif running.errno and (is_uncached or running.command == "Prepare"):
+            ctx.python_reason = PythonReason.ERROR_OR_WARNING
+        elif is_uncached and counted is not None and counted[0].is_cached(counted[1]):
+            ctx.python_reason = PythonReason.WARM_UP
 
     def unbind(self, statement_id: int) -> None:
         """Keep the core from running a prepared statement whose state may change."""
@@ -100,26 +140,41 @@ class NativeSession:
         table = self._replies.get_text_table() if self._channel.may_use_core else None
         return None if table is None or table.is_read_only else table
 
+    def _count_execution(self, native: NativeStatements, key: Hashable, sql: str) -> KnownStatement | PythonReason:
+        self._counted = native, key
+        return native.count_execution(key, len(sql))
+
     def _find_prepared(
         self, table: Shortcuts, payload: bytes, statement: Statement, types: tuple[int, ...]
-    ) -> _native.Statement | None:
-        native, kinds = table.native, list_kinds(types)
-        key = statement.prepared.make_key(kinds)
-        if (known := native.count_execution(key, len(statement.sql))) is not None:
-            reader = Reader(payload, _PARAMETERS_OFFSET)
-            values = read_parameters(reader, len(types), types, {}, "utf-8")[0] if types else []
-            if literal_kinds(values) == kinds:
-                native.compile(self._handler.ctx, key, known, statement.prepared, values)
-        return native.compiled.get(key)
+    ) -> _native.Statement | PythonReason:
+        if (kinds := list_kinds(types)) is None:
+            return PythonReason.PARAMETER
+        native, key = table.native, statement.prepared.make_key(kinds)
+        if (compiled := native.compiled.get(key)) is not None:
+            return compiled
+        if isinstance(known := self._count_execution(native, key, statement.sql), PythonReason):
+            return known
+        reader = Reader(payload, _PARAMETERS_OFFSET)
+        values = read_parameters(reader, len(types), types, {}, "utf-8")[0] if types else []
+        if literal_kinds(values) != kinds:
+            return PythonReason.PARAMETER
+        return native.compile(self._handler.ctx, key, known, statement.prepared, values)
 
-    def _may_enter(self) -> bool:
+    def _find_obstacle(self) -> PythonReason | None:
+        """Return what keeps the session from entering the core with this command, if anything does."""
         skips, self._skips_next = self._skips_next, False
         ctx, tracker = self._handler.ctx, self._handler.tracker
-        if skips or ctx.transaction is not None or ctx.killed or not ctx.has_plain_ids:
-            return False
+        if skips and self._declined is not None:
+            return self._declined
+        if ctx.transaction is not None:
+            return PythonReason.TRANSACTION_IN_PYTHON
+        if skips:
+            return PythonReason.JUST_LEFT_CORE
         if not ctx.variables.get("sql_log_bin", True) and self._services.variables.global_value("log_bin"):
-            return False  # the core commits the transactions of several sessions as one
-        return tracker is None or not tracker.has_changes
+            return PythonReason.SESSION_STATE  # the core commits the transactions of several sessions as one
+        if ctx.killed or not ctx.has_plain_ids or (tracker is not None and tracker.has_changes):
+            return PythonReason.SESSION_STATE
+        return None
 
     def _open(self, table: Shortcuts) -> _native.Session:
         """Return a native session with the current settings."""
@@ -231,6 +286,7 @@ class NativeSession:
             is_soon = left.statements - self._inline_commands < LEND_AFTER
             self._lend_after = min(2 * self._lend_after, _MAX_LEND_AFTER) if is_soon else LEND_AFTER
         self._skips_next = bool(left.unread)
+        self._declined = None if left.declined is None else PythonReason(left.declined)
         self._channel.take_back(left, was_lent=was_lent)
 
     def _apply_effects(self, left: Departure) -> None:
@@ -254,7 +310,7 @@ class NativeSession:
     def _answer(self, response: bytes, record: NativeRecord, began_s: float, error: Exception | None) -> None:
         ctx, latency_s = self._handler.ctx, time.perf_counter() - began_s
         ctx.seen_lsn = self._services.engine.visible_lsn
-        error = fast_path.ended(ctx, Ok(record.rows_affected), error)
+        fast_path.ended(ctx, Ok(record.rows_affected), error)
         errno = 0 if error is None else error.errno if isinstance(error, MySQLError) else 1815
         self._services.native_statistics.add_record(record._replace(age_s=latency_s, latency_s=latency_s), errno)
         self._channel.send_deferred(error or response)

@@ -8,7 +8,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from aurora_mysql.core.types import NativeTotals
-from aurora_mysql.sql.context.statement_record import DUCKDB, StatementRecord
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
+from aurora_mysql.sql.context.statement_record import StatementRecord
 from aurora_mysql.sql.context.variable_definitions import VARIABLES
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.digest import Digest
@@ -33,6 +35,7 @@ class DigestStatistics:
 
     Attributes:
         is_current: False once the summary has been cleared; cached statements may still refer to the row.
+        python_reasons, duckdb_reasons: the number of statements that ran in Python, or used DuckDB, by reason.
         buckets: the number of statements in each latency bucket that is not empty.
         shown: the row as a system table last showed it, with the key that decides whether it is still valid.
     """
@@ -53,12 +56,21 @@ class DigestStatistics:
     rows_sent: int = 0
     rows_examined: int = 0
     row_store_count: int = 0
-    duckdb_count: int = 0
+    python_reasons: dict[PythonReason, int] = field(default_factory=dict)
+    duckdb_reasons: dict[DuckDbReason, int] = field(default_factory=dict)
     buckets: dict[int, int] = field(default_factory=dict)
     sample_text: str = ""
     sample_seen_s: float = 0.0
     sample_latency_s: float = 0.0
     shown: tuple[object, tuple[Value, ...]] = (None, ())
+
+    @property
+    def native_count(self) -> int:
+        return self.count - sum(self.python_reasons.values())
+
+    @property
+    def duckdb_count(self) -> int:
+        return sum(self.duckdb_reasons.values())
 
     def compute_quantiles_s(self, fractions: Sequence[float]) -> list[float]:
         """Return the upper bound of the bucket that holds each quantile. `fractions` must be in ascending order."""
@@ -114,8 +126,10 @@ class DigestSummary:
             row.rows_sent += sent
         if affected:
             row.rows_affected += affected
-        if engine == DUCKDB:
-            row.duckdb_count += 1
+        if (python_reason := record.python_reason) is not None:
+            row.python_reasons[python_reason] = row.python_reasons.get(python_reason, 0) + 1
+        if (duckdb_reason := record.duckdb_reason) is not None:
+            row.duckdb_reasons[duckdb_reason] = row.duckdb_reasons.get(duckdb_reason, 0) + 1
         elif engine:
             row.row_store_count += 1
         if lock_wait_s or errno or warnings or examined:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import datetime as dt
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -9,8 +10,10 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Literal
 
 from aurora_mysql.catalog.model import Catalog, User
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
 from aurora_mysql.redo.record import TableChange
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import RunningStatement
@@ -72,6 +75,9 @@ class SessionContext:
         statement_time: the start of the running statement, which is NOW() for all rows. None between statements.
         running: collects the record of the statement that is running on the general path, or None.
         lock_wait_s, used_duckdb: how long that statement has waited for locks, and whether it has called DuckDB.
+        duckdb_reason: the first reason that the statement has found for not using the row store, or None.
+        python_reason: why the running command is not in the native core. Only a MySQL connection changes it.
+        time_limit: ends the running query after max_execution_time, or None.
         long_query_time_s: the latency above which a statement is slow, derived from `variables`.
         has_plain_ids: no variable changes which AUTO_INCREMENT values are generated, derived from `variables`.
         previous_warnings: the diagnostics that the running statement has cleared, for @@warning_count.
@@ -133,6 +139,9 @@ class SessionContext:
     running: RunningStatement | None = None
     lock_wait_s: float = 0.0
     used_duckdb: bool = False
+    duckdb_reason: DuckDbReason | None = None
+    python_reason: PythonReason = PythonReason.ENDPOINT
+    time_limit: asyncio.Timeout | None = None
     long_query_time_s: float = field(init=False)
     has_plain_ids: bool = field(init=False)
     previous_warnings: tuple[Warning_, ...] = ()
@@ -201,9 +210,14 @@ class SessionContext:
         self.previous_warnings = tuple(self.warnings)
         self.warnings.clear()
 
+    def cancel_time_limit(self) -> None:
+        """Let the running statement take any time, because max_execution_time applies only to queries that read."""
+        if self.time_limit is not None and not self.time_limit.expired():
+            self.time_limit.reschedule(None)
+
     def interrupt(self, *, whole_connection: bool) -> None:
         """Flag the session for KILL (`whole_connection`) or KILL QUERY, and run the `on_kill` callbacks."""
-        self.kill_query = True
+        self.kill_query = self.running is None or not self.running.has_committed
         self.killed = self.killed or whole_connection
         for callback in list(self.on_kill):
             callback()

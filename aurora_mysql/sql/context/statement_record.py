@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol
 
 from aurora_mysql.catalog.model import User
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.required_privileges import Privilege
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.digest import Digest, compute_digest
@@ -81,6 +83,8 @@ class StatementRecord(NamedTuple):
         engine: DUCKDB if DuckDB ran any part of the statement, ROW_STORE if only the row store did, otherwise ''.
         query_id: a number that increases with each record of the instance.
         privileges: the privileges that the statement's plans required, including those of stored programs.
+        python_reason: why the native core did not run the statement, or None if it did.
+        duckdb_reason: why DuckDB ran a part of the statement, or None if it didn't.
     """
 
     connection_id: int
@@ -103,6 +107,8 @@ class StatementRecord(NamedTuple):
     engine: str
     query_id: int
     privileges: Collection[Privilege] = ()
+    python_reason: PythonReason | None = None
+    duckdb_reason: DuckDbReason | None = None
 
     @property
     def type(self) -> str:
@@ -175,7 +181,8 @@ def _split_at_placeholders(sql: str, *, backslash_escapes: bool) -> list[str]:
 @dataclass(slots=True)
 class RunningStatement:
     """Collects the fields of a record while a statement runs on the general path. `began_s` is a `perf_counter` value,
-    and `shape` is set if the statement is cached."""
+    and `shape` is set if the statement is cached. `has_committed` is set for a query whose stored functions have
+    written, from its commit until it has sent its rows."""
 
     command: str
     sql: str
@@ -191,6 +198,7 @@ class RunningStatement:
     rows_affected: int = 0
     errno: int = 0
     warnings: int = 0
+    has_committed: bool = False
 
 
 class FastPathFacts(NamedTuple):

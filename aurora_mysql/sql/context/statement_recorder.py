@@ -8,6 +8,8 @@ from time import perf_counter, time
 from typing import Final
 
 from aurora_mysql.catalog.model import User
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.sql.context.fallback_reasons import NATIVE_TYPES, PythonReason, choose_duckdb_reason
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import (
     DUCKDB,
@@ -31,7 +33,9 @@ Client = tuple[int, str, str, User, str]
 #: the facts, the text, the parameters (None unless it is prepared), the `perf_counter` value at its start, the latency,
 #: the rows sent, the rows affected and the error number.
 FastStatement = tuple[Client, FastPathFacts, str, Sequence[Value] | None, float, float, int, int, int]
+_FACTS: Final = 1
 _LATENCY: Final = 5
+_FastItem = tuple[FastStatement, PythonReason]
 
 #: Between two statements the code of a consumer leaves the CPU's caches, which makes it several times slower than it is
 #: in a loop over this many records.
@@ -54,12 +58,15 @@ class StatementRecorder:
         self._consumers: tuple[Consumer, ...] = ()
         self._slow_consumers: tuple[Consumer, ...] = ()
         self._batch_consumers: tuple[Consumer, ...] = ()
-        self._batch: list[StatementRecord | FastStatement] = []
+        self._batch: list[StatementRecord | _FastItem] = []
         self._query_id = 0
         #: The number of statements that took longer than their session's long_query_time.
         self.slow_count = 0
         #: The number of statements that read tables in DuckDB, which scans them.
         self.scan_count = 0
+        #: The number of statements that ran in Python, and of those that used DuckDB, by reason.
+        self.python_counts = dict.fromkeys(PythonReason, 0)
+        self.duckdb_counts = dict.fromkeys(DuckDbReason, 0)
         #: Collects the statements that the native core has run.
         self.before_flush: Callable[[], None] = lambda: None
 
@@ -95,7 +102,7 @@ class StatementRecorder:
 
     def begin(self, ctx: SessionContext, command: str, sql: str, params: Sequence[Value] = ()) -> RunningStatement:
         """Start measuring a statement on the general path."""
-        ctx.lock_wait_s, ctx.used_duckdb = 0.0, False
+        ctx.lock_wait_s, ctx.used_duckdb, ctx.duckdb_reason = 0.0, False, None
         settings = ctx.settings
         running = ctx.running = RunningStatement(
             command, sql, params, ctx.database, perf_counter(), settings.backslash_escapes, settings.ansi_quotes, set()
@@ -109,6 +116,7 @@ class StatementRecorder:
             return
         latency_s = perf_counter() - running.began_s
         self.scan_count += ctx.used_duckdb and uses_tables(running.privileges)
+        python_reason, duckdb_reason = self._count_reasons(ctx, running)
         consumers = self._consumers if latency_s <= ctx.long_query_time_s else self._count_slow()
         if not (consumers or self._batch_consumers):
             return
@@ -134,8 +142,23 @@ class StatementRecorder:
             DUCKDB if ctx.used_duckdb else ROW_STORE if uses_tables(running.privileges) else "",
             self._query_id,
             running.privileges,
+            python_reason,
+            duckdb_reason,
         )
         self._publish(record, consumers)
+
+    def _count_reasons(
+        self, ctx: SessionContext, running: RunningStatement
+    ) -> tuple[PythonReason, DuckDbReason | None]:
+        is_other_type = running.type and running.type not in NATIVE_TYPES
+        python_reason = PythonReason.STATEMENT_TYPE if is_other_type else ctx.python_reason
+        self.python_counts[python_reason] += 1
+        if not ctx.used_duckdb:
+            return python_reason, None
+        may_use_row_store = ctx.settings.aurora_memory_plans
+        duckdb_reason = choose_duckdb_reason(ctx.duckdb_reason, running.type, may_use_row_store=may_use_row_store)
+        self.duckdb_counts[duckdb_reason] += 1
+        return python_reason, duckdb_reason
 
     def add(self, record: StatementRecord, long_query_time_s: float) -> None:
         """Number and pass on the record of a native statement."""
@@ -154,13 +177,15 @@ class StatementRecorder:
         """Produce the record of a fast-path statement, now or as part of a batch."""
         consumers = self._consumers if statement[_LATENCY] <= ctx.long_query_time_s else self._count_slow()
         self._query_id += 1
+        reason = ctx.python_reason if statement[_FACTS].shape.type in NATIVE_TYPES else PythonReason.STATEMENT_TYPE
+        self.python_counts[reason] += 1
         if consumers:
-            record = _expand(statement, time() - perf_counter(), self._query_id)
+            record = _expand((statement, reason), time() - perf_counter(), self._query_id)
             _deliver(record, consumers)
             if self._batch_consumers:
                 self._batch.append(record)
         elif self._batch_consumers:
-            self._batch.append(statement)
+            self._batch.append((statement, reason))
         if len(self._batch) >= _BATCH_RECORDS:
             self._deliver_batch()
 
@@ -187,12 +212,12 @@ def identify_client(ctx: SessionContext) -> Client:
     return ctx.connection_id, ctx.login_user, ctx.login_host, ctx.user, ctx.database
 
 
-def _expand(statement: FastStatement, offset_s: float, query_id: int) -> StatementRecord:
+def _expand(item: _FastItem, offset_s: float, query_id: int) -> StatementRecord:
     """Build a record. `offset_s` converts a `perf_counter` value to Unix time."""
-    client, (shape, engine, privileges), sql, params, began_s, latency_s, sent, affected, errno = statement
+    (client, (shape, engine, privileges), sql, params, began_s, latency_s, sent, affected, errno), reason = item
     fields = (
         "Query" if params is None else "Execute", sql, params or (), shape, began_s + offset_s, latency_s, 0.0,
-        sent, affected, 0, errno, 0, engine, query_id, privileges,
+        sent, affected, 0, errno, 0, engine, query_id, privileges, reason, None,
     )  # fmt: skip
     return _new_tuple(StatementRecord, client + fields)
 

@@ -14,6 +14,7 @@ from aurora_mysql.sql.admin import signal
 from aurora_mysql.sql.admin import unsupported as unsupported_sql
 from aurora_mysql.sql.admin.dispatch import plan_admin
 from aurora_mysql.sql.admin.fault_injection import plan_alter_system
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.ddl.dispatch import plan_ddl
@@ -29,6 +30,7 @@ from aurora_mysql.sql.dml.target_check import refuse_read_target
 from aurora_mysql.sql.dml.update import plan_update
 from aurora_mysql.sql.dml.view_writes import rewrite_view_write
 from aurora_mysql.sql.execution.session_rewrites import apply_auto_is_null, apply_select_limit, remove_default_escapes
+from aurora_mysql.sql.native.operands import NotNativeError
 from aurora_mysql.sql.native.planner import plan_natively
 from aurora_mysql.sql.query.explain.plan import plan_explain, plan_explain_write
 from aurora_mysql.sql.query.index_hints import unknown_key
@@ -85,10 +87,10 @@ def plan_parameterized(shape: Fingerprint, statement: Statement, plan_ctx: PlanC
 
 def plan_for_core(
     shape: Fingerprint, plan_ctx: PlanContext, general: Plan, *, is_binary: bool, max_char_bytes: int
-) -> _native.Plan | None:
-    """Return the native plan of a statement whose plan in Python is `general`, or None if the core can't run it."""
+) -> _native.Plan:
+    """Return the native plan of a statement whose plan in Python is `general`. Raises NotNativeError."""
     if plan_ctx.has_non_utf8_literals or plan_ctx.settings.sql_safe_updates:
-        return None
+        raise NotNativeError(PythonReason.SESSION_STATE)
     tree, pinned = parse_fingerprint(shape, plan_ctx.sql_text)
     plan_ctx.track_temporary(tree)
     plan_ctx.pinned_params |= pinned

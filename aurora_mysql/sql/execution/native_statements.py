@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from aurora_mysql.core import _native
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.native_statistics import StatementTag
 from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.context.session import SessionContext
@@ -15,6 +16,7 @@ from aurora_mysql.sql.execution.cache_budget import ENTRY_BYTES, CachedPlan
 from aurora_mysql.sql.execution.dispatch import plan_for_core
 from aurora_mysql.sql.execution.planning import TOKEN_THRESHOLD, Planning
 from aurora_mysql.sql.execution.text_cache import KnownStatement, KnownStatements
+from aurora_mysql.sql.native.operands import NotNativeError, require
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.syntax.column_names import format_literals, list_used_params, name_columns
 from aurora_mysql.sql.syntax.fingerprint import parameterize
@@ -50,8 +52,8 @@ class NativeStatements:
     ) -> None:
         self._planning, self._text_cache, self._environment, self._results = planning, text_cache, environment, results
         self.cache = _native.StatementCache(SHORT_DECIMAL_DIGITS)
-        #: None marks a statement that the core can't run.
-        self.compiled: dict[Hashable, _native.Statement | None] = {}
+        #: A reason marks a statement that the core can't run.
+        self.compiled: dict[Hashable, _native.Statement | PythonReason] = {}
         self._executions: dict[Hashable, int] = {}
 
     def clear(self) -> None:
@@ -59,30 +61,37 @@ class NativeStatements:
         self.compiled.clear()
         self._executions.clear()
 
-    def count_execution(self, key: Hashable, text_chars: int) -> KnownStatement | None:
-        """Count an execution in Python. Return the statement's text cache entry if it is time to compile it."""
-        known = None if key in self.compiled else self._text_cache.get(key, self._environment)
+    def is_cached(self, key: Hashable) -> bool:
+        """Return True if a statement is in the text cache, so that further executions lead to compiling it."""
+        return self._text_cache.get(key, self._environment) is not None
+
+    def count_execution(self, key: Hashable, text_chars: int) -> KnownStatement | PythonReason:
+        """Count an execution of an uncompiled statement. Return its text cache entry if it is time to compile it."""
+        known = self._text_cache.get(key, self._environment)
         if known is None:
-            return None
+            return PythonReason.NOT_CACHED
         if key not in self._executions:
             self._planning.memory.add(ENTRY_BYTES + text_chars)
         count = self._executions[key] = self._executions.get(key, 0) + 1
-        return known if count >= COMPILE_AFTER else None
+        return known if count >= COMPILE_AFTER else PythonReason.WARM_UP
 
     def compile(
         self, ctx: SessionContext, key: Hashable, known: KnownStatement, source: str | Prepared, values: Sequence[Value]
-    ) -> _native.Statement | None:
+    ) -> _native.Statement | PythonReason:
         """Compile a text with the literals `values`, or a prepared statement with these parameters."""
         warning_count = len(ctx.warnings)
+        statement: _native.Statement | PythonReason
         try:
-            statement = None if known.warnings else self._build(ctx, known, source, values)
+            statement = self._build(ctx, known, source, values)
+        except NotNativeError as error:
+            statement = error.reason
         except MySQLError:
-            statement = None  # the general path reports the error
+            statement = PythonReason.ERROR_OR_WARNING  # the general path reports the error
         except Exception:
             log.exception("a statement can't be compiled for the native core, and keeps running in Python")
-            statement = None
+            statement = PythonReason.ERROR_OR_WARNING
         del ctx.warnings[warning_count:]
-        if statement is not None:
+        if isinstance(statement, _native.Statement):
             self._planning.memory.add(_PLAN_BYTES_PER_CHAR * len(source if isinstance(source, str) else source.sql))
             if isinstance(source, str):
                 self.cache.add(source, statement)
@@ -91,22 +100,23 @@ class NativeStatements:
 
     def _build(
         self, ctx: SessionContext, known: KnownStatement, source: str | Prepared, values: Sequence[Value]
-    ) -> _native.Statement | None:
+    ) -> _native.Statement:
+        require(not known.warnings, PythonReason.ERROR_OR_WARNING)
         sql = source if isinstance(source, str) else source.sql
         tag, cached = StatementTag(known.facts, known.counter, sql), known.found
         if cached is None:
             verb = None if known.statement is None else classify_simple(known.statement)
-            return None if verb is None else _native.Statement(verb, tag, (), (), (), None)
+            if verb is None:
+                raise NotNativeError(PythonReason.STATEMENT_TYPE)
+            return _native.Statement(verb, tag, (), (), (), None)
         slots: Sequence[Value] = [_GIVEN] * len(values)
         if isinstance(source, str):
             statement = self._planning.split(ctx, source)[0]
         else:
             statement, slots, values = bind(source.statement, values), source.values(slots), source.values(values)
         params = known.params(values)
-        planned = self._plan(ctx, statement, cached, params, is_binary=not isinstance(source, str))
-        if planned is None or (cached.headings and "\\" in sql):
-            return None
-        plan, pinned = planned
+        plan, pinned = self._plan(ctx, statement, cached, params, is_binary=not isinstance(source, str))
+        require(not (cached.headings and "\\" in sql), PythonReason.TEXT)
         columns = known.columns or cached.plan.columns
         if columns is not None and known.columns is None and cached.headings:
             pinned.update(list_used_params(cached.headings, columns))
@@ -117,17 +127,18 @@ class NativeStatements:
 
     def _plan(
         self, ctx: SessionContext, statement: Statement, cached: CachedPlan, params: Sequence[Value], *, is_binary: bool
-    ) -> tuple[_native.Plan, set[int]] | None:
+    ) -> tuple[_native.Plan, set[int]]:
         """Return the native plan, and the positions of the parameters whose values it depends on."""
         max_char_bytes = {"utf8mb4": 4, "utf8mb3": 3}.get(self._results.charset)
-        is_supported = statement.type in ("SELECT", "INSERT", "UPDATE", "DELETE") and not statement.hints
-        if max_char_bytes is None or not is_supported or len(statement.tokens) > _MAX_TOKENS:
-            return None
+        if max_char_bytes is None:
+            raise NotNativeError(PythonReason.SESSION_STATE)
+        require(statement.type in ("SELECT", "INSERT", "UPDATE", "DELETE"), PythonReason.STATEMENT_TYPE)
+        require(not statement.hints, PythonReason.CLAUSE)
+        require(len(statement.tokens) <= _MAX_TOKENS, PythonReason.TOO_LARGE)
         self._planning.check_privileges(ctx, cached)
         shape = parameterize(statement)
-        if shape.rewrites_literals or not same_values(shape.params, params):
-            return None
+        require(not shape.rewrites_literals and same_values(shape.params, params), PythonReason.NOT_CACHED)
         plan_ctx = self._planning.context(ctx, statement.text, shape.params)
         with plan_ctx.planning():
             plan = plan_for_core(shape, plan_ctx, cached.plan, is_binary=is_binary, max_char_bytes=max_char_bytes)
-        return None if plan is None else (plan, plan_ctx.pinned_params)
+        return plan, plan_ctx.pinned_params

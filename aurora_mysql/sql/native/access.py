@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from aurora_mysql.engine.keys import HASHED_TYPES
 from aurora_mysql.engine.rowstore.layout import Positions, StoredIndex, list_stored_columns
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.native.builder import PlanBuilder
 from aurora_mysql.sql.native.coercion import make_key
 from aurora_mysql.sql.native.indexes import TableIndexes, find_positions
@@ -103,14 +104,21 @@ class AccessPlanner:
             (is_unfiltered, stops_early, _, is_primary), scan = max(ranked, key=lambda pair: pair[0])
             if not is_primary and ((is_unfiltered and stops_early) or not is_narrow):
                 # Python scans strings and decimals by their ordinals, which the core can't compute.
-                require(scan.next_position is not None and self._source.types[scan.next_position].kind in ORDERED_KINDS)
                 require(
-                    all(bound.is_searchable for bound in scan.bounds.values()) and (scan.is_ordered or not stops_early)
+                    scan.next_position is not None and self._source.types[scan.next_position].kind in ORDERED_KINDS,
+                    PythonReason.INDEX,
+                )
+                require(
+                    all(bound.is_searchable for bound in scan.bounds.values()) and (scan.is_ordered or not stops_early),
+                    PythonReason.INDEX,
                 )
                 return scan
         if len(conditions) == 1 and any(map(self._lists_indexed_integers, restrictions)):
             # Python also searches for the values and ranges that OR combines, and keeps the index's order.
-            require(lookup.has_list and (lookup.index.number == 0 or [(*lookup.positions, True)] != ordering.columns))
+            require(
+                lookup.has_list and (lookup.index.number == 0 or [(*lookup.positions, True)] != ordering.columns),
+                PythonReason.INDEX,
+            )
             return replace(lookup, keeps_index_order=lookup.index.is_exact, sorts_by_prefix=not lookup.index.is_exact)
         key = self._table.key_positions
         if self._is_in_key_order(lookup) and not lookup.has_list and not self._needs_sort_keys():
@@ -148,8 +156,10 @@ class AccessPlanner:
         """Return a search by whole primary keys, or by the values of a unique index, which needs no gap lock."""
         search = self.choose_lookup(restrictions)
         unique = [index for index in self._table.indexes if index.unique and not any(p.length for p in index.parts)]
-        require(search.positions in [find_positions(self._table, index.columns) for index in unique])
-        require(not search.bounds)
+        require(
+            search.positions in [find_positions(self._table, index.columns) for index in unique], PythonReason.GAP_LOCK
+        )
+        require(not search.bounds, PythonReason.GAP_LOCK)
         return search
 
     def _keep_hashed(self, restrictions: Sequence[Restriction]) -> list[Restriction]:

@@ -8,6 +8,7 @@ from decimal import Decimal
 from itertools import count
 
 from aurora_mysql.core import _native
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.native.collations import load_collation
 from aurora_mysql.sql.native.operands import INT, NULL, TEXT, Data, Operand, ValueType, require
@@ -23,7 +24,7 @@ class PlanBuilder:
     """Builds one plan. Its methods raise NotNativeError."""
 
     def __init__(self, plan_ctx: PlanContext) -> None:
-        require(all(type(value) in _LITERAL_TYPES for value in plan_ctx.params))
+        require(all(type(value) in _LITERAL_TYPES for value in plan_ctx.params), PythonReason.DATA_TYPE)
         self.plan_ctx = plan_ctx
         self.literal_types = [_LITERAL_TYPES[type(value)] for value in plan_ctx.params]
         self.read_tables: set[int] = set()
@@ -42,13 +43,13 @@ class PlanBuilder:
 
     def require_utc(self) -> None:
         """Reject a session whose time zone differs from that of the clock and of stored timestamps."""
-        require(self.plan_ctx.settings.zone_name == "UTC")
+        require(self.plan_ctx.settings.zone_name == "UTC", PythonReason.SESSION_STATE)
 
     def combine(self, data: Data, result: ValueType, inputs: Sequence[Operand]) -> Operand:
         """Return the operand that `data` computes from `inputs`. A constant is computed first, even if unused."""
         sources = frozenset(source for operand in inputs for source in operand.sources)
         size = 1 + sum(operand.size for operand in inputs)
-        require(size <= _MAX_OPERAND_SIZE)
+        require(size <= _MAX_OPERAND_SIZE, PythonReason.TOO_LARGE)
         if sources:
             return Operand(data, result, sources, size)
         slot = self.allocate_slots(1)
@@ -67,10 +68,10 @@ class PlanBuilder:
             "tables": sorted(self.read_tables),
             "statement": statement,
         }
-        require(_measure_depth(plan) <= _MAX_DATA_DEPTH)
+        require(_measure_depth(plan) <= _MAX_DATA_DEPTH, PythonReason.TOO_LARGE)
         text = json.dumps(plan, ensure_ascii=False)
         # A default or an ENUM member may have bytes that are not UTF-8.
-        require(text.encode(errors="replace").decode() == text)
+        require(text.encode(errors="replace").decode() == text, PythonReason.DATA_TYPE)
         return _native.Plan(text, [load_collation(name) for name in self._collations])
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.functions import parameters
 from aurora_mysql.sql.functions.registry import Function
 from aurora_mysql.sql.native.builder import PlanBuilder
@@ -17,13 +18,13 @@ AGGREGATES = ("count", "sum", "min", "max")
 def compile_function(builder: PlanBuilder, function: Function, arguments: Sequence[Operand]) -> Operand:
     opcode = function.opcode
     if opcode is None or not function.accepts(len(arguments)):
-        raise NotNativeError
+        raise NotNativeError(PythonReason.FUNCTION)
     if function.returns is None:
         # The result has the arguments' common type.
         arguments, result = unify(builder, arguments)
-        require(function.passes_argument or result.kind in NUMBER_KINDS)
+        require(function.passes_argument or result.kind in NUMBER_KINDS, PythonReason.DATA_TYPE)
         return builder.call(opcode, result, *arguments)
-    require(all(map(_is_accepted, function.parameters(len(arguments)), arguments)))
+    require(all(map(_is_accepted, function.parameters(len(arguments)), arguments)), PythonReason.DATA_TYPE)
     result = ValueType("text", merge_collations(builder, arguments)) if callable(function.returns) else INT
     return builder.call(opcode, result, *arguments)
 
@@ -47,14 +48,14 @@ def compile_aggregate(scope: Scope, name: str, argument: Operand, *, is_distinct
     """Add an aggregate to the query block, and return its result."""
     # An aggregate of outer columns may belong to the outer block.
     if scope.aggregates is None or not argument.sources <= set(scope.sources):
-        raise NotNativeError
+        raise NotNativeError(PythonReason.FUNCTION)
     result = argument.type
     if name == "count":
         result = INT
     elif name == "sum":
-        require(argument.kind in NUMBER_KINDS and not is_distinct)
+        require(argument.kind in NUMBER_KINDS and not is_distinct, PythonReason.DATA_TYPE)
         result = ValueType("double" if argument.kind == "double" else "decimal", scale=argument.type.scale)
-    require(result.kind != "enum")
+    require(result.kind != "enum", PythonReason.DATA_TYPE)
     needs_key = is_distinct or name in ("min", "max")
     key = make_key(scope.builder, argument, is_ordered=name != "count").data if needs_key else None
     slot = scope.builder.allocate_slots(1)

@@ -13,6 +13,7 @@ from aurora_mysql.catalog.collations.keys import (
 )
 from aurora_mysql.catalog.collations.sort_keys import get_sorter
 from aurora_mysql.core import _native
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.native.operands import require
 
 _PRINTABLE_ASCII = range(0x20, 0x7F)
@@ -25,7 +26,10 @@ MAX_BYTES = {"utf8mb4": 0xFF, "utf8mb3": 0xEF, "latin1": 0x7F, "ascii": 0x7F}
 @cache
 def load_collation(name: str) -> _native.Collation:
     """Return the native form of a collation. Raises NotNativeError if it has the rules of a language."""
-    require(name in _SINGLE_BYTE_COLLATIONS or (name.startswith("utf8mb") and not is_language_collation(name)))
+    require(
+        name in _SINGLE_BYTE_COLLATIONS or (name.startswith("utf8mb") and not is_language_collation(name)),
+        PythonReason.DATA_TYPE,
+    )
     max_byte, sorter = MAX_BYTES[name.partition("_")[0]], get_sorter(name)
     if sorter is None or is_binary_collation(name):
         return _native.Collation(pads_space(name), max_byte, None, [])

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from sqlglot import exp
 
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.functions.builtins import FUNCTIONS, find_function
 from aurora_mysql.sql.native import calls, operators
@@ -63,7 +64,7 @@ class ExpressionCompiler:
 
     def compile_condition(self, node: exp.Expression) -> Operand:
         condition = self.compile(node)
-        require(condition.kind in ("int", "null"))
+        require(condition.kind in ("int", "null"), PythonReason.DATA_TYPE)
         return condition
 
     def compile_conjuncts(self, node: exp.Expression | None) -> list[Operand]:
@@ -85,7 +86,7 @@ class ExpressionCompiler:
             return Operand({"Slot": index}, self._builder.literal_types[index])
         if node.is_string:
             return Operand({"Text": node.name}, TEXT)
-        require(node.name.replace(".", "", 1).isdecimal() and len(node.name) <= _MAX_INT_DIGITS)
+        require(node.name.replace(".", "", 1).isdecimal() and len(node.name) <= _MAX_INT_DIGITS, PythonReason.DATA_TYPE)
         if "." not in node.name:
             return Operand({"Int": int(node.name)}, INT)
         number = convert(self._builder, Operand({"Text": node.name}, TEXT), "decimal")
@@ -96,7 +97,7 @@ class ExpressionCompiler:
         # The parser takes keywords such as CURRENT_TIMESTAMP and DEFAULT for columns.
         if not node.table and not node.this.args.get("quoted") and node.name.upper() in (*BARE_FUNCTIONS, "DEFAULT"):
             function = FUNCTIONS.get(node.name.lower())
-            require(function is not None and function.opcode == "now")
+            require(function is not None and function.opcode == "now", PythonReason.FUNCTION)
             return calls.compile_now(self._builder, 0)
         return self.scope.resolve(node)
 
@@ -111,14 +112,14 @@ class ExpressionCompiler:
 
     def _compile_negation(self, node: exp.Expression) -> Operand:
         number = self.compile(node.this)
-        require(number.kind in NUMBER_KINDS)
+        require(number.kind in NUMBER_KINDS, PythonReason.DATA_TYPE)
         return self._builder.call("negate", replace(number.type, is_unsigned=False), number)
 
     def _compile_is(self, node: exp.Expression) -> Operand:
         if isinstance(node.expression, exp.Boolean):
             expected = Operand({"Int": int(not node.expression.this)}, INT)
             return self._builder.call("null_safe_equal", INT, self._compile_not(node), expected)
-        require(isinstance(node.expression, exp.Null))
+        require(isinstance(node.expression, exp.Null), PythonReason.CLAUSE)
         value = self.compile(node.this)
         if value.kind in ("date", "datetime"):
             # IS NULL may be true for a zero date, which this conversion declines.
@@ -141,7 +142,7 @@ class ExpressionCompiler:
             return operators.compile_in_list(self._builder, [value, *map(self.compile, node.expressions)])
         query = self._plan_subquery(node.args["query"])
         item = query.items[0][1]
-        require(len(query.items) == 1 and item.kind == value.kind)
+        require(len(query.items) == 1 and item.kind == value.kind, PythonReason.DATA_TYPE)
         value, item = make_comparable(self._builder, [value, item], is_ordered=False)
         choices = Operand(
             {"Query": query.data | {"items": [item.data]}}, item.type, query.outer_sources, _SUBQUERY_SIZE
@@ -152,14 +153,14 @@ class ExpressionCompiler:
         is_exists = isinstance(node, exp.Exists)
         query = self._plan_subquery(node.this if is_exists else node)
         # MySQL replaces the LIMIT of EXISTS, and drops its DISTINCT.
-        require(query.data["offset"] is None if is_exists else len(query.items) == 1)
+        require(query.data["offset"] is None if is_exists else len(query.items) == 1, PythonReason.CLAUSE)
         data, result = ({"Exists": query.data}, INT) if is_exists else ({"Scalar": query.data}, query.items[0][1].type)
-        require(result.kind != "enum" and result != TEXT)
+        require(result.kind != "enum" and result != TEXT, PythonReason.DATA_TYPE)
         return self._builder.combine(data, result, [Operand(data, result, query.outer_sources, _SUBQUERY_SIZE)])
 
     def _plan_subquery(self, node: exp.Expression) -> CompiledQuery:
         if self._plan_query is None:
-            raise NotNativeError
+            raise NotNativeError(PythonReason.CLAUSE)
         while isinstance(node, exp.Subquery):
             require_only(node, "this")
             node = node.this
@@ -185,11 +186,11 @@ class ExpressionCompiler:
             return read_column(self._builder, proposed, proposed.names.index(node.expressions[0].name.lower()))
         function = find_function(node)
         if function is None:
-            raise NotNativeError
+            raise NotNativeError(PythonReason.TEXT if isinstance(node, exp.HexString) else PythonReason.FUNCTION)
         arguments = function.argument_nodes(node)
         if function.opcode != "now":
             return calls.compile_function(self._builder, function, list(map(self.compile, arguments)))
-        require(all(isinstance(digits, exp.Literal) and digits.is_int for digits in arguments))
+        require(all(isinstance(digits, exp.Literal) and digits.is_int for digits in arguments), PythonReason.FUNCTION)
         self._builder.plan_ctx.pin_literals(node)
         return calls.compile_now(self._builder, int(arguments[0].name) if arguments else 0)
 
@@ -197,7 +198,7 @@ class ExpressionCompiler:
         arguments = [node.this, *node.expressions] if isinstance(node, exp.Count) else node.expressions
         is_distinct = len(arguments) == 1 and isinstance(arguments[0], exp.Distinct)
         arguments = arguments[0].expressions if is_distinct else arguments
-        require(len(arguments) == 1)
+        require(len(arguments) == 1, PythonReason.FUNCTION)
         argument = Operand({"Int": 1}, INT) if isinstance(arguments[0], exp.Star) else self.compile(arguments[0])
         return calls.compile_aggregate(self.scope, name, argument, is_distinct=is_distinct)
 

@@ -8,6 +8,7 @@ from aurora_mysql.catalog.duckdb_schema import has_old_keys, needs_collation_key
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.keys import HASHED_TYPES, TableKeys, is_scannable
 from aurora_mysql.engine.rowstore.layout import Positions, StoreLayout
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.native.builder import PlanBuilder
 from aurora_mysql.sql.native.operands import Data, require
 
@@ -20,7 +21,7 @@ class TableIndexes:
     """Describes the indexes of one table. Its methods raise NotNativeError."""
 
     def __init__(self, builder: PlanBuilder, table: Table) -> None:
-        require(is_scannable(table) and not has_old_keys(table))
+        require(is_scannable(table) and not has_old_keys(table), PythonReason.TABLE)
         self.builder, self.table, self.keys = builder, table, TableKeys(table)
         self.layout = StoreLayout(self.keys)
 
@@ -35,8 +36,10 @@ class TableIndexes:
 
     def describe_lockable(self, positions: Positions) -> Data:
         """Describe the index that finds values of these columns, which must be able to name a lock."""
-        require(all(self.table.columns[at].type.name in (*HASHED_TYPES, "enum") for at in positions))
-        require(positions in self.layout.by_values)
+        require(
+            all(self.table.columns[at].type.name in (*HASHED_TYPES, "enum") for at in positions), PythonReason.INDEX
+        )
+        require(positions in self.layout.by_values, PythonReason.INDEX)
         return self.describe(self.layout.by_values[positions].number, positions)
 
     def _describe_part(self, position: int) -> Data:

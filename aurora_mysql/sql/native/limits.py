@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.native.operands import require
 
 _MAX_DEPTH = 48
@@ -14,6 +15,6 @@ def require_small_tree(tree: exp.Expression) -> None:
     level, count = [tree], 0
     for _ in range(_MAX_DEPTH):
         count += len(level)
-        require(count <= MAX_NODES)
+        require(count <= MAX_NODES, PythonReason.TOO_LARGE)
         level = [child for node in level for child in node.iter_expressions()]
-    require(not level)
+    require(not level, PythonReason.TOO_LARGE)

@@ -9,6 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.engine.keys import INTEGER_TYPES
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 
 #: A part of a plan, in the form that becomes JSON.
 Data = Any
@@ -26,15 +27,19 @@ MAX_DECIMAL_DIGITS = 38
 class NotNativeError(Exception):
     """The statement needs something that the core doesn't have."""
 
+    def __init__(self, reason: PythonReason) -> None:
+        super().__init__(reason)
+        self.reason = reason
 
-def require(condition: object) -> None:
+
+def require(condition: object, reason: PythonReason) -> None:
     if not condition:
-        raise NotNativeError
+        raise NotNativeError(reason)
 
 
 def require_only(node: exp.Expression, *clauses: str) -> None:
     """Reject a node that has other arguments than `clauses`, which the plan would ignore."""
-    require(all(name in clauses for name, value in node.args.items() if value))
+    require(all(name in clauses for name, value in node.args.items() if value), PythonReason.CLAUSE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +63,7 @@ def describe_type(declared: ColumnType) -> ValueType:
     is_wide = kind == "decimal" and (declared.length or 0) > MAX_DECIMAL_DIGITS
     if declared.zerofill or is_wide or (kind == "double" and declared.scale is not None):
         kind = "opaque"
-    require(kind != "text" or declared.collation)
+    require(kind != "text" or declared.collation, PythonReason.DATA_TYPE)
     return ValueType(kind, declared.collation, declared.scale or 0, declared.unsigned, declared.values)
 
 

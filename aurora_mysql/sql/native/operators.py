@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from aurora_mysql.catalog.collations.keys import is_binary_collation
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.native.builder import PlanBuilder
 from aurora_mysql.sql.native.coercion import NUMBER_KINDS, make_comparable, merge_collations, unify
 from aurora_mysql.sql.native.operands import INT, NULL, ColumnRef, Operand, Restriction, Role, require
@@ -66,7 +67,7 @@ def compile_in_list(builder: PlanBuilder, operands: Sequence[Operand]) -> Operan
 
 def compile_like(builder: PlanBuilder, text: Operand, pattern: Operand) -> Operand:
     settings = builder.plan_ctx.settings
-    require(text.kind == pattern.kind == "text" and settings.backslash_escapes)
+    require(text.kind == pattern.kind == "text" and settings.backslash_escapes, PythonReason.DATA_TYPE)
     collation = merge_collations(builder, [text, pattern]) or settings.collation_connection
     builder.add_collation(collation)  # This rejects the languages that fold ASCII letters differently.
     restrictions = () if text.column is None else (Restriction(text.column, "low", pattern, False, False),)
@@ -96,7 +97,10 @@ def _find_restricted_columns(condition: Operand) -> set[ColumnRef]:
 
 
 def calculate(builder: PlanBuilder, opcode: str, left: Operand, right: Operand) -> Operand:
-    require({left.kind, right.kind} <= ({"int"} if opcode in ("integer_divide", "modulo") else NUMBER_KINDS))
+    require(
+        {left.kind, right.kind} <= ({"int"} if opcode in ("integer_divide", "modulo") else NUMBER_KINDS),
+        PythonReason.DATA_TYPE,
+    )
     operands, result = unify(builder, [left, right])
     if opcode == "multiply" and left.type.scale is not None and right.type.scale is not None:
         result = replace(result, scale=left.type.scale + right.type.scale)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from mysql_mimic.types import ColumnType as WireType
 
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.native.operands import Data, ValueType, require
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import NOT_FIXED, UNSIGNED, ZEROFILL
@@ -35,13 +36,13 @@ _PLAIN_TYPES: dict[int, str] = {
 def describe_result_type(column: ResultColumn, value_type: ValueType) -> Data:
     """Return the plan's `ResultType`. The core declines a value that doesn't have this type."""
     code = column.type_code
-    require(not column.flags & ZEROFILL and column.byte_codec in (None, "utf-8"))
+    require(not column.flags & ZEROFILL and column.byte_codec in (None, "utf-8"), PythonReason.DATA_TYPE)
     if code in _INTEGER_BYTES:
         return {"Unsigned" if column.flags & UNSIGNED else "Signed": _INTEGER_BYTES[code]}
     if code == WireType.NEWDECIMAL:
-        require(value_type.scale == column.decimals)
+        require(value_type.scale == column.decimals, PythonReason.DATA_TYPE)
         return {"Decimal": column.decimals}
     if code in (WireType.DATETIME, WireType.TIMESTAMP):
         return {"DateTime": column.decimals}
-    require(code not in (WireType.FLOAT, WireType.DOUBLE) or column.decimals == NOT_FIXED)
+    require(code not in (WireType.FLOAT, WireType.DOUBLE) or column.decimals == NOT_FIXED, PythonReason.DATA_TYPE)
     return _PLAIN_TYPES.get(code, "Other")

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from sqlglot import exp
 
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.native.access import Ordering
 from aurora_mysql.sql.native.coercion import make_key
 from aurora_mysql.sql.native.expressions import CompiledQuery, ExpressionCompiler
@@ -21,7 +22,7 @@ _MAX_JOINED_TABLES = 12
 
 def plan_query(node: exp.Expression, scope: Scope, lock: LockClause | None = None) -> CompiledQuery:
     """Plan a block in its own empty `scope`. Only the outermost block may have a `lock`."""
-    require(type(node) is exp.Select)
+    require(type(node) is exp.Select, PythonReason.CLAUSE)
     require_only(node, *_CLAUSES, *(["locks"] if lock else []))
     compiler = ExpressionCompiler(scope, None if lock else _plan_subquery)
     conditions = _add_sources(node, compiler) + compiler.compile_conjuncts(node.args.get("where"))
@@ -35,10 +36,13 @@ def plan_query(node: exp.Expression, scope: Scope, lock: LockClause | None = Non
     only = scope.sources[0] if len(scope.sources) == 1 and scope.sources[0].table is not None else None
     if lock is not None:
         # In these cases, Python may lock only some of the named rows.
-        require(only and not (is_grouped or having or node.args.get("offset") or node.args.get("distinct")))
+        require(
+            only and not (is_grouped or having or node.args.get("offset") or node.args.get("distinct")),
+            PythonReason.CLAUSE,
+        )
         loops = [plan_locked_table(scope.builder, scope.sources[0], conditions, lock)]
     elif only is None:
-        require(scope.sources or not conditions)
+        require(scope.sources or not conditions, PythonReason.CLAUSE)
         loops = plan_join(scope.builder, scope.sources, conditions)
     elif is_grouped:
         loop, grouping["needs_one_row"] = plan_only_table(
@@ -69,16 +73,16 @@ def _plan_subquery(node: exp.Expression, scope: Scope) -> CompiledQuery:
 def _add_sources(node: exp.Expression, compiler: ExpressionCompiler) -> list[Operand]:
     """Add the tables of FROM to the scope, and return the conditions of the inner joins."""
     scope, joins, conditions = compiler.scope, node.args.get("joins") or [], []
-    require(len(joins) < _MAX_JOINED_TABLES)
+    require(len(joins) < _MAX_JOINED_TABLES, PythonReason.TOO_LARGE)
     if node.args.get("from_"):
         scope.sources.append(_make_source(node.args["from_"].this, scope))
     for join in joins:
         require_only(join, "this", "on", "side", "kind")
-        require(join.side in ("", "LEFT") and join.kind in ("", "INNER", "CROSS", "OUTER"))
+        require(join.side in ("", "LEFT") and join.kind in ("", "INNER", "CROSS", "OUTER"), PythonReason.CLAUSE)
         scope.sources.append(_make_source(join.this, scope))
         on = compiler.compile_conjuncts(join.args.get("on"))
         if join.side:
-            require(on)
+            require(on, PythonReason.CLAUSE)
             scope.sources[-1].left_join = on
         else:
             conditions += on
@@ -91,7 +95,10 @@ def _make_source(node: exp.Expression, scope: Scope) -> Source:
         return make_table_source(builder, find_table(builder, node), node.alias_or_name)
     require_only(node, "this", "alias")
     # Without LIMIT, MySQL either drops a derived table's ORDER BY or moves it to the outer query.
-    require(not node.alias_column_names and (node.this.args.get("limit") or not node.this.args.get("order")))
+    require(
+        not node.alias_column_names and (node.this.args.get("limit") or not node.this.args.get("order")),
+        PythonReason.CLAUSE,
+    )
     query = _plan_subquery(node.this, Scope(builder))
     names, types = [name for name, _ in query.items], [item.type for _, item in query.items]
     # The coercibility of a literal depends on whether MySQL merges the derived table.
@@ -108,7 +115,7 @@ def _compile_item(item: exp.Expression, compiler: ExpressionCompiler) -> Iterato
         yield name.lower(), compiler.compile(value)
         return
     sources = scope.find_sources(item.text("table"), item.text("db"))
-    require(sources)
+    require(sources, PythonReason.CLAUSE)
     for source in sources:
         for position, name in enumerate(source.names):
             if source.table is None or not source.table.columns[position].invisible:
@@ -121,7 +128,7 @@ def _compile_group_keys(node: exp.Expression, compiler: ExpressionCompiler) -> l
         return []
     require_only(group, "expressions")
     keys = [compiler.compile(key) for key in group.expressions]
-    require(all(key.sources for key in keys))  # A literal is a position in the select list.
+    require(all(key.sources for key in keys), PythonReason.CLAUSE)  # A literal is a position in the select list.
     return [make_key(compiler.scope.builder, key, is_ordered=False).data for key in keys]
 
 
@@ -133,7 +140,7 @@ def _compile_order(node: exp.Expression, compiler: ExpressionCompiler) -> list[t
         items = compiler.scope.find_items(key.name) if isinstance(key, exp.Column) and not key.table else []
         value = items[0] if len(items) == 1 else compiler.compile(key)
         if not isinstance(key, exp.Null):
-            require(value.sources)  # A literal is a position in the select list.
+            require(value.sources, PythonReason.CLAUSE)  # A literal is a position in the select list.
             order.append((value, bool(ordered.args.get("desc"))))
     return order
 
@@ -173,5 +180,5 @@ def _compile_count(clause: exp.Expression | None, compiler: ExpressionCompiler) 
     if clause is None:
         return None
     require_only(clause, "expression")
-    require(isinstance(clause.expression, exp.Literal))
+    require(isinstance(clause.expression, exp.Literal), PythonReason.CLAUSE)
     return compiler.compile(clause.expression).data

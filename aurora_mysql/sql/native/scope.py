@@ -7,17 +7,18 @@ from dataclasses import dataclass, field
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.native.builder import PlanBuilder
 from aurora_mysql.sql.native.operands import Data, NotNativeError, Operand, Source, describe_type, require, require_only
 
 
 def find_table(builder: PlanBuilder, node: exp.Expression) -> Table:
     """Return the base table that `node` names."""
-    require(type(node) is exp.Table and isinstance(node.this, exp.Identifier))
+    require(type(node) is exp.Table and isinstance(node.this, exp.Identifier), PythonReason.CLAUSE)
     require_only(node, "this", "db", "alias")
     table = builder.plan_ctx.catalog.table(node.text("db") or builder.plan_ctx.database, node.name)
     if table is None or table.temporary:
-        raise NotNativeError
+        raise NotNativeError(PythonReason.TABLE)
     return table
 
 
@@ -53,17 +54,17 @@ class Scope:
 
     def resolve(self, node: exp.Column) -> Operand:
         """Return the column or select item that `node` names."""
-        require(isinstance(node.this, exp.Identifier) and not node.args.get("catalog"))
+        require(isinstance(node.this, exp.Identifier) and not node.args.get("catalog"), PythonReason.CLAUSE)
         name = node.name.lower()
         sources = [source for source in self.find_sources(node.table, node.db) if name in source.names]
         found = [read_column(self.builder, source, source.names.index(name)) for source in sources]
         found += [] if node.table else self.find_items(name)
         if found:
             # Whether an alias hides a column depends on the clause, so only unambiguous names are accepted.
-            require(all(other.data == found[0].data for other in found))
+            require(all(other.data == found[0].data for other in found), PythonReason.CLAUSE)
             return found[0]
         if self.outer is None:
-            raise NotNativeError
+            raise NotNativeError(PythonReason.CLAUSE)
         operand = self.outer.resolve(node)
         self.outer_sources |= operand.sources
         return operand
@@ -79,5 +80,8 @@ class Scope:
             source for source in (*self.sources, self.proposed) if source and source.alias.lower() == alias.lower()
         ]
         for source in named:
-            require(source.alias == alias and (not database or (source.table and source.table.database == database)))
+            require(
+                source.alias == alias and (not database or (source.table and source.table.database == database)),
+                PythonReason.CLAUSE,
+            )
         return named

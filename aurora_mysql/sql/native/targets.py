@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import Column, ForeignKey, Table
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES, TEXT_BYTES
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.dml.rows.table_writer import parse_stored_expression
 from aurora_mysql.sql.native.builder import PlanBuilder
 from aurora_mysql.sql.native.collations import MAX_BYTES
@@ -25,7 +26,9 @@ def describe_target(builder: PlanBuilder, source: Source, written: set[int]) -> 
     """Return the plan's `Target`, with the constraints that involve the `written` columns."""
     table = source.table
     assert table is not None
-    require(table.partitioning is None and all(column.generated is None for column in table.columns))
+    require(
+        table.partitioning is None and all(column.generated is None for column in table.columns), PythonReason.TABLE
+    )
     indexes = TableIndexes(builder, table)
     automatic = {at for at, column in enumerate(table.columns) if column.auto_increment}
 
@@ -33,14 +36,16 @@ def describe_target(builder: PlanBuilder, source: Source, written: set[int]) -> 
     for index in table.indexes:
         positions = find_positions(table, index.columns)
         if index.declared_unique and not written.isdisjoint(positions):
-            require(index.unique and not any(part.length for part in index.parts))
+            require(index.unique and not any(part.length for part in index.parts), PythonReason.TABLE)
             if index is not table.key_index:
-                require(automatic.isdisjoint(positions))  # Constraints are checked before the id is generated.
+                require(
+                    automatic.isdisjoint(positions), PythonReason.TABLE
+                )  # Constraints are checked before the id is generated.
                 unique_keys.append((index.name, indexes.describe_lockable(positions)))
     for key in table.foreign_keys:
         positions = find_positions(table, key.columns)
         if not written.isdisjoint(positions):
-            require(automatic.isdisjoint(positions))
+            require(automatic.isdisjoint(positions), PythonReason.TABLE)
             parents.append(_describe_parent(builder, table, key))
 
     indexed = {at for index in table.indexes for at in find_positions(table, index.columns)}
@@ -78,9 +83,9 @@ def _list_children(builder: PlanBuilder, table: Table) -> list[tuple[Table, Fore
 def _describe_parent(builder: PlanBuilder, table: Table, key: ForeignKey) -> Data:
     parent = builder.plan_ctx.catalog.table(key.ref_database, key.ref_table)
     if parent is None:
-        raise NotNativeError
+        raise NotNativeError(PythonReason.TABLE)
     lookup = _describe_lookup(builder, table, key.columns, parent, key.ref_columns)
-    require(lookup["index"]["is_whole_key"])
+    require(lookup["index"]["is_whole_key"], PythonReason.TABLE)
     return lookup
 
 
@@ -90,7 +95,7 @@ def _describe_lookup(
     for name, other_name in zip(names, other_names, strict=True):
         # With foreign_key_checks off, DDL can leave a key whose columns don't match.
         own, referenced = table.column(name), other.column(other_name)
-        require(own and referenced and describe_type(own.type) == describe_type(referenced.type))
+        require(own and referenced and describe_type(own.type) == describe_type(referenced.type), PythonReason.TABLE)
     index = TableIndexes(builder, other).describe_lockable(find_positions(other, other_names))
     return {"index": index, "positions": find_positions(table, names)}
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, Table
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.dml.rows.table_writer import parse_default_literal
 from aurora_mysql.sql.native.builder import PlanBuilder
 from aurora_mysql.sql.native.calls import compile_now
@@ -50,12 +51,13 @@ def plan_delete(builder: PlanBuilder, node: exp.Expression) -> Data:
 def plan_insert(builder: PlanBuilder, node: exp.Expression) -> Data:
     require_only(node, "this", "expression", "conflict")
     require(
-        isinstance(node.expression, exp.Values) and not (node.meta.get("tail_params") or node.meta.get("row_columns"))
+        isinstance(node.expression, exp.Values) and not (node.meta.get("tail_params") or node.meta.get("row_columns")),
+        PythonReason.CLAUSE,
     )
     require_only(node.expression, "expressions")
     table, source = _open_target(builder, node.this.this if isinstance(node.this, exp.Schema) else node.this)
     auto = table.auto_increment_column
-    require(table.key_index is not None and (auto is None or table.key_columns == (auto.name,)))
+    require(table.key_index is not None and (auto is None or table.key_columns == (auto.name,)), PythonReason.TABLE)
     rows = _compile_rows(builder, table, node)
     insert: dict[str, Data] = {
         "rows": rows,
@@ -63,18 +65,18 @@ def plan_insert(builder: PlanBuilder, node: exp.Expression) -> Data:
         "zero_generates_id": builder.plan_ctx.settings.zero_generates_id,
     }
     if conflict := node.args.get("conflict"):
-        require(len(rows) == 1)
+        require(len(rows) == 1, PythonReason.CLAUSE)
         proposed = make_table_source(builder, table, node.meta.get("row_alias") or "")
         scope = Scope(builder, sources=[source], proposed=proposed)
         insert["on_duplicate"] = [proposed.first_slot, _compile_assignments(scope, table, conflict.expressions)]
         # The core doesn't generate an id for a row that it doesn't insert.
-        require(auto is None or table.key_positions[0] not in proposed.used_positions)
+        require(auto is None or table.key_positions[0] not in proposed.used_positions, PythonReason.CLAUSE)
     return {"Insert": [describe_target(builder, source, set(range(len(table.columns)))), insert]}
 
 
 def _open_target(builder: PlanBuilder, node: exp.Expression) -> tuple[Table, Source]:
     table = find_table(builder, node)
-    require((table.database, table.name) not in builder.plan_ctx.catalog.triggers_of)
+    require((table.database, table.name) not in builder.plan_ctx.catalog.triggers_of, PythonReason.TABLE)
     return table, make_table_source(builder, table, node.alias_or_name)
 
 
@@ -88,7 +90,10 @@ def _compile_assignments(
 ) -> dict[str, list[tuple[int, Data]]]:
     compiler, explicit = ExpressionCompiler(scope), []
     for node in nodes:
-        require(type(node) is exp.EQ and isinstance(node.this, exp.Column) and table.column(node.this.name))
+        require(
+            type(node) is exp.EQ and isinstance(node.this, exp.Column) and table.column(node.this.name),
+            PythonReason.CLAUSE,
+        )
         position = table.position[node.this.name.lower()]
         explicit.append((position, _check_storable(table.columns[position], compiler.compile(node.expression))))
     automatic = [
@@ -102,13 +107,13 @@ def _compile_assignments(
 def _compile_rows(builder: PlanBuilder, table: Table, node: exp.Expression) -> list[list[Data]]:
     """Return a value for every column of every row."""
     names = [column.name for column in node.this.expressions or table.visible_columns]
-    require(all(map(table.column, names)))
+    require(all(map(table.column, names)), PythonReason.CLAUSE)
     positions, per_row = find_positions(table, names), node.meta.get("params_per_row", 0)
     tuples = node.expression.expressions * (len(builder.literal_types) // per_row if per_row else 1)
-    require(0 < len(tuples) <= min(_MAX_INSERTED_ROWS, MAX_NODES // len(table.columns)))
+    require(0 < len(tuples) <= min(_MAX_INSERTED_ROWS, MAX_NODES // len(table.columns)), PythonReason.TOO_LARGE)
     compiler, defaults, rows = ExpressionCompiler(Scope(builder)), dict[int, Data](), []
     for number, values in enumerate(tuples):
-        require(isinstance(values, exp.Tuple) and len(values.expressions) == len(positions))
+        require(isinstance(values, exp.Tuple) and len(values.expressions) == len(positions), PythonReason.CLAUSE)
         compiler.literal_offset = number * per_row
         given = {
             position: _check_storable(table.columns[position], compiler.compile(value))
@@ -124,12 +129,12 @@ def _compile_rows(builder: PlanBuilder, table: Table, node: exp.Expression) -> l
 
 def _compile_default(builder: PlanBuilder, column: Column) -> Data:
     if column.default is None:
-        require(column.auto_increment or (column.nullable and not column.default_dropped))
+        require(column.auto_increment or (column.nullable and not column.default_dropped), PythonReason.TABLE)
         return "Null"
     if column.default_is_expr:
         return _check_storable(column, compile_stored_expression(Scope(builder), column.default))
     value = parse_default_literal(column)
-    require(not isinstance(value, bytes))
+    require(not isinstance(value, bytes), PythonReason.DATA_TYPE)
     return "Null" if value is None else _check_storable(column, Operand({"Text": str(value)}, TEXT))
 
 
@@ -137,5 +142,5 @@ def _check_storable(column: Column, value: Operand) -> Data:
     """Return the data of `value`, if the core converts its kind to the column's type as Python does."""
     kind = describe_type(column.type).kind
     is_convertible = value.type == TEXT or value.kind in (kind, *_CONVERTIBLE_KINDS.get(kind, ()))
-    require(value.kind == "null" or (is_convertible and kind != "opaque"))
+    require(value.kind == "null" or (is_convertible and kind != "opaque"), PythonReason.DATA_TYPE)
     return value.data

@@ -7,6 +7,8 @@ from typing import Any
 
 import pyarrow as pa
 
+from aurora_mysql.engine.client_session import note_duckdb_reason
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.sql.context.services import InstanceServices, ObjectFilter
@@ -27,6 +29,7 @@ async def load_system_tables(
     """
     if not uses:
         return None
+    note_duckdb_reason(ctx, DuckDbReason.SYSTEM_TABLE)
     tables: dict[str, Any] = {}
     time_slice = TimeSlice(ctx)
     for use in uses:

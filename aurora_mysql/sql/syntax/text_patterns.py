@@ -41,6 +41,9 @@ def same_values(some: Sequence[Value], others: Sequence[Value]) -> bool:
 def trustworthy(key: Sequence[str], literals: Sequence[Value], lifted: Sequence[Value]) -> bool:
     """Return True if the tokenizer found the same literals (apart from NULLs, which stay in the key), and the key has
     no quote or comment. The caller must know from the tokens that `lifted` are unchanged literals in their order."""
-    return same_values(literals, [value for value in lifted if value is not None]) and all(
-        not _UNSURE.search(part) and part.count("`") % 2 == 0 for part in key[::2]
-    )
+    return same_values(literals, [value for value in lifted if value is not None]) and is_plain_key(key)
+
+
+def is_plain_key(key: Sequence[str]) -> bool:
+    """Return True if a key has no comment, semicolon or quote, which could make its literals mean something else."""
+    return all(not _UNSURE.search(part) and part.count("`") % 2 == 0 for part in key[::2])

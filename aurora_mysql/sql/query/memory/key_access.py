@@ -11,6 +11,8 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.client_session import note_duckdb_reason
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.fast_reads import try_open_table
 from aurora_mysql.engine.keys import HASHED_TYPES, INTEGER_TYPES, Key, is_scannable, make_normalizer
 from aurora_mysql.engine.rowstore.lookup import (
@@ -64,10 +66,14 @@ class Patience:
 
 
 class Access(ABC):
-    """How the rows of a statement are found in memory."""
+    """Finds a statement's rows in the row store. A full scan is useful only while its table is small."""
+
+    is_full_scan = False
 
     def __init__(self) -> None:
         self._patience = Patience()
+        #: Why the last search failed, which also explains the executions that skip the search.
+        self._failure = DuckDbReason.MANY_ROWS
 
     async def rows(
         self,
@@ -81,14 +87,19 @@ class Access(ABC):
         """As a plain read of `tx` sees them (`latest`: the newest committed and own ones); None when memory can't
         answer, or could not of late. Of many perhaps only the first `enough`."""
         if not self._patience.tries():
+            note_duckdb_reason(ctx, self._failure)
             return None
+        failure = DuckDbReason.FULL_SCAN if self.is_full_scan else DuckDbReason.MANY_ROWS
         try:
             found = await self._rows(ctx, tx, params, latest, enough)
         except NotLoadedError:
             return None  # there may be one the next time
         except FallbackToDuckDB:
-            found = None
+            found, failure = None, DuckDbReason.VALUE
         self._patience.note(answered=found is not None)
+        if found is None:
+            self._failure = failure
+            note_duckdb_reason(ctx, failure)
         return None if found is None else list(found)
 
     @abstractmethod
@@ -108,9 +119,7 @@ class Access(ABC):
 
 
 class TableAccess(Access):
-    """Finds rows of one table. `is_full_scan` means that the access is useful only while the table is small."""
-
-    is_full_scan = False
+    """Finds rows of one table."""
 
     def __init__(self, table: Table) -> None:
         super().__init__()

@@ -7,8 +7,9 @@ those columns into integers.
 from __future__ import annotations
 
 import datetime as dt
+import json
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Any, NamedTuple
 
@@ -45,6 +46,11 @@ def _counters(*names: str) -> list[tuple[str, ColumnType]]:
     return [(name, bigint()) for name in names]
 
 
+def _format_reasons(counts: Mapping[Any, int]) -> str | None:
+    """Return a JSON object of the counts, the most frequent reason first."""
+    return json.dumps(dict(Counter(counts).most_common())) if counts else None
+
+
 def _show(
     rows: Sequence[DigestStatistics], ctx: SessionContext, convert: Callable[[DigestStatistics, SessionContext], Row]
 ) -> list[Row]:
@@ -63,6 +69,7 @@ def _to_summary_row(row: DigestStatistics, ctx: SessionContext) -> Row:
         row.rows_affected, row.rows_sent, row.rows_examined, *_ZEROS, _to_datetime(row.first_seen_s, ctx),
         _to_datetime(row.last_seen_s, ctx), *map(_to_ps, row.compute_quantiles_s(_QUANTILES)), row.sample_text,
         _to_datetime(row.sample_seen_s, ctx), _to_ps(row.sample_latency_s), row.row_store_count, row.duckdb_count,
+        row.native_count, _format_reasons(row.python_reasons), _format_reasons(row.duckdb_reasons),
     )  # fmt: skip
 
 
@@ -82,7 +89,8 @@ PERFORMANCE_SCHEMA: dict[str, SystemTable] = {
             ("FIRST_SEEN", datetime_type(6)), ("LAST_SEEN", datetime_type(6)),
             *_counters("QUANTILE_95", "QUANTILE_99", "QUANTILE_999"), ("QUERY_SAMPLE_TEXT", longtext()),
             ("QUERY_SAMPLE_SEEN", datetime_type(6)),
-            *_counters("QUERY_SAMPLE_TIMER_WAIT", "COUNT_ROW_STORE", "COUNT_DUCKDB"),
+            *_counters("QUERY_SAMPLE_TIMER_WAIT", "COUNT_ROW_STORE", "COUNT_DUCKDB", "COUNT_NATIVE"),
+            ("PYTHON_REASONS", longtext()), ("DUCKDB_REASONS", longtext()),
         ),
         lambda ctx, services: _show(services.flush_digests().rows, ctx, _to_summary_row),
     ),
@@ -123,6 +131,9 @@ _COLUMNS = {
     "exec_count": _Column(bigint(), lambda row: row.count),
     "row_store_count": _Column(bigint(), lambda row: row.row_store_count),
     "duckdb_count": _Column(bigint(), lambda row: row.duckdb_count),
+    "native_count": _Column(bigint(), lambda row: row.native_count),
+    "python_reasons": _Column(longtext(), lambda row: _format_reasons(row.python_reasons)),
+    "duckdb_reasons": _Column(longtext(), lambda row: _format_reasons(row.duckdb_reasons)),
     **dict.fromkeys(("err_count", "errors"), _Column(bigint(), lambda row: row.errors)),
     **dict.fromkeys(("warn_count", "warnings"), _Column(bigint(), lambda row: row.warnings)),
     "error_pct": _Column(_PERCENT, lambda row: _divide(100 * row.errors, row.count, 4)),
@@ -205,6 +216,7 @@ _ANALYSIS = """
     err_count warn_count total_latency max_latency avg_latency lock_latency cpu_latency rows_sent rows_sent_avg
     rows_examined rows_examined_avg rows_affected rows_affected_avg tmp_tables tmp_disk_tables rows_sorted
     sort_merge_passes max_controlled_memory max_total_memory digest first_seen last_seen row_store_count duckdb_count
+    native_count python_reasons duckdb_reasons
 """
 _ERRORS = "query db exec_count errors error_pct warnings warning_pct first_seen last_seen digest"
 _SLOWEST = """

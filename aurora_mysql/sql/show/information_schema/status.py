@@ -59,6 +59,8 @@ def _session_status(services: InstanceServices) -> dict[str, int]:
         "Queries": services.status["Questions"],
         "Select_scan": services.statements.scan_count,
         "Slow_queries": services.statements.slow_count,
+        **{f"Aurora_python_reason_{reason}": count for reason, count in services.statements.python_counts.items()},
+        **{f"Aurora_duckdb_reason_{reason}": count for reason, count in services.statements.duckdb_counts.items()},
     }
 
 

@@ -1,0 +1,62 @@
+"""The reasons for which a statement runs in Python instead of the native core, or in DuckDB instead of the row store.
+
+An execution has at most one reason of each kind: the first obstacle that it met. docs/query-insight.md explains each.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
+
+#: The first keywords of the statements that the core may run.
+NATIVE_TYPES = frozenset(("SELECT", "INSERT", "UPDATE", "DELETE", "BEGIN", "START", "COMMIT", "ROLLBACK"))
+#: The first keywords of queries.
+QUERY_TYPES = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE"))
+_WRITE_TYPES = frozenset(("INSERT", "REPLACE", "UPDATE", "DELETE"))
+
+
+class PythonReason(StrEnum):
+    """The values appear in status variables, metrics and digests, and `Declined::name` in the core returns some."""
+
+    # The session.
+    ENDPOINT = "endpoint"
+    SESSION_STATE = "session_state"
+    TRANSACTION_IN_PYTHON = "transaction_in_python"
+    JUST_LEFT_CORE = "just_left_core"
+    # The command.
+    STATEMENT_TYPE = "statement_type"
+    TEXT = "text"
+    PARAMETER = "parameter"
+    TOO_LARGE = "too_large"
+    NOT_CACHED = "not_cached"
+    ERROR_OR_WARNING = "error_or_warning"
+    WARM_UP = "warm_up"
+    # Compiling.
+    CLAUSE = "clause"
+    FUNCTION = "function"
+    DATA_TYPE = "data_type"
+    TABLE = "table"
+    INDEX = "index"
+    # Executing.
+    LITERAL = "literal"
+    VALUE = "value"
+    CONSTRAINT = "constraint"
+    MANY_ROWS = "many_rows"
+    GAP_LOCK = "gap_lock"
+    LOCK_WAIT = "lock_wait"
+    LARGE_TRANSACTION = "large_transaction"
+    TRANSACTION_CONTROL = "transaction_control"
+    NOT_IN_ROW_STORE = "not_in_row_store"
+    INSTANCE_STATE = "instance_state"
+
+
+def choose_duckdb_reason(noted: DuckDbReason | None, statement_type: str, *, may_use_row_store: bool) -> DuckDbReason:
+    """Return why a statement has used DuckDB. Unless a reason was `noted`, its plan never tried the row store."""
+    if noted is not None:
+        return noted
+    if statement_type not in QUERY_TYPES and statement_type not in _WRITE_TYPES:
+        return DuckDbReason.STATEMENT_TYPE
+    if not may_use_row_store:
+        return DuckDbReason.SESSION_STATE
+    return DuckDbReason.QUERY_FORM if statement_type in QUERY_TYPES else DuckDbReason.WRITE_FORM

@@ -1,0 +1,179 @@
+"""The digests and status variables say why a statement ran in Python, and why it used DuckDB."""
+
+from __future__ import annotations
+
+import json
+import re
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from decimal import Decimal
+
+import pymysql
+import pytest
+
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.session.mysql.connection import Connection
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
+from aurora_mysql.sql.execution.native_statements import COMPILE_AFTER
+from tests.support.cluster import ROOT, wait_for
+from tests.support.local_server import query, run_local_server
+from tests.support.native_twins import PacketClient
+
+DIGESTS = "performance_schema.events_statements_summary_by_digest"
+READ = "SELECT n FROM t WHERE id = 1"
+UPDATE = "UPDATE t SET n = n + 1 WHERE id = 1"
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    with run_local_server(tmp_path_factory.mktemp("reasons")) as running, running.connect() as session:
+        for sql in (
+            "CREATE TABLE t (id INT PRIMARY KEY, n INT, k INT, s VARCHAR(9), f FLOAT, KEY (k), KEY (s))",
+            "INSERT INTO t VALUES " + ",".join(f"({n}, 0, {n // 6000}, 's{n}', 1)" for n in range(1, 12_000)),
+            "CREATE VIEW v AS SELECT id FROM t",
+            "SELECT STDDEV(n) FROM t",  # the applier's statistics are part of a plan's key
+        ):
+            query(session, sql)
+        table = running.services.engine.row_store.table(running.services.engine.catalog.tables["d", "t"].id)
+        wait_for(lambda: query(session, "SELECT id FROM t WHERE id = 2") and table.readable, 60, "the row store")
+        yield running
+
+
+@pytest.fixture
+def session(server):
+    with server.connect() as connection:
+        yield connection
+
+
+@pytest.fixture
+def admin(server):
+    with server.connect() as connection:
+        query(connection, f"TRUNCATE {DIGESTS}")
+        yield connection
+
+
+def read_digest(admin, sql):
+    """Return the number of native executions, and the reasons for Python and for DuckDB."""
+    with admin.cursor() as cursor:
+        columns = "COUNT_NATIVE, PYTHON_REASONS, DUCKDB_REASONS"
+        cursor.execute(f"SELECT {columns} FROM {DIGESTS} WHERE DIGEST = STATEMENT_DIGEST(%s)", (sql,))
+        ((native, *reasons),) = cursor.fetchall()
+    return native, *(text and json.loads(text) for text in reasons)
+
+
+def warm(admin, session, *statements):
+    for sql in statements * (COMPILE_AFTER + 2):
+        query(session, sql)
+    query(admin, f"TRUNCATE {DIGESTS}")
+
+
+def test_first_executions_warm_up(admin, session):
+    def read_status():
+        return int(query(admin, "SHOW GLOBAL STATUS LIKE 'Aurora_python_reason_warm_up'")[0][1])
+
+    sql, before = "SELECT k, n FROM t WHERE id = 5", read_status()
+    for _ in range(COMPILE_AFTER + 30):
+        query(session, sql)
+    assert read_status() == before + COMPILE_AFTER
+    assert read_digest(admin, sql) == (30, {"warm_up": COMPILE_AFTER}, None)
+    shown = query(admin, "SELECT native_count, python_reasons FROM sys.statement_analysis WHERE native_count")
+    assert shown == [(30, f'{{"warm_up": {COMPILE_AFTER}}}')]
+
+
+@pytest.mark.parametrize(
+    ("sql", "python", "duckdb"),
+    [
+        ("SELECT /* c */ n FROM t WHERE id = 1", "text", None),
+        ("SELECT n FROM t WHERE id = 1;", "text", None),
+        ("SELECT n FROM t WHERE id = 1 AND s = x'7331'", "text", ...),
+        (f"{READ} AND s <> '{'x' * 5000}'", "too_large", ...),
+        ("SET @a = 1", "statement_type", None),
+        ("SELECT ROUND(f, 2) FROM t WHERE id = 1", "not_cached", ...),
+        ("SELECT SQL_CALC_FOUND_ROWS n FROM t WHERE id = 1", "error_or_warning", ...),
+        ("SELECT CRC32(s) FROM t WHERE id = 1", "function", None),
+        ("SELECT SUM(f) FROM t WHERE id = 1", "data_type", ...),
+        ("SELECT n FROM t USE INDEX (PRIMARY) WHERE id = 1", "clause", ...),
+        ("SELECT id FROM v WHERE id = 1", "table", ...),
+        ("SELECT id FROM t ORDER BY s LIMIT 1", "index", None),
+        ("UPDATE t SET n = 1 WHERE id BETWEEN 7 AND 8", "gap_lock", ...),
+        ("SELECT COUNT(n) FROM t WHERE k = 1", "many_rows", "many_rows"),
+        ("SELECT id FROM t WHERE n = 77", "many_rows", "full_scan"),
+        ("SELECT RANK() OVER (ORDER BY n) FROM t WHERE id = 1", "function", "query_form"),
+        ("UPDATE t JOIN v USING (id) SET n = 0 WHERE id = 9", ..., "write_form"),
+        ("SELECT COUNT(*) FROM information_schema.engines", ..., "system_table"),
+        ("SELECT id + 0 FROM t WHERE id = '1x'", "value", ...),
+    ],
+    ids=lambda value: str(value)[:50],
+)
+def test_reasons_of_a_statement(admin, session, sql, python, duckdb):
+    warm(admin, session, sql)
+    query(session, sql)
+    native, *found = read_digest(admin, sql)
+    assert native == 0
+    for reasons, expected in zip(found, (python, duckdb), strict=True):
+        assert expected is ... or reasons == (expected and {expected: 1})
+
+
+@pytest.mark.parametrize(
+    ("before", "sql", "reason"),
+    [
+        (["BEGIN", "SAVEPOINT a"], READ, "transaction_in_python"),
+        (["CREATE TEMPORARY TABLE own (id INT)"], READ, "session_state"),
+        (["SET auto_increment_increment = 2"], READ, "session_state"),
+        (["BEGIN"], UPDATE.replace("id = 1", "id = 0"), "gap_lock"),
+        (["BEGIN", UPDATE], "BEGIN", "transaction_control"),
+    ],
+)
+def test_reasons_of_a_session(admin, session, before, sql, reason):
+    warm(admin, session, "BEGIN", READ, UPDATE, "COMMIT")
+    for step in (*before, sql):
+        query(session, step)
+    assert read_digest(admin, sql)[1] == {reason: 1}
+
+
+def test_session_that_may_not_use_the_core(admin, session, monkeypatch):
+    warm(admin, session, READ)
+    query(session, "DO 1")
+    monkeypatch.setattr(Connection, "may_use_core", False)
+    query(session, READ)
+    assert read_digest(admin, READ)[1] == {"endpoint": 1}
+
+
+def test_failing_statement(admin, session):
+    warm(admin, session, "INSERT INTO t (id) VALUES (0)", "DELETE FROM t WHERE id = 0")
+    for sql, reason in (("INSERT INTO t (id) VALUES (1)", "constraint"), ("SELECT no FROM t", "error_or_warning")):
+        with pytest.raises(pymysql.MySQLError):
+            query(session, sql)
+        assert read_digest(admin, sql)[1] == {reason: 1}
+
+
+def test_lock_wait(server, admin, session):
+    warm(admin, session, UPDATE)
+    with server.connect() as holder, ThreadPoolExecutor(1) as pool:
+        query(holder, "BEGIN")
+        query(holder, f"{READ} FOR UPDATE")
+        pending = pool.submit(query, session, UPDATE)
+        wait_for(lambda: server.services.engine.locks.waiting, 10, "the lock wait")
+        query(holder, "COMMIT")
+        pending.result()
+    assert read_digest(admin, UPDATE)[1] == {"lock_wait": 1}
+
+
+@pytest.mark.parametrize("value", [None, -1, Decimal("1.5")])
+def test_parameters(server, admin, value):
+    sql = "SELECT s FROM t WHERE id = ?"
+    with closing(PacketClient(server.port)) as client:
+        for _ in range(COMPILE_AFTER + 2):
+            client.run(sql, [1], is_binary=True)
+        query(admin, f"TRUNCATE {DIGESTS}")
+        for parameter in (1, value):
+            client.run(sql, [parameter], is_binary=True)
+    assert read_digest(admin, sql.replace("?", "1"))[:2] == (1, {"parameter": 1})
+
+
+def test_manual_and_core_use_the_same_names():
+    _, python, duckdb = re.split(r"\| `(?:PYTHON|DUCKDB)_REASONS` key \|", (ROOT / "docs/query-insight.md").read_text())
+    for table, reasons in ((python, PythonReason), (duckdb, DuckDbReason)):
+        assert set(re.findall(r"^\| `(\w+)` \|", table.partition("\n\n")[0], re.MULTILINE)) == set(reasons)
+    source = (ROOT / "aurora_mysql/core/native/src/context.rs").read_text()
+    assert set() < set(re.findall(r'Self::\w+ => "(\w+)"', source)) < set(PythonReason)
