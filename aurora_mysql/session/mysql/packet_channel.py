@@ -358,6 +358,10 @@ class PacketChannel(asyncio.Protocol, ABC):
     def hold(self, payload: bytes) -> None:
         """Buffer a packet and send it with the next one, so that the client wakes up only once."""
         data, self.sequence = frames(payload, self.sequence)
+        self.hold_framed(data)
+
+    def hold_framed(self, data: bytes) -> None:
+        """Buffer already framed packets, and send them with the next write."""
         self._unsent += data
 
     def send_error(self, exc: MySQLError) -> None:

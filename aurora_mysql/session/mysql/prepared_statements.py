@@ -18,8 +18,11 @@ from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.result import LocalInfile, ResultSet, Value
+from aurora_mysql.util.closing_stream import close
 
 CURSOR_READ_ONLY = 1
+#: The errors of KILL QUERY and of max_execution_time.
+_INTERRUPTIONS = (1317, 3024)
 
 
 class PreparedStatements:
@@ -203,30 +206,44 @@ class PreparedStatements:
 
     async def _execute(self, statement: Statement, params: Sequence[Value]) -> None:
         self._handler.ctx.wire_format = "binary"
-        result = await self._executor.execute_prepared(self._handler.ctx, statement.prepared, params)
+        try:
+            result = await self._executor.execute_prepared(self._handler.ctx, statement.prepared, params)
+        except MySQLError as error:
+            self._announce_columns(error, statement, has_cursor=False)
+            raise
         self._replies.learn(statement, params)
         if not self._handler.try_send(result, binary=True):
             await self._handler.send_binary(result)
+
+    def _announce_columns(self, error: MySQLError, statement: Statement, *, has_cursor: bool) -> None:
+        """Put the column definitions before the error of an interrupted query, as MySQL does.
+
+        Connector/J reports a query timeout only if the response doesn't begin with the error. It then discards the
+        packets that have arrived, so they must all be in one write.
+        """
+        handler, columns = self._handler, statement.prepared.columns
+        if columns and error.errno in _INTERRUPTIONS:
+            header = handler.encode_columns(columns) if has_cursor else handler.encode_header(ResultSet(columns, []))
+            self._connection.hold_framed(header)
 
     # --- cursors ---
 
     async def _open_cursor(self, statement: Statement, params: Sequence[Value]) -> None:
         """Execute and materialize the rows for COM_STMT_FETCH, as MySQL does: other commands run between fetches."""
         handler = self._handler
-        result = await self._executor.execute_prepared(handler.ctx, statement.prepared, params)
+        try:
+            result = await self._executor.execute_prepared(handler.ctx, statement.prepared, params)
+            if isinstance(result, ResultSet):
+                result = ResultSet(result.columns, await self._read_rows(result), result.warnings)
+        except MySQLError as error:
+            self._announce_columns(error, statement, has_cursor=True)
+            raise
         if not isinstance(result, ResultSet):
             if isinstance(result, LocalInfile):
                 await result.abandon()
                 raise mysql_error(1295)
             handler.try_send(result)
             return
-        if not isinstance(result.rows, Sequence):
-            rows: list[Sequence[Value]] = []
-            async for batch in result.rows:
-                if handler.ctx.kill_query:
-                    raise mysql_error(1317)
-                rows.extend(batch)
-            result = ResultSet(result.columns, rows, result.warnings)
         statement.cursor = result
         statement.fetched = 0
         if (running := handler.ctx.running) is not None and isinstance(result.rows, Sequence):
@@ -234,6 +251,19 @@ class PreparedStatements:
             running.rows_sent, running.warnings = len(result.rows), result.warnings
         data = handler.encode_header(result, status=constants.STATUS_CURSOR_EXISTS, force_end=True)
         self._connection.write(data)
+
+    async def _read_rows(self, result: ResultSet) -> Sequence[Sequence[Value]]:
+        if isinstance(result.rows, Sequence):
+            return result.rows
+        rows: list[Sequence[Value]] = []
+        try:
+            async for batch in result.rows:
+                if self._handler.ctx.kill_query:
+                    raise mysql_error(1317)
+                rows.extend(batch)
+        finally:
+            await close(result.rows)
+        return rows
 
     def fetch(self, payload: bytes) -> None:
         """Handle COM_STMT_FETCH: send the next rows of the cursor."""

@@ -22,7 +22,16 @@ from aurora_mysql.session.mysql.protocol.wire import frame
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variable_definitions import VARIABLES
 from aurora_mysql.sql.context.variable_values import validate_value
-from aurora_mysql.sql.result import EncodedResult, EncodedRows, LocalInfile, Ok, OutParameters, Result, ResultSet
+from aurora_mysql.sql.result import (
+    EncodedResult,
+    EncodedRows,
+    LocalInfile,
+    Ok,
+    OutParameters,
+    Result,
+    ResultColumn,
+    ResultSet,
+)
 
 #: Rows encoded between checks of the socket's write buffer.
 ROWS_PER_CHUNK = 1000
@@ -154,11 +163,16 @@ class ResponseWriter:
 
     def encode_header(self, result: ResultSet | EncodedResult, *, status: int = 0, force_end: bool = False) -> bytes:
         """Return the packets with the column count, the column definitions and, if needed, their EOF."""
-        connection = self.connection
-        data, connection.sequence = self._get_encoder(result).encode_header(connection.sequence)
+        data = self.encode_columns(result.columns)
         if self.deprecate_eof and not force_end:
             return data
         return data + self.end_of_rows(status | _result_status_flags(result), result.warnings)
+
+    def encode_columns(self, columns: list[ResultColumn]) -> bytes:
+        """Return the packets with the column count and the column definitions."""
+        connection, encoder = self.connection, self.server.result_encoders.get(columns, self.results_collation())
+        data, connection.sequence = encoder.encode_header(connection.sequence)
+        return data
 
     def _get_encoder(self, result: ResultSet | EncodedResult) -> ResultEncoder:
         return self.server.result_encoders.get(result.columns, self.results_collation())
