@@ -16,6 +16,7 @@ from aurora_mysql.postgresql.errors import PgError, translate_error
 from aurora_mysql.postgresql.lexer import read_keyword
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.session.log_format import LogFormat
+from aurora_mysql.sql.context.interruption import is_transaction_outcome
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementShape
@@ -87,7 +88,9 @@ class Recording:
     def _convert(self, error: Exception) -> PgError:
         if isinstance(error, ConnectionError):
             return PgError("08006", "connection to client lost").as_fatal()
-        if self._ctx.kill_query and not (isinstance(error, PgError) and error.is_fatal):
+        is_fatal = isinstance(error, PgError) and error.is_fatal
+        is_outcome = isinstance(error, PgError | MySQLError) and is_transaction_outcome(error.errno)
+        if self._ctx.kill_query and not (is_fatal or is_outcome):
             return PgError("57014", f"canceling statement due to {self._reason}")
         return convert_exception(error)
 

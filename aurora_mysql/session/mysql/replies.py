@@ -326,7 +326,7 @@ class Replies:
         handler = self._handler
         if self._sampled[1]:
             self._times.record_sample(*self._sampled)
-        error = fast_path.ended(handler.ctx, ok, error)
+        fast_path.ended(handler.ctx, ok, error)
         assert self._deferred is not None
         (facts, sql, bound, began_s), self._deferred = self._deferred, None
         affected, errno = ok.affected_rows, 0

@@ -22,6 +22,7 @@ _Batch = TypeVar("_Batch")
 
 #: Values of character_set_results for which strings need no conversion.
 _UTF8 = (None, "utf8mb4", "utf8mb3", "utf8", "binary")
+_QUERY_TYPES = ("SELECT", "WITH", "(", "VALUES", "TABLE")
 
 
 async def run_plan(
@@ -38,6 +39,7 @@ async def run_plan(
     if plan.writes and not services.engine.is_writer:
         raise mysql_error(1836)
     if plan.writes:
+        ctx.cancel_time_limit()  # WITH may begin a write
         await _wait_for_global_read_lock(services.engine, ctx)
         # read_only exempts temporary tables and the control of replication, which only the engine can tell apart.
         if not ctx.temporary.tables and not isinstance(plan, ActionPlan):
@@ -142,13 +144,22 @@ async def _run_autocommit(
         if isinstance(result, LocalInfile):
             result.consume, result.abandon = _commit_after_load(result.consume, transaction), transaction.rollback
             return result
-        await transaction.commit()
+        await _commit_statement(ctx, transaction)
         return result
     except BaseException:
         await transaction.rollback()
         raise
     finally:
         ctx.locks_program_reads = False
+
+
+async def _commit_statement(ctx: SessionContext, transaction: Transaction) -> None:
+    """Commit an autocommit statement. Neither the time limit nor KILL may then fail a query that has written."""
+    if transaction.has_writes:
+        ctx.cancel_time_limit()
+    running = ctx.running
+    if await transaction.commit() and running is not None and running.type in _QUERY_TYPES and not ctx.programs:
+        running.has_committed, ctx.kill_query = True, False
 
 
 def _start_plan(plan: Plan, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Awaitable[Result]:

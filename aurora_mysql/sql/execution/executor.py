@@ -16,6 +16,7 @@ from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
+from aurora_mysql.sql.context.interruption import is_transaction_outcome
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
@@ -326,7 +327,7 @@ class Executor(SessionOperations):
             ctx.clear_warnings()
         try:
             limit_ms = _get_time_limit_ms(ctx, keyword, statement)
-            result = await (self._run_within(limit_ms, work) if limit_ms else work)
+            result = await (self._run_within(ctx, limit_ms, work) if limit_ms else work)
         except (MySQLError, RecursionError) as failed:
             # Don't bind the error to a local: its traceback holds this frame, and the cycle would retain the statement.
             raise _record_error(ctx, failed) from None
@@ -351,11 +352,14 @@ class Executor(SessionOperations):
             result.warnings = warning_count
         return result
 
-    async def _run_within(self, limit_ms: int, work: Coroutine[Any, Any, Result]) -> Result:
+    async def _run_within(self, ctx: SessionContext, limit_ms: int, work: Coroutine[Any, Any, Result]) -> Result:
         self.services.status["Max_execution_time_set"] += 1
         await ensure_task()
-        async with asyncio.timeout(limit_ms / 1000):
-            return await work
+        try:
+            async with asyncio.timeout(limit_ms / 1000) as ctx.time_limit:
+                return await work
+        finally:
+            ctx.time_limit = None
 
     def _run(self, ctx: SessionContext, statement: Statement, text: str | None = None) -> Coroutine[Any, Any, Result]:
         return self._run_hinted(ctx, statement) if statement.hints else self._plan_and_run(ctx, statement, text)
@@ -453,7 +457,7 @@ class Executor(SessionOperations):
             limit_ms = 0 if ctx.programs else _get_time_limit_ms(ctx, bound.type, bound)
             with use_database_of(source, self.engine, ctx):
                 work = self._run(ctx, bound)
-                return await (self._run_within(limit_ms, work) if limit_ms else work)
+                return await (self._run_within(ctx, limit_ms, work) if limit_ms else work)
         if statement.type == "PREPARE":
             name, sql = sql_prepare.parse_prepare(ctx, statement)
             ctx.prepared_sql[name] = (await self.prepare(ctx, ctx.make_source(sql))).source
@@ -485,7 +489,7 @@ def _new_shape(keyword: str, settings: SessionSettings) -> StatementShape:
 def _record_error(ctx: SessionContext, failed: MySQLError | RecursionError) -> MySQLError:
     """Record a statement's failure in the diagnostics area and return the error for the client."""
     error = stack_overrun_error() if isinstance(failed, RecursionError) else failed
-    if ctx.kill_query and error.errno != 1317:
+    if ctx.kill_query and error.errno != 1317 and not is_transaction_outcome(error.errno):
         error = mysql_error(1317)
     ctx.warn("Error", error.errno, error.message)
     ctx.row_count = -1

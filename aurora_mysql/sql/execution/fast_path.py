@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
 from aurora_mysql.engine.fast_reads import PLAIN_LEVELS
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.plan import EncoderFactory, FastRead, FastWrite, Later, ResultCallback
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.statement_record import FastPathFacts
@@ -230,14 +230,10 @@ def begun(statement: Shortcut | Action, ctx: SessionContext, status: dict[str, i
     status[statement.counter] += 1
 
 
-def ended(ctx: SessionContext, ok: Ok, error: Exception | None) -> Exception | None:
-    """The end of an action: what the client is told instead of `ok`, if anything."""
+def ended(ctx: SessionContext, ok: Ok, error: Exception | None) -> None:
+    """Record the end of an action in the session. KILL doesn't change the error of a commit, which may yet succeed."""
     if error is None:
         ctx.row_count = ok.affected_rows
-        return None
-    if isinstance(error, MySQLError):
-        if ctx.kill_query:
-            error = mysql_error(1317)
+    elif isinstance(error, MySQLError):
         ctx.warn("Error", error.errno, error.message)
         ctx.row_count = -1
-    return error
