@@ -184,7 +184,7 @@ class MirrorDatabases:
 
     async def acquire(self, ctx: SessionContext) -> MirrorDatabase:
         """Return the session's database. The caller releases it."""
-        key = (ctx.user.user, ctx.user.host, frozenset(ctx.roles), ctx.mandatory_roles, ctx.database)
+        key = (ctx.user.user, ctx.user.host, frozenset(ctx.roles), ctx.database)
         while key not in self._databases:
             await asyncio.shield(self._create(key, ctx))  # a client that gives up must not leave half a database
         database = self._databases[key] = self._databases.pop(key)

@@ -71,7 +71,7 @@ def check_privileges(session: Session, needs: Needs) -> None:
         for need in needs.contexts:
             ctx.running.privileges |= need.privileges
     catalog = session.executor.engine.catalog
-    key = ctx.user.user, ctx.user.host, ctx.roles, ctx.mandatory_roles, catalog.version
+    key = ctx.user.user, ctx.user.host, ctx.roles, catalog.version
     if needs.allowed_for != key:
         check_required(catalog, ctx, needs.contexts)
         needs.allowed_for = key

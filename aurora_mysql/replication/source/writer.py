@@ -15,7 +15,6 @@ from aurora_mysql.replication.source.layout import LogState
 from aurora_mysql.replication.source.messages import Batch, LogOptions, Output, RedoRecord, Start
 from aurora_mysql.replication.source.store import LogStore
 from aurora_mysql.replication.worker_process import WorkerProcess
-from aurora_mysql.sql.admin.rds_configuration import RETENTION_KEY
 from aurora_mysql.sql.context.services import InstanceServices
 
 ReadRedo = Callable[[int, int], Iterator[StoredRecord]]
@@ -131,8 +130,7 @@ class LogWriter:
 
     def _get_retention_s(self) -> int:
         """Return how long closed files are kept, or 0 for ever."""
-        hours = self._engine.catalog.globals.get(RETENTION_KEY)
-        return int(hours * 3600 if hours else self._variables.global_value("binlog_expire_logs_seconds"))
+        return self._variables.get_binlog_retention_s()
 
 
 def _take_batch(records: Iterator[StoredRecord]) -> list[RedoRecord]:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import lru_cache
 
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Grant, User, parse_routine_level
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -71,6 +73,8 @@ IMPLIED_BY: Mapping[str, frozenset[str]] = {
     ),
 }  # fmt: skip
 _NONE: frozenset[str] = frozenset()
+_ROLE_PART = r"""(?:`[^`]*`)+|(?:'[^']*')+|(?:"[^"]*")+|[^\s,@`'"]+"""
+_ROLE = re.compile(rf"(?:^|,)\s*+({_ROLE_PART})(?:\s*+@\s*+({_ROLE_PART}))?")
 
 #: In the order of SHOW GRANTS, which lists dynamic privileges after them.
 STATIC_PRIVILEGES = (
@@ -113,13 +117,42 @@ def accounts_of(catalog: Catalog, ctx: SessionContext) -> frozenset[Account]:
     """Return the accounts whose grants apply to the session: its user, its still granted active roles, and theirs."""
     if ctx.user is INTERNAL_USER:
         return _INTERNAL_ACCOUNTS
-    account = (ctx.user.user, ctx.user.host)
-    if not ctx.roles:
+    return _with_roles(catalog, (ctx.user.user, ctx.user.host), ctx.roles)
+
+
+def _with_roles(catalog: Catalog, account: Account, active: tuple[Account, ...]) -> frozenset[Account]:
+    if not active:
         return frozenset((account,))
+    return frozenset((account, *expand_roles(catalog, granted_roles(catalog, account).keys() & active)))
+
+
+def granted_roles(catalog: Catalog, account: Account) -> dict[Account, bool]:
+    """Map each role of `account`, including the mandatory ones, to True if it was granted WITH ADMIN OPTION."""
     user = catalog.users.get(account)
-    granted = {(name, host) for name, host, _ in user.roles} if user is not None else set()
-    own = [role for role in ctx.roles if role in granted or role in ctx.mandatory_roles]
-    return frozenset((account, *expand_roles(catalog, own)))
+    roles = {role: False for role in mandatory_roles(catalog) if role in catalog.users and role != account}
+    if user is not None:
+        roles |= {(name, host): admin for name, host, admin in user.roles}
+    return roles
+
+
+def mandatory_roles(catalog: Catalog) -> frozenset[Account]:
+    """Return the roles that every account has, which need not exist.
+
+    The variable is always persisted. A change therefore reaches every instance and outdates the cached privilege
+    checks, as a GRANT does.
+    """
+    return parse_role_list(str(catalog.globals.get("mandatory_roles") or ""))
+
+
+@lru_cache(maxsize=4)
+def parse_role_list(text: str) -> frozenset[Account]:
+    """Parse a value of mandatory_roles, in which no name or host needs quotes: ``r1, r2@%.example.com``."""
+    return frozenset((_unquote(name), _unquote(host or "%").lower()) for name, host in _ROLE.findall(text))
+
+
+def _unquote(text: str) -> str:
+    quote = text[0]
+    return text[1:-1].replace(quote * 2, quote) if quote in "`'\"" else text
 
 
 def expand_roles(catalog: Catalog, roles: Iterable[Account]) -> set[Account]:
@@ -258,7 +291,7 @@ def check_after_planning(catalog: Catalog, ctx: SessionContext, needs: RequiredP
 
 def _accounts_of_definer(catalog: Catalog, definer: Account) -> frozenset[Account]:
     """Return the accounts whose grants apply in a definer's context: the definer and its default roles."""
-    return frozenset((definer, *expand_roles(catalog, catalog.users[definer].default_roles)))
+    return _with_roles(catalog, definer, catalog.users[definer].default_roles)
 
 
 def _find_privilege_error(

@@ -6,6 +6,7 @@ import dataclasses
 from collections.abc import Callable
 
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, Grant, User
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.access.privileges import Account
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -46,7 +47,7 @@ def build_drop_delta(catalog: Catalog, dropped: set[Account]) -> CatalogDelta | 
         return None
     users: dict[Account, User | None] = dict.fromkeys(dropped)
     for name, user in catalog.users.items():
-        if name not in dropped and any(role[:2] in dropped for role in user.roles):
+        if name not in dropped and any(role[:2] in dropped for role in (*user.roles, *user.default_roles)):
             users[name] = dataclasses.replace(
                 user,
                 roles=tuple(r for r in user.roles if r[:2] not in dropped),
@@ -54,6 +55,13 @@ def build_drop_delta(catalog: Catalog, dropped: set[Account]) -> CatalogDelta | 
             )
     grants: dict[tuple[str, str, str, str], Grant | None] = {k: None for k in catalog.grants if k[:2] in dropped}
     return CatalogDelta(users=users, grants=grants)
+
+
+def raise_or_warn(ctx: SessionContext, error: MySQLError, *, lenient: bool) -> None:
+    """Raise `error`, or report it as a warning if the statement has IF EXISTS."""
+    if not lenient:
+        raise error
+    ctx.warn("Warning", error.errno, error.message)
 
 
 def accounts_text(names: list[Account]) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.errors import unsupported
-from aurora_mysql.sql.admin import grants, roles, server_statements, users
+from aurora_mysql.sql.admin import grants, rds_procedures, roles, server_statements, users
 from aurora_mysql.sql.admin.alter_instance import plan_alter_instance
 from aurora_mysql.sql.admin.checksum import plan_checksum
 from aurora_mysql.sql.admin.set_statement import plan_reset_persist, plan_set
@@ -24,7 +24,7 @@ _PLANNERS = {
     "CHECKSUM": plan_checksum,
     "KILL": server_statements.plan_kill,
     "FLUSH": server_statements.plan_flush,
-    "CALL": server_statements.plan_call,
+    "CALL": rds_procedures.plan_call,
     "DO": server_statements.plan_do,
     "USE": server_statements.plan_use,
     "XA": plan_xa,

@@ -15,76 +15,53 @@ from aurora_mysql.sql.access.grant_rules import (
     is_system_account,
     require_any,
 )
-from aurora_mysql.sql.access.privileges import Account, accounts_of, expand_roles, has_privilege
+from aurora_mysql.sql.access.privileges import (
+    Account,
+    accounts_of,
+    expand_roles,
+    granted_roles,
+    has_privilege,
+    mandatory_roles,
+    parse_role_list,
+)
 from aurora_mysql.sql.admin.accounts import (
     accept_exists,
     accounts_text,
     build_drop_delta,
     parse_account_list,
+    raise_or_warn,
     schema_plan,
 )
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.syntax.lexer import TokenCursor, tokenize
-
-
-def mandatory_roles(services: InstanceServices, ctx: SessionContext) -> frozenset[Account]:
-    return _parse_role_list(str(services.variables.get("mandatory_roles", ctx) or ""))
-
-
-def _parse_role_list(text: str) -> frozenset[Account]:
-    return frozenset(_parse_accounts(TokenCursor(tokenize(text), text))) if text.strip() else frozenset()
+from aurora_mysql.sql.syntax.lexer import TokenCursor
 
 
 def check_mandatory(catalog: Catalog, text: str) -> None:
     """Raise 3880 if a role in this mandatory_roles value has SYSTEM_USER, which every account would then have."""
-    for role in sorted(_parse_role_list(text)):
+    for role in sorted(parse_role_list(text)):
         if any(is_system_account(catalog, account) for account in (role, *expand_roles(catalog, [role]))):
             raise mysql_error(3880, *role, SYSTEM_USER)
 
 
-def check_system_user_grant(plan_ctx: PlanContext, ctx: SessionContext, accounts: Iterable[Account]) -> None:
+def check_system_user_grant(catalog: Catalog, accounts: Iterable[Account]) -> None:
     """Raise 3897 if one of `accounts`, which are about to get SYSTEM_USER, is a mandatory role."""
-    mandatory = mandatory_roles(plan_ctx.services, ctx)
     for account in accounts:
-        if account in mandatory:
+        if account in mandatory_roles(catalog):
             raise mysql_error(3897, *account, SYSTEM_USER)
-
-
-def _parse_accounts(cur: TokenCursor) -> Iterable[Account]:
-    while True:
-        name = cur.accept_string() or cur.expect_ident()
-        host = "%"
-        token = cur.peek()
-        if token is not None and token.kind == "uservar":
-            cur.next()
-            host = str(token.value) or cur.accept_string() or cur.expect_ident()
-        yield name, host.lower()
-        if not cur.accept_op(","):
-            return
-
-
-def granted_roles(catalog: Catalog, account: Account, mandatory: frozenset[Account]) -> dict[Account, bool]:
-    """Map each role of `account` to True if it was granted WITH ADMIN OPTION."""
-    user = catalog.users.get(account)
-    roles = {role: False for role in mandatory if role in catalog.users and role != account}
-    if user is not None:
-        roles |= {(name, host): admin for name, host, admin in user.roles}
-    return roles
 
 
 def activate_default_roles(ctx: SessionContext, services: InstanceServices) -> None:
     """Activate roles at login: all of them with activate_all_roles_on_login, otherwise the default roles."""
     catalog = services.engine.catalog
     account = (ctx.user.user, ctx.user.host)
-    mandatory = mandatory_roles(services, ctx)
-    granted = granted_roles(catalog, account, mandatory)
+    granted = granted_roles(catalog, account)
     everything = bool(services.variables.get("activate_all_roles_on_login", ctx))
     user = catalog.users.get(account)
     chosen = granted if everything else [r for r in (user.default_roles if user is not None else ()) if r in granted]
-    ctx.roles, ctx.mandatory_roles = tuple(sorted(chosen)), mandatory
+    ctx.roles, ctx.mandatory_roles = tuple(sorted(chosen)), mandatory_roles(catalog)
 
 
 # -- statements -----------------------------------------------------------------------------------------------------
@@ -119,7 +96,7 @@ def plan_drop_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
-        _refuse_mandatory(plan_ctx, ctx, names)
+        refuse_mandatory(ctx, catalog, names)
         missing = [name for name in names if name not in catalog.users]
         if missing and not lenient:
             raise mysql_error(1396, "DROP ROLE", accounts_text(missing))
@@ -135,11 +112,10 @@ def plan_drop_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return schema_plan(plan_ctx, delta)
 
 
-def _refuse_mandatory(plan_ctx: PlanContext, ctx: SessionContext, names: Iterable[Account]) -> None:
-    mandatory = mandatory_roles(plan_ctx.services, ctx)
+def refuse_mandatory(ctx: SessionContext, catalog: Catalog, names: Iterable[Account], *, lenient: bool = False) -> None:
     for name in names:
-        if name in mandatory:
-            raise mysql_error(3628, *name)
+        if name in mandatory_roles(catalog):
+            raise_or_warn(ctx, mysql_error(3628, *name), lenient=lenient)
 
 
 def plan_grant_roles(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -157,7 +133,7 @@ def plan_grant_roles(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             if name not in catalog.users:
                 raise mysql_error(3523, *name)
         if any(is_system_account(catalog, role) for role in expand_roles(catalog, names)):
-            check_system_user_grant(plan_ctx, ctx, accounts)
+            check_system_user_grant(catalog, accounts)
         users: dict[Account, User | None] = {}
         for account in accounts:
             for name in names:
@@ -187,15 +163,15 @@ def plan_revoke_roles(cur: TokenCursor, plan_ctx: PlanContext, *, lenient: bool)
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta:
         check_role_admin(ctx, catalog, names)
         check_system_accounts(catalog, ctx, accounts)
-        _refuse_mandatory(plan_ctx, ctx, names)
+        refuse_mandatory(ctx, catalog, names, lenient=lenient)
         users: dict[Account, User | None] = {}
         for account in accounts:
-            unknown = next((n for n in (account, *names) if n not in catalog.users), None)
-            if unknown is not None:
-                if not (ignore if unknown == account else lenient):
-                    raise mysql_error(3523, *unknown)
-                ctx.warn("Warning", 3523, mysql_error(3523, *unknown).message)
+            if account not in catalog.users:
+                raise_or_warn(ctx, mysql_error(3162 if ignore else 3523, *account), lenient=ignore)
                 continue
+            for name in names:
+                if name not in catalog.users:
+                    raise_or_warn(ctx, mysql_error(3523, *name), lenient=lenient)
             user = catalog.users[account]
             users[account] = dataclasses.replace(
                 user,
@@ -249,14 +225,13 @@ def plan_set_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     async def run(ctx: SessionContext) -> None:
         catalog = plan_ctx.engine.catalog
         account = (ctx.user.user, ctx.user.host)
-        mandatory = mandatory_roles(plan_ctx.services, ctx)
-        granted = granted_roles(catalog, account, mandatory)
+        granted = granted_roles(catalog, account)
         if choice is None:
             user = catalog.users.get(account)
             chosen = tuple(r for r in (user.default_roles if user is not None else ()) if r in granted)
         else:
             chosen = choice(account, granted)
-        ctx.roles, ctx.mandatory_roles = chosen, mandatory
+        ctx.roles, ctx.mandatory_roles = chosen, mandatory_roles(catalog)
 
     return ActionPlan(run)
 
@@ -271,23 +246,15 @@ def plan_set_default_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta:
         check_system_accounts(catalog, ctx, accounts)
-        return CatalogDelta(users={a: with_default_roles(plan_ctx, ctx, catalog, a, choice) for a in accounts})
+        return CatalogDelta(users={a: with_default_roles(catalog, a, choice) for a in accounts})
 
     return schema_plan(plan_ctx, delta)
 
 
-def with_default_roles(
-    plan_ctx: PlanContext,
-    ctx: SessionContext,
-    catalog: Catalog,
-    account: Account,
-    choice: RoleSelector,
-    user: User | None = None,
-) -> User:
+def with_default_roles(catalog: Catalog, account: Account, choice: RoleSelector, user: User | None = None) -> User:
     """Return the account with the chosen default roles. `user` overrides the catalog's version of the account."""
     user = user or catalog.users.get(account)
     if user is None:
         raise mysql_error(3523, *account)
-    mandatory = mandatory_roles(plan_ctx.services, ctx)
-    granted = {(n, h): a for n, h, a in user.roles} | dict.fromkeys(mandatory & catalog.users.keys(), False)
+    granted = {(name, host) for name, host, _ in user.roles} | (mandatory_roles(catalog) & catalog.users.keys())
     return dataclasses.replace(user, default_roles=choice(account, granted))

@@ -1,4 +1,4 @@
-"""KILL, FLUSH, CALL, DO, USE, and table maintenance."""
+"""KILL, FLUSH, DO, USE, and table maintenance."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.grant_rules import is_system_session
 from aurora_mysql.sql.access.visibility import Visibility
-from aurora_mysql.sql.admin import rds_configuration
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.admin.analyze import analyze_table
 from aurora_mysql.sql.admin.set_statement import evaluate
 from aurora_mysql.sql.context.log_variables import GENERAL, LOG_NAMES, SLOW
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import ANY_TABLE_PRIVILEGE
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Result, ResultSet
 from aurora_mysql.sql.result_types import from_type
@@ -39,25 +39,22 @@ _FLUSH_PRIVILEGES = {
 _FLUSHABLE = ("PRIVILEGES", "TABLES", "TABLE", "STATUS", "LOGS", "HOSTS", "USER_RESOURCES", "OPTIMIZER_COSTS")
 #: The words that may precede LOGS, each with the logs that it flushes here.
 _LOG_KINDS = {"BINARY": (), "ENGINE": (), "ERROR": (), "RELAY": (), "GENERAL": (GENERAL,), "SLOW": (SLOW,)}
-_ROTATIONS = {"rds_rotate_slow_log": SLOW, "rds_rotate_general_log": GENERAL}
 
 
-def _kill(plan_ctx: PlanContext, ctx: SessionContext, connection_id: int, *, whole_connection: bool) -> None:
-    """Kill a connection or its running query.
-
-    Raises:
-        MySQLError: 1094 for an unknown id; 1095 for another account's session, without CONNECTION_ADMIN or without
-            the SYSTEM_USER privilege that the target has.
-    """
-    target = plan_ctx.services.processes.get(connection_id)
+def find_session(services: InstanceServices, connection_id: int) -> SessionContext:
+    """Return the session that a KILL names. Raises 1094."""
+    target = services.processes.get(connection_id)
     if target is None:
         raise mysql_error(1094, connection_id)
-    catalog = plan_ctx.engine.catalog
-    if (target.user.user, target.user.host) != (ctx.user.user, ctx.user.host):
-        is_admin = privileges.has_privilege(catalog, privileges.accounts_of(catalog, ctx), "CONNECTION_ADMIN", "", "")
-        if not is_admin or (is_system_session(catalog, target) and not is_system_session(catalog, ctx)):
-            raise mysql_error(1095, connection_id)
-    target.interrupt(whole_connection=whole_connection)
+    return target
+
+
+def may_kill(catalog: Catalog, ctx: SessionContext, target: SessionContext) -> bool:
+    """Return True if KILL is allowed. Another account's session takes CONNECTION_ADMIN, and maybe SYSTEM_USER."""
+    if (target.user.user, target.user.host) == (ctx.user.user, ctx.user.host):
+        return True
+    is_admin = privileges.has_privilege(catalog, privileges.accounts_of(catalog, ctx), "CONNECTION_ADMIN", "", "")
+    return is_admin and (is_system_session(catalog, ctx) or not is_system_session(catalog, target))
 
 
 def plan_kill(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -68,12 +65,10 @@ def plan_kill(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
     async def run(ctx: SessionContext) -> None:
         value = await evaluate(text, plan_ctx.services, ctx)
-        _kill(
-            plan_ctx,
-            ctx,
-            int(leading_number(to_text(value))[0]) if value is not None else 0,
-            whole_connection=whole_connection,
-        )
+        target = find_session(plan_ctx.services, int(leading_number(to_text(value))[0]) if value is not None else 0)
+        if not may_kill(plan_ctx.engine.catalog, ctx, target):
+            raise mysql_error(1095, target.connection_id)
+        target.interrupt(whole_connection=whole_connection)
 
     return ActionPlan(run)
 
@@ -119,7 +114,7 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         elif read_lock:
             await table_locks.acquire_global_read_lock(plan_ctx.engine, ctx)
         if logs:
-            await _flush_logs(plan_ctx, ctx, logs)
+            await flush_logs(plan_ctx, ctx, logs)
         if rotates_binlog and (binlog := plan_ctx.services.active_binlog) is not None:
             await binlog.rotate(ctx)
         if words & {"PRIVILEGES", "USER_RESOURCES"}:
@@ -133,68 +128,12 @@ def plan_flush(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return ActionPlan(run)
 
 
-async def _flush_logs(
+async def flush_logs(
     plan_ctx: PlanContext, ctx: SessionContext, names: Collection[str], *, rotate: bool = False
 ) -> None:
     query_logs = plan_ctx.services.query_logs
     if query_logs is not None and not await query_logs.flush(names, rotate=rotate):
         ctx.warn("Warning", 1105, "The logs are still being written; the request will be completed afterwards")
-
-
-def _plan_log_rotation(name: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    plan_ctx.require("RELOAD")
-    if cur.accept_op("("):
-        cur.expect_op(")")
-    cur.expect_end()
-
-    async def run(ctx: SessionContext) -> None:
-        await _flush_logs(plan_ctx, ctx, (name,), rotate=True)
-
-    return ActionPlan(run)
-
-
-def plan_call(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    """Plan a call of a built-in procedure: one of mysql.rds_*, or mysql.aurora_backtrack."""
-    database, name = cur.expect_name()
-    if (database or plan_ctx.database).lower() == "mysql" and name.lower() == "aurora_backtrack":
-        return _plan_backtrack(cur, plan_ctx)
-    if (database or plan_ctx.database).lower() == "mysql" and name.lower() in _ROTATIONS:
-        return _plan_log_rotation(_ROTATIONS[name.lower()], cur, plan_ctx)
-    if (database or plan_ctx.database).lower() == "mysql" and name.lower() in rds_configuration.RDS_PROCEDURES:
-        return rds_configuration.plan_configuration_call(name.lower(), cur, plan_ctx)
-    if (database or plan_ctx.database).lower() != "mysql" or name.lower() not in ("rds_kill", "rds_kill_query"):
-        raise mysql_error(1305, "PROCEDURE", f"{database or plan_ctx.database}.{name}")
-    cur.expect_op("(")
-    target = cur.expect_integer()
-    cur.expect_op(")")
-    cur.expect_end()
-
-    async def run(ctx: SessionContext) -> None:
-        _kill(plan_ctx, ctx, target, whole_connection=name.lower() == "rds_kill")
-
-    return ActionPlan(run)
-
-
-def _plan_backtrack(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    """Plan ``CALL mysql.aurora_backtrack('time')``. This is an extension: Aurora backtracks only through its API."""
-    plan_ctx.require("SUPER")
-    cur.expect_op("(")
-    to = cur.expect_string()
-    cur.expect_op(")")
-    cur.expect_end()
-    text, number = ColumnType("varchar", 64), ColumnType("bigint")
-    columns = [
-        from_type("Backtracked_to", text),
-        from_type("Rows_changed_back", number),
-        from_type("Change_records", number),
-        from_type("Seconds", ColumnType("double")),
-    ]
-
-    async def run(ctx: SessionContext) -> Result:
-        summary = await plan_ctx.services.cluster.backtrack(ctx, to)
-        return ResultSet(columns, [(summary["to"], summary["rows"], summary["change_records"], summary["elapsed_s"])])
-
-    return ActionPlan(run, schema=True, columns=columns)
 
 
 def plan_do(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

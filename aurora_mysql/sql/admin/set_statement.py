@@ -18,6 +18,7 @@ from aurora_mysql.sql.admin.roles import check_mandatory
 from aurora_mysql.sql.context.plan import FastWrite, Plan, PlanContext, ResultCallback
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.system_variables import RDS_SETTING_PREFIX
 from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED, RESTRICTED, SERVER_MODES
 from aurora_mysql.sql.context.variable_rules import check_changeable, is_in_transaction
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
@@ -30,8 +31,6 @@ from aurora_mysql.sql.transactions import statements
 if TYPE_CHECKING:
     from aurora_mysql.engine.transaction.transaction import Transaction
 
-#: Marks the settings of mysql.rds_set_configuration among the catalog's persisted variables.
-RDS_SETTING_PREFIX = "rds:"
 _SUBQUERY = re.compile(r"\(\s*(?:SELECT|WITH)\b", re.IGNORECASE)
 _SCOPES = {"GLOBAL": "global", "SESSION": "session", "LOCAL": "session"}
 _SCOPES |= {"PERSIST": "persist", "PERSIST_ONLY": "persist_only"}
@@ -128,15 +127,17 @@ class SetPlan:
             return value
         if setting.kind == "names":
             return _resolve_names(setting.name, value)
-        if setting.name == "mandatory_roles" and isinstance(value, str):
-            check_mandatory(self._services.engine.catalog, value)
         if setting.kind == "next" and is_in_transaction(ctx):
             raise mysql_error(1568)
         if self._sets_purged(setting):
             check_changeable(setting.name, ctx, "global")
             return "" if value is None else to_text(value)
         if setting.is_persisted:
-            return self._services.variables.validate_persisted(setting.name, value, ctx)
+            values = self._services.variables.validate_persisted(setting.name, value, ctx)
+            if setting.name == "mandatory_roles":
+                check_mandatory(self._services.engine.catalog, values[setting.name])
+                return {setting.name: values[setting.name] or None}
+            return values
         scope = "global" if setting.kind == "global" else "session"
         return self._services.variables.validate(setting.name, value, ctx, scope)
 

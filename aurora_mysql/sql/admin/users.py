@@ -22,7 +22,7 @@ from aurora_mysql.sql.admin.accounts import (
     parse_account_list,
     schema_plan,
 )
-from aurora_mysql.sql.admin.roles import check_role_admin, parse_role_selector, with_default_roles
+from aurora_mysql.sql.admin.roles import check_role_admin, parse_role_selector, refuse_mandatory, with_default_roles
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.syntax.lexer import TokenCursor
@@ -97,7 +97,7 @@ def _parse_default_role(
                 if role not in catalog.users:
                     raise mysql_error(3523, *role)
             user = dataclasses.replace(user, roles=tuple((*role, False) for role in sorted(named)))
-        return with_default_roles(plan_ctx, ctx, catalog, name, choice, user)
+        return with_default_roles(catalog, name, choice, user)
 
     return chosen
 
@@ -214,6 +214,7 @@ def plan_drop_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
         check_system_accounts(catalog, ctx, names)
+        refuse_mandatory(ctx, catalog, [name for name in names if name in catalog.users])
         missing = [name for name in names if name not in catalog.users]
         if missing and not lenient:
             raise mysql_error(1396, "DROP USER", accounts_text(missing))
@@ -238,26 +239,36 @@ def plan_rename_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta:
-        users: dict[Account, User | None] = {}
-        grants: dict[tuple[str, str, str, str], Grant | None] = {}
         check_system_accounts(catalog, ctx, [old for old, _ in pairs])
         check_definers(catalog, ctx, "RENAME USER", [name for pair in pairs for name in pair])
-        for old, new in pairs:
-            if old not in catalog.users or new in catalog.users:
-                raise mysql_error(1396, "RENAME USER", accounts_text([old]))
-            users[old] = None
-            users[new] = dataclasses.replace(catalog.users[old], user=new[0], host=new[1])
-            for key, grant in catalog.grants.items():
-                if key[:2] == old:
-                    grants[key] = None
-                    grants[(*new, *key[2:])] = dataclasses.replace(grant, user=new[0], host=new[1])
-            for name, user in catalog.users.items():
-                if name != old and any(role[:2] == old for role in user.roles):
-                    users[name] = dataclasses.replace(
-                        user,
-                        roles=tuple((*new, r[2]) if r[:2] == old else r for r in user.roles),
-                        default_roles=tuple(new if r == old else r for r in user.default_roles),
-                    )
-        return CatalogDelta(users=users, grants=grants)
+        return _build_rename_delta(catalog, pairs)
 
     return schema_plan(plan_ctx, delta)
+
+
+def _build_rename_delta(catalog: Catalog, pairs: list[tuple[Account, Account]]) -> CatalogDelta:
+    """Return the delta that renames the accounts from left to right, so that a statement can swap two names."""
+    originals = {name: name for name in catalog.users}
+    for old, new in pairs:
+        if old not in originals or new in originals:
+            raise mysql_error(1396, "RENAME USER", accounts_text([old]))
+        originals[new] = originals.pop(old)
+    renamed = {old: new for new, old in originals.items() if old != new}
+    users: dict[Account, User | None] = dict.fromkeys(renamed)
+    for name, user in catalog.users.items():
+        new = renamed.get(name, name)
+        changed = dataclasses.replace(
+            user,
+            user=new[0],
+            host=new[1],
+            roles=tuple((*renamed.get(role[:2], role[:2]), role[2]) for role in user.roles),
+            default_roles=tuple(renamed.get(role, role) for role in user.default_roles),
+        )
+        if changed != user:
+            users[new] = changed
+    moved = [key for key in catalog.grants if key[:2] in renamed]
+    grants: dict[tuple[str, str, str, str], Grant | None] = dict.fromkeys(moved)
+    for key in moved:
+        new = renamed[key[:2]]
+        grants[(*new, *key[2:])] = dataclasses.replace(catalog.grants[key], user=new[0], host=new[1])
+    return CatalogDelta(users=users, grants=grants)

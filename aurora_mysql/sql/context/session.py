@@ -47,7 +47,7 @@ class SessionContext:
         connection_id: the id that CONNECTION_ID() and the process list show.
         user: the authenticated account. `login_user` and `login_host` identify the client (USER()).
         database: the current database, or ''.
-        roles: the active roles. `mandatory_roles` are the roles granted to every account.
+        roles: the active roles. `mandatory_roles` is only for older instances, which get it with a session's state.
         variables: the system variables that were inherited at login or set since, by lower-case name. The others have
             their built-in defaults. Change them with :meth:`set_variables` or :meth:`replace_variables`.
         settings: the variables that change what a statement means, derived from `variables`.

@@ -24,6 +24,9 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
+#: Marks the settings of mysql.rds_set_configuration among the catalog's persisted variables.
+RDS_SETTING_PREFIX = "rds:"
+RETENTION_KEY = RDS_SETTING_PREFIX + "binlog retention hours"
 _DIAGNOSTIC_COUNTS = ("warning_count", "error_count")
 
 
@@ -81,6 +84,8 @@ class SystemVariables:
             "datadir": lambda: str(engine.directory) + "/",
             "innodb_read_only": lambda: not cluster.is_writer(),
             "read_only": lambda: not cluster.is_writer() or engine.write_guard is not None,
+            "binlog_expire_logs_seconds": self.get_binlog_retention_s,
+            "mandatory_roles": lambda: engine.catalog.globals.get("mandatory_roles", ""),
             "innodb_buffer_pool_size": lambda: engine.options.row_store_bytes,
             "aurora_duckdb_memory_limit": lambda: engine.options.memory_limit_bytes,
             "aurora_duckdb_threads": lambda: engine.options.duckdb_threads,
@@ -173,6 +178,11 @@ class SystemVariables:
         """Return the value of a global variable, which must exist."""
         self._load_persisted()
         return self._globals[name]
+
+    def get_binlog_retention_s(self) -> int:
+        """Return how long closed binary log files are kept, or 0 for ever. Aurora's setting overrides MySQL's."""
+        hours = self._engine.catalog.globals.get(RETENTION_KEY)
+        return int(hours * 3600 if hours else self.global_value("binlog_expire_logs_seconds"))
 
     @property
     def max_connections(self) -> int:

@@ -19,7 +19,7 @@ SERVER_MODES = ("read_only", "super_read_only", "offline_mode")
 #: These variables must survive a failover, so SET GLOBAL persists them, and a backtrack keeps them.
 ALWAYS_PERSISTED = (
     "log_bin", "server_id", "gtid_mode", "binlog_row_metadata", "binlog_expire_logs_seconds", "max_binlog_size",
-    *SERVER_MODES,
+    *SERVER_MODES, "mandatory_roles",
 )  # fmt: skip
 DEFAULT_SQL_MODE = (
     "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,"

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.catalog.model import routine_level
-from aurora_mysql.sql.admin.rds_configuration import parse_arguments
+from aurora_mysql.sql.admin.rds_procedures import execute_privilege, parse_arguments
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.replication import replica_statements, source_statements
 from aurora_mysql.sql.replication.replica_procedures import PROCEDURES
@@ -36,7 +35,5 @@ def _try_plan_call(cur: TokenCursor, plan_ctx: PlanContext) -> Plan | None:
     planner = PROCEDURES.get(name.lower())
     if planner is None or (database or plan_ctx.database).lower() != "mysql":
         return None
-    plan_ctx.require("EXECUTE", "mysql", routine_level("PROCEDURE", name))
-    arguments = parse_arguments(cur)
-    cur.expect_end()
-    return planner(arguments, plan_ctx)
+    plan_ctx.require(*execute_privilege(name))
+    return planner(parse_arguments(name.lower(), cur), plan_ctx)

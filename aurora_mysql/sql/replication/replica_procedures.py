@@ -112,9 +112,6 @@ _DEFINITIONS: dict[str, tuple[_Body, Sequence[str]]] = {
 
 
 def _plan_call(name: str, body: _Body, parameters: Sequence[str], arguments: list[str], plan_ctx: PlanContext) -> Plan:
-    if len(arguments) != len(parameters):
-        raise mysql_error(1318, "PROCEDURE", f"mysql.{name}", len(parameters), len(arguments))
-
     async def read_argument(ctx: SessionContext, parameter: str, text: str) -> Any:
         invalid = mysql_error(1210, f"mysql.{name} ({parameter})")
         try:

@@ -14,6 +14,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.routines.parser import parse_parameters
+from aurora_mysql.sql.routines.rds_schema import RDS_PROCEDURES, find_rds_procedure
 from aurora_mysql.sql.show.events import plan_show_create_event
 from aurora_mysql.sql.show.plan import ShowPlan
 from aurora_mysql.sql.show.program_attributes import account_text, charset_columns, utc_datetime
@@ -78,7 +79,7 @@ def plan_show_create_program(kind: str, cur: TokenCursor, plan_ctx: PlanContext)
             "collation_connection", "Database Collation", ("Created", datetime_type(2)),
         ]  # fmt: skip
         return ShowPlan(plan_ctx.services, columns, lambda ctx, s: [row])
-    routine = plan_ctx.catalog.routine(database, kind, name)
+    routine = plan_ctx.catalog.routine(database, kind, name) or find_rds_procedure(database, kind, name)
     visibility = Visibility(plan_ctx.catalog, plan_ctx.ctx)
     if routine is None or not visibility.can_see_routine(routine):
         raise mysql_error(1305, kind, name)
@@ -95,7 +96,8 @@ def _visible_routines(ctx: SessionContext, services: InstanceServices) -> Iterat
     """Yield each routine that the session may see, and whether it may also see the body."""
     catalog = services.engine.catalog
     visibility = Visibility(catalog, ctx)
-    for _, routine in sorted(catalog.routines.items()):
+    built_in = {("mysql", "PROCEDURE", name): routine for name, routine in RDS_PROCEDURES.items()}
+    for _, routine in sorted({**catalog.routines, **built_in}.items()):
         if visibility.can_see_routine(routine):
             yield routine, visibility.can_see_routine_body(routine)
 

@@ -8,11 +8,10 @@ from typing import Any
 from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.access.privileges import accounts_of, expand_roles
+from aurora_mysql.sql.access.privileges import accounts_of, expand_roles, granted_roles, mandatory_roles
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.admin.accounts import parse_account, parse_account_list
 from aurora_mysql.sql.admin.grants import grants_text
-from aurora_mysql.sql.admin.roles import granted_roles, mandatory_roles
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -177,10 +176,16 @@ def _static_planner(
 
 
 def _grants(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
-    """Plan SHOW GRANTS [FOR account [USING role, ...]]. The session's own grants include those of its active roles."""
+    """Plan SHOW GRANTS [FOR account [USING role, ...]].
+
+    Only the form without FOR lists the mandatory roles, so a dump of accounts doesn't turn them into ordinary grants.
+    That form and FOR CURRENT_USER include the privileges of the active roles.
+    """
     current = plan_ctx.ctx.user.user, plan_ctx.ctx.user.host
     grantee, using = current, None
-    if cur.accept_word("FOR"):
+    has_for = cur.accept_word("FOR")
+    is_session = not has_for or cur.peek_word("CURRENT_USER")
+    if has_for:
         grantee = parse_account(cur, plan_ctx)
         using = parse_account_list(cur, plan_ctx) if cur.accept_word("USING") else None
     cur.expect_end()
@@ -191,12 +196,12 @@ def _grants(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
 
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         catalog = services.engine.catalog
-        mandatory = mandatory_roles(services, ctx)
-        granted = granted_roles(catalog, grantee, mandatory)
+        mandatory = frozenset[tuple[str, str]]() if has_for else mandatory_roles(catalog)
+        granted = granted_roles(catalog, grantee)
         for role in using or ():
             if role not in granted:
                 raise mysql_error(3530, *role, *grantee)
-        active = accounts_of(catalog, ctx) - {grantee} if grantee == current and using is None else ()
+        active = accounts_of(catalog, ctx) - {grantee} if is_session else ()
         roles = expand_roles(catalog, using) if using is not None else active
         return [(line,) for line in grants_text(catalog, grantee, roles, mandatory & catalog.users.keys())]
 

@@ -18,6 +18,7 @@ from aurora_mysql.sql.ddl.views import get_current_definer, parse_definer
 from aurora_mysql.sql.functions.builtins import is_builtin
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.routines.program import remaining_body, routine_program, trigger_program
+from aurora_mysql.sql.routines.rds_schema import find_rds_procedure
 from aurora_mysql.sql.routines.triggers import check_row_references
 from aurora_mysql.sql.syntax.ddl.columns import parse_type
 from aurora_mysql.sql.syntax.ddl.printer import type_text
@@ -102,6 +103,10 @@ def _plan_create_routine(cur: TokenCursor, plan_ctx: PlanContext, kind: str, def
     plan_ctx.require("CREATE ROUTINE", database or plan_ctx.database)
 
     async def create(run: DdlRun) -> Result:
+        built_in = find_rds_procedure(run.resolve_schema(database), kind, name)
+        if built_in is not None and built_in.body == body:
+            # A dump of all databases includes these procedures, and must be restorable.
+            return await ok_with_note(run, 1304, kind, name)
         schema = run.get_writable_schema(database).name
         key = (schema, kind, check_identifier(name).lower())
         if key in run.engine.catalog.routines:
@@ -224,6 +229,8 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
             await run.commit(CatalogDelta(triggers={(schema, name): None}), lock=[table] if table is not None else [])
             return Ok()
         key = (schema, kind, name.lower())
+        if find_rds_procedure(*key) is not None:
+            return await _report_missing(run, if_exists, mysql_error(3552, "mysql"))
         if key not in catalog.routines:
             return await _report_missing(run, if_exists, mysql_error(1305, kind, f"{schema}.{name}"))
         check_system_definer(catalog, run.ctx, catalog.routines[key].creation.definer)

@@ -12,14 +12,15 @@ from aurora_mysql.sql.access.privileges import (
     Account,
     accounts_of,
     grantable_privileges,
+    granted_roles,
+    mandatory_roles,
     privileges_of,
 )
 from aurora_mysql.sql.access.visibility import Visibility
-from aurora_mysql.sql.admin.roles import granted_roles, mandatory_roles
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.show.plan import Row
-from aurora_mysql.sql.show.system_table_builders import columns_of, datetime_type, text
+from aurora_mysql.sql.show.system_table_builders import columns_of, datetime_type, integer, text
 
 Rows = Callable[[SessionContext, InstanceServices], list[Row]]
 
@@ -115,12 +116,15 @@ def _column_privileges(ctx: SessionContext, services: InstanceServices) -> list[
 def _walk_roles(ctx: SessionContext, services: InstanceServices) -> Iterator[tuple[Account, Account, bool, bool]]:
     """Yield (grantee, role, ADMIN option, mandatory) for the session's account, then recursively for its roles."""
     catalog = services.engine.catalog
-    mandatory = mandatory_roles(services, ctx)
+    mandatory = mandatory_roles(catalog)
     queue: list[Account] = [(ctx.user.user, ctx.user.host)]
     seen = set(queue)
     while queue:
         grantee = queue.pop(0)
-        roles = granted_roles(catalog, grantee, mandatory if len(seen) == 1 else frozenset())
+        if len(seen) == 1:
+            roles = granted_roles(catalog, grantee)
+        else:
+            roles = {(name, host): admin for name, host, admin in catalog.users[grantee].roles}
         for role, admin in sorted(roles.items()):
             yield grantee, role, admin, role in mandatory
             if role not in seen:
@@ -158,7 +162,7 @@ def _enabled_roles(ctx: SessionContext, services: InstanceServices) -> list[Row]
     user = catalog.users.get(account)
     defaults = user.default_roles if user is not None else ()
     return [
-        (*role, _yes_no(role in defaults), _yes_no(role in ctx.mandatory_roles))
+        (*role, _yes_no(role in defaults), _yes_no(role in mandatory_roles(catalog)))
         for role in sorted(accounts_of(catalog, ctx) - {account})
     ]
 
@@ -266,13 +270,20 @@ def _databases(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     ]
 
 
+#: The members of the SET columns of the grant tables, in MySQL's order and spelling.
+_SET_MEMBERS = (
+    "Select", "Insert", "Update", "Delete", "Create", "Drop", "Execute", "Alter Routine", "Grant", "References",
+    "Index", "Alter", "Create View", "Show view", "Trigger",
+)  # fmt: skip
+
+
 def _format_privilege_set(names: list[str] | frozenset[str], option: bool = False) -> str:
-    return ",".join(sorted(n.title() for n in names) + ["Grant"] * option)
+    return ",".join(member for member in _SET_MEMBERS if (option if member == "Grant" else member.upper() in names))
 
 
 def _table_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
-        (g.host, g.database, g.user, g.table, "", None, _format_privilege_set(g.privileges, g.grant_option),
+        (g.host, g.database, g.user, g.table, "", None, _format_privilege_set(privileges_of(g), g.grant_option),
          _format_privilege_set(frozenset(name for name, _ in g.columns)))
         for g in _catalog(services).grants.values()
         if g.table and parse_routine_level(g.table) is None
@@ -296,7 +307,7 @@ def _routine_grants(ctx: SessionContext, services: InstanceServices) -> list[Row
             routine[1],
             routine[0],
             "",
-            _format_privilege_set(g.privileges, g.grant_option),
+            _format_privilege_set(privileges_of(g), g.grant_option),
             None,
         )
         for g in _catalog(services).grants.values()
@@ -345,6 +356,12 @@ MYSQL: dict[str, SystemTable] = {
         columns_of("Host", "Db", "User", "Routine_name", "Routine_type", "Grantor", ("Proc_priv", text(256)),
                    ("Timestamp", datetime_type())),
         _routine_grants,
+    ),
+    # There are no proxy users.
+    "proxies_priv": SystemTable(
+        columns_of("Host", "User", "Proxied_host", "Proxied_user", ("With_grant", integer()), ("Grantor", text(288)),
+                   ("Timestamp", datetime_type())),
+        lambda ctx, services: [],
     ),
     "global_grants": SystemTable(columns_of("USER", "HOST", "PRIV", "WITH_GRANT_OPTION"), _global_grants),
     "role_edges": SystemTable(

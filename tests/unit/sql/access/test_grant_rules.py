@@ -90,7 +90,7 @@ SCRIPTS: dict[str, Script] = {
         ("ann", "GRANT AUDIT_ADMIN ON *.* TO bob", None),
         ("ann", "GRANT SHOW_ROUTINE ON *.* TO bob", 1227),
         ("ann", "GRANT SELECT ON *.* TO bob", 1045),
-        ("ann", "GRANT AUDIT_ADMIN ON shop.* TO bob", 1221),
+        ("ann", "GRANT AUDIT_ADMIN ON shop.* TO bob", 3619),
         ("admin", "SELECT USER, PRIV, WITH_GRANT_OPTION FROM mysql.global_grants WHERE USER <> 'admin' ORDER BY 1, 2",
          [("ann", "AUDIT_ADMIN", "Y"), ("ann", "CLONE_ADMIN", "Y"), ("ann", "SHOW_ROUTINE", "N"),
           ("bob", "AUDIT_ADMIN", "N")]),
@@ -98,7 +98,7 @@ SCRIPTS: dict[str, Script] = {
         ("ann", "GRANT AUDIT_ADMIN ON *.* TO bob", 1227),
         ("admin", "REVOKE AUDIT_ADMIN, CLONE_ADMIN, SHOW_ROUTINE ON *.* FROM ann", None),
         ("ann", "SHOW GRANTS", [("GRANT SELECT ON *.* TO `ann`@`%`",)]),
-        ("admin", "GRANT NO_SUCH_ADMIN ON *.* TO ann", 1064),
+        ("admin", "GRANT NO_SUCH_ADMIN ON *.* TO ann", 1149),
     ],
     "SYSTEM_USER protects the objects of its definers": [
         ("admin", "GRANT ALL ON shop.* TO ann", None),
