@@ -150,6 +150,69 @@ def test_other_accounts_and_databases_are_hidden(endpoint, pg, mysql, database, 
         assert fetch(limited, "SELECT has_schema_privilege('public', 'CREATE')") == [(False,)]
 
 
+def test_a_guessed_name_does_not_reveal_who_has_connected(endpoint, pg, mysql, database, user):
+    pg.execute("CREATE TABLE t (id serial)")
+    run_all(mysql, f"GRANT SELECT ON * TO {user}")
+    endpoint.connect(database, user=user).close()
+
+    def answer(run, name):
+        try:
+            return str(run(name)).replace(name, "NAME")
+        except psycopg.Error as error:
+            return error.sqlstate, str(error).replace(name, "NAME").rpartition("failed:")[2]
+
+    checks = (
+        "has_table_privilege('{}', 't', 'SELECT')", "has_table_privilege('{}', 't'::regclass, 'SELECT')",
+        "has_column_privilege('{}', 't', 'id', 'SELECT')", "has_any_column_privilege('{}', 't', 'SELECT')",
+        "has_sequence_privilege('{}', 't_id_seq', 'SELECT')", "has_schema_privilege('{}', 'public', 'USAGE')",
+        "has_function_privilege('{}', 'now()', 'EXECUTE')", "has_type_privilege('{}', 'int', 'USAGE')",
+        "has_language_privilege('{}', 'sql', 'USAGE')", "has_tablespace_privilege('{}', 'pg_default', 'CREATE')",
+        "pg_has_role('{}', 'MEMBER')", "pg_has_role('{}', current_user, 'MEMBER')", "pg_has_role(10, '{}', 'MEMBER')",
+    )  # fmt: skip
+    others = (
+        "has_database_privilege('{}', current_database(), 'CONNECT')", "has_server_privilege('{}', 's', 'USAGE')",
+        "'{}'::regrole", "'{{{}}}'::regrole[]", "to_regrole('{}')", "'{0}=r/{0}'::aclitem", "aclitemin('=r/{}')",
+        "('=r/' || '{}')::aclitem", "set_config('role', '{}', true)",
+        "set_config('session_' || 'authorization', '{}', true)",
+        "set_config('ROLE', '{}', true) FROM t RIGHT JOIN (SELECT 1) one ON true",
+    )  # fmt: skip
+    statements = (
+        *(f"SELECT {call}" for call in (*checks, *others)),
+        "SET ROLE {}", "SET role = '{}'", "SET LOCAL \"role\" TO {}", "SET SESSION AUTHORIZATION {}",
+        "SET session_authorization = {}", "ALTER TABLE t OWNER TO {}", "ALTER SEQUENCE t_id_seq OWNER TO {}",
+        "ALTER TABLE t ADD a int, OWNER TO {}", "CREATE SCHEMA AUTHORIZATION {}", "COMMENT ON ROLE {} IS 'x'",
+        "UPDATE pg_settings SET setting = '{}' WHERE name = 'role'",
+    )  # fmt: skip
+    probes = {sql: lambda name, sql=sql: fetch(pg, sql.format(name)) for sql in statements}
+    for option in ("role", "session_authorization"):
+        probes[option] = lambda name, option=option: endpoint.connect(database, options=f"-c{option}={name}").close()
+    answers = {label: (answer(run, user), answer(run, "x" * len(user))) for label, run in probes.items()}
+    differences = {label: pair for label, pair in answers.items() if pair[0] != pair[1]}
+    assert not differences, str(differences)
+    for call in checks:
+        assert answers[f"SELECT {call}"][0][0] == "42704"
+        assert fetch(pg, f"SELECT {call.format('admin')} IS NOT NULL") == [(True,)]
+    assert fetch(
+        pg, "SELECT has_table_privilege('admin', 't', 'SELECT'), has_table_privilege('public', 't', 'SELECT')"
+    ) == [(True, False)]
+    assert fetch(pg, "SELECT role_name FROM information_schema.enabled_roles WHERE role_name = 'admin'")
+
+
+def test_a_role_that_is_no_longer_mandatory_loses_its_effect(endpoint, pg, mysql, database, user):
+    pg.execute("CREATE TABLE t (a int); CREATE TABLE own (a int)")
+    run_all(mysql, f"CREATE ROLE r{user}; GRANT ALL ON t TO r{user}; GRANT SELECT ON own TO {user}")
+    try:
+        run_all(mysql, f"SET GLOBAL mandatory_roles = 'r{user}'; SET DEFAULT ROLE r{user} TO {user}")
+        with endpoint.connect(database, user=user) as limited:
+            statements = ("SELECT a FROM t", "INSERT INTO t VALUES (1)", "DELETE FROM t")
+            assert all(is_allowed(limited, sql) for sql in statements)
+            run_all(mysql, "SET GLOBAL mandatory_roles = ''")
+            assert not any(is_allowed(limited, sql) for sql in statements)
+            assert fetch(limited, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'") == [("own",)]
+    finally:
+        run_all(mysql, "SET GLOBAL mandatory_roles = ''")
+
+
 def test_reading_a_sequence_does_not_block_updates(endpoint, pg, mysql, database):
     pg.execute("CREATE TABLE t (id serial)")
     with endpoint.connect(database, autocommit=False) as idle:

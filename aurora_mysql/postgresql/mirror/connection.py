@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 import select
 import socket
 import struct
@@ -20,6 +21,10 @@ log = logging.getLogger(__name__)
 
 MAX_RESPONSE_BYTES = 256 << 20
 _READ_BYTES = 64 << 10
+#: The errors of an attempt to become another role. Their difference would show who has recently connected.
+_ROLE_SWITCH_ERROR = re.compile(
+    '42501 permission denied to set (?:role|session authorization) .*|22023 role ".*" does not exist', re.DOTALL
+)
 _LOCK_RETRY_S = 0.001
 _MAX_UNANSWERED = 32
 _BEGIN = messages.encode_query("BEGIN")
@@ -258,8 +263,7 @@ class MirrorConnection:
         elif kind == b"K":
             self._cancel_key = body
         elif kind == b"E":
-            fields = messages.decode_notice(body)
-            response.error = PgError(fields["C"], fields["M"], fields=fields)
+            response.error = _build_error(messages.decode_notice(body))
             if response.error.is_fatal:
                 raise response.error
 
@@ -293,6 +297,13 @@ def encode_portal(
     values = [value.encode() if isinstance(value, str) else value for value in params]
     formats = [int(isinstance(value, bytes)) for value in params]
     return messages.encode_parse(sql, types) + messages.encode_bind(values, formats, result_formats, name)
+
+
+def _build_error(fields: Mapping[str, str]) -> PgError:
+    if _ROLE_SWITCH_ERROR.fullmatch(f"{fields['C']} {fields['M']}"):
+        severity = {code: fields[code] for code in "SV"}
+        return PgError("42501", "permission denied to switch to another role", fields=severity)
+    return PgError(fields["C"], fields["M"], fields=fields)
 
 
 def _check(response: Response) -> Response:

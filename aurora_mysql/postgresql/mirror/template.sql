@@ -32,6 +32,15 @@ END $$;
 CREATE FUNCTION mirror_find_database(oid) RETURNS mirror_databases STABLE LANGUAGE sql
 RETURN (SELECT d FROM mirror_databases d WHERE id = $1 LIMIT 1);
 
+-- The id of a role that the session may see. All accounts that have connected recently have a role in the mirror.
+CREATE FUNCTION mirror_find_role(name, allows_public bool) RETURNS oid STABLE STRICT LANGUAGE plpgsql AS $$
+DECLARE result oid := (SELECT oid FROM pg_catalog.pg_roles WHERE rolname = $1);
+BEGIN
+    IF allows_public AND $1 = 'public' THEN RETURN 0; END IF;
+    IF result IS NULL THEN RAISE undefined_object USING MESSAGE = format('role "%s" does not exist', $1); END IF;
+    RETURN result;
+END $$;
+
 -- Runs each statement, and returns the SQLSTATE of those that PostgreSQL finds invalid.
 CREATE FUNCTION mirror_try(statements json) RETURNS SETOF text LANGUAGE plpgsql AS $$
 DECLARE statement text;
@@ -110,6 +119,19 @@ BEGIN
             original.proname, original.arguments, original.result,
             CASE WHEN original.is_filter THEN 'SECURITY DEFINER' END, 'SELECT ' || original.body);
     END LOOP;
+    -- The privilege functions that take a role's name call their variants that take its id, which reveal nothing.
+    FOR original IN
+        SELECT proname, pg_get_function_arguments(oid) AS arguments, (
+            SELECT string_agg(format(CASE kind WHEN 'name'::regtype THEN 'mirror_find_role($%s, %L)' ELSE '$%s' END,
+                                     n, proname <> 'pg_has_role'), ', ' ORDER BY n)
+            FROM unnest(proargtypes::oid[]) WITH ORDINALITY AS argument (kind, n)) AS passed
+        FROM pg_proc
+        WHERE proname ~ '^(has_.*_privilege|pg_has_role)$' AND oid < 16384 AND 'name'::regtype = ANY (proargtypes)
+    LOOP
+        EXECUTE format('ALTER FUNCTION %s(%s) RENAME TO mirror_%1$s', original.proname, original.arguments);
+        EXECUTE format('CREATE FUNCTION %s(%s) RETURNS bool STABLE STRICT LANGUAGE sql RETURN %1$s(%3$s)',
+            original.proname, original.arguments, original.passed);
+    END LOOP;
     ALTER FUNCTION pg_stat_get_activity CALLED ON NULL INPUT;
     CREATE FUNCTION "current_catalog"() RETURNS name STABLE LANGUAGE sql RETURN current_database();
 
@@ -132,12 +154,14 @@ WHERE (provolatile = 'v' AND prorettype <> 'trigger'::regtype AND 'internal'::re
        AND proname !~ 'collation_actual_version$|^pg_advisory_unlock_all$')  -- pools call the latter to reset a session
     OR proname ~ '_to_xml|^txid_current|^pg_current_(xact|snapshot)|^pg_(identify|describe)_object|^pg_get_object_add'
     OR proname ~ '^pg_stat_get_(backend|db|progress|wal|io|slru|bgwriter|checkpoint|archiver)|^pg_relation_filepath'
-    OR proname ~ '^(makeaclitem|pg_get_acl|regrole(in|out)|to_regrole|inet_(client|server)_.*)$'
+    OR proname ~ '^(makeaclitem|aclitemin|pg_get_acl|regrole(in|out)|to_regrole|inet_(client|server)_.*)$'
     OR (proname ~ '^mirror_' AND oid < 16384 AND proname <> 'mirror_current_database');
 
 -- DDL can evaluate expressions without a query tree, so privileges stop them too. Adding a serial column needs nextval.
 UPDATE pg_proc SET proacl = '{}' WHERE oid IN (SELECT oid FROM mirror_refused) AND proname <> 'nextval';
 UPDATE pg_type SET typoutput = 'oidout'::regproc WHERE typname = 'regrole';
+-- Their input functions look up role names while a statement is parsed, before it can be refused.
+UPDATE pg_type SET typinput = 'shell_in'::regproc WHERE typname IN ('regrole', 'aclitem');
 
 INSERT INTO mirror_refused
 SELECT DISTINCT ev_class, ev_class::regclass::text
