@@ -2,14 +2,23 @@
 
 from __future__ import annotations
 
-import zoneinfo
 from typing import Any
 
 from aurora_mysql.catalog.account_controls import DEFAULT_LIFETIME, read_controls
+from aurora_mysql.sql.admin.rds_configuration import list_settings
 from aurora_mysql.sql.context.services import InstanceServices, Rows, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.show.accounts import format_user_attributes
-from aurora_mysql.sql.show.information_schema import digests, empty, grants, innodb, language, locks, sys_views
+from aurora_mysql.sql.show.information_schema import (
+    digests,
+    empty,
+    grants,
+    innodb,
+    language,
+    locks,
+    sys_views,
+    time_zones,
+)
 from aurora_mysql.sql.show.information_schema.grants import PRIVILEGE_COLUMNS, privilege_flags
 from aurora_mysql.sql.show.information_schema.instance import process_rows
 from aurora_mysql.sql.show.information_schema.status import status_rows
@@ -121,15 +130,12 @@ def _users(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return rows
 
 
-def _zones(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    return [(name, number) for number, name in enumerate(sorted(zoneinfo.available_timezones()), 1)]
-
-
 MYSQL: dict[str, SystemTable] = {
     **empty.MYSQL,
     **innodb.MYSQL,
     **language.MYSQL,
     **grants.MYSQL,
+    **time_zones.MYSQL,
     "user": SystemTable(
         columns_of("Host", "User", *(f"{name}_priv" for name in PRIVILEGE_COLUMNS), "ssl_type",
                    ("max_questions", bigint()), ("max_updates", bigint()), ("max_connections", bigint()),
@@ -138,7 +144,10 @@ MYSQL: dict[str, SystemTable] = {
                    "account_locked", ("User_attributes", longtext())),
         _users,
     ),
-    "time_zone_name": SystemTable(columns_of("Name", ("Time_zone_id", bigint())), _zones),
+    "rds_configuration": SystemTable(
+        columns_of(("name", text(100)), ("value", text(100)), ("description", text(300))),
+        lambda ctx, services: list_settings(services.engine.catalog),
+    ),
 }  # fmt: skip
 
 

@@ -30,6 +30,10 @@ from aurora_mysql.util.memoize import identity_cache
 
 #: Views nested deeper than this are treated as a cycle.
 MAX_VIEW_DEPTH = 32
+_GRANT_TABLES = frozenset(
+    ("user", "db", "tables_priv", "columns_priv", "procs_priv", "proxies_priv", "global_grants", "role_edges",
+     "default_roles")
+)  # fmt: skip
 
 
 @dataclass
@@ -43,11 +47,21 @@ class JoinTree:
 
 
 def resolve_table(node: exp.Table, plan_ctx: PlanContext) -> Table:
-    """Return the base table that a write targets, without recording privileges. Raises 1046, 1146; 1347 for a view."""
+    """Return the base table that a write targets, without recording privileges.
+
+    Raises:
+        MySQLError: 1046, 1146; 1347 for a view or a system table.
+    """
     source = lookup_relation(node, plan_ctx.database, plan_ctx)
     if isinstance(source, Table):
         return source
-    raise mysql_error(1347, node.db or plan_ctx.database, node.name, "BASE TABLE")
+    database = node.db or plan_ctx.database
+    if isinstance(source, View):
+        raise mysql_error(1347, database, node.name, "BASE TABLE")
+    message = f"The system table '{database}.{node.name}' is read-only"
+    if database.lower() == "mysql" and node.name.lower() in _GRANT_TABLES:
+        message += "; change accounts and privileges with GRANT, REVOKE, and CREATE, ALTER, RENAME or DROP USER"
+    raise MySQLError(1347, "HY000", message)
 
 
 def lookup_for_read(node: exp.Table, current: str, plan_ctx: PlanContext) -> Table | View | SystemTable:
