@@ -1,7 +1,7 @@
 """The ``mysql_convert`` DuckDB function, which converts stored values when a column's type changes.
 
 It runs in the applier of every instance, so its result must depend only on its arguments. Values are passed in as
-strings (:func:`conversion_source`), returned as strings, and then cast (:func:`target_sql`).
+strings (:func:`conversion_source`), returned as strings, and then cast (:func:`build_conversion_sql`).
 """
 
 from __future__ import annotations
@@ -20,8 +20,9 @@ from aurora_mysql.catalog.duckdb_schema import duckdb_type, quote
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.type_names import BINARY_TYPES
 from aurora_mysql.catalog.values.conversion_errors import ConversionReporter
-from aurora_mysql.catalog.values.converters import Warn, converter
+from aurora_mysql.catalog.values.converters import MAX_FLOAT, Converter, Warn, converter
 from aurora_mysql.catalog.values.json_tags import strip_tags
+from aurora_mysql.catalog.values.logged_converters import PARSED_TYPES, UNUSUAL_CHARACTER, logged_converter
 from aurora_mysql.catalog.values.string_converters import to_column_string
 from aurora_mysql.catalog.values.text_format import format_datetime, format_time
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, DateRules, ZeroDate, decode_zero_date, encode_zero_date
@@ -67,7 +68,32 @@ def _render_sql(column: Column) -> str:
     return f"CAST({name} AS VARCHAR)"
 
 
-def target_sql(expression: str, column_type: ColumnType) -> str:
+def build_conversion_sql(old: Column, new: Column, zone: str, today: dt.date) -> str:
+    """Return the DuckDB expression that gives the value of `new`, as :func:`make_column_converter` computes it.
+
+    The SQL around the call makes up for the differences of `logged_converters`.
+    """
+    source_sql, source_type = conversion_source(old, new.type)
+    if new.type.name in PARSED_TYPES:
+        source_sql = _mask_unusual_characters(source_sql, source_type, new.type)
+    spec = conversion_spec(source_type, new, zone, today).replace("'", "''")
+    sql = f"mysql_convert({source_sql}, '{spec}')"
+    if new.type.name == "char":
+        sql = f"rtrim({sql}, ' ')"
+    elif new.type.name == "float":
+        sql = f"replace({sql}, 'inf', '{MAX_FLOAT!r}')"
+    return _cast_result(sql, new.type)
+
+
+def _mask_unusual_characters(sql: str, old: ColumnType, new: ColumnType) -> str:
+    """Replace the characters that can't be a part of a number or a date with the letter x."""
+    if old.name in BINARY_TYPES:
+        return rf"regexp_replace({sql}, '^((?:0[9A-D]|[2-6].|7[^F])*)(?:0[0-8EF]|[189A-F].|7F).*', '\178')"
+    is_string = old.name in (*_TEXTS, "json") or (old.name in ("enum", "set") and new.name not in _NUMERIC)
+    return f"regexp_replace({sql}, '{UNUSUAL_CHARACTER}', 'x', 'g')" if is_string else sql
+
+
+def _cast_result(expression: str, column_type: ColumnType) -> str:
     """Return a DuckDB expression that casts the result of ``mysql_convert`` to the storage type."""
     kind = duckdb_type(column_type)
     if kind == "BLOB":
@@ -126,7 +152,14 @@ def _date_value(text: str, kind: str, zone: dt.tzinfo) -> Any:
 
 
 def make_column_converter(
-    old: ColumnType, new: Column, zone: str, *, strict: bool, today: dt.date | None, dates: DateRules = ANY_DATE
+    old: ColumnType,
+    new: Column,
+    zone: str,
+    *,
+    strict: bool,
+    today: dt.date | None,
+    dates: DateRules = ANY_DATE,
+    make_converter: Callable[..., Converter] = converter,
 ) -> Callable[[str, int, Warn], Any]:
     """Return a function that converts a string from :func:`conversion_source` to the new column's storage value.
 
@@ -136,7 +169,7 @@ def make_column_converter(
     # Existing zero dates are kept regardless of sql_mode.
     allowed = ANY_DATE if old.name in _DATE_TYPES else dates
     # Logged schema changes neither converted offsets for DATE and TIME nor rounded a DATE, and must replay the same.
-    convert = converter(new, strict=strict, zone=tz, dates=allowed, drop_offset=True, round_date=False)
+    convert = make_converter(new, strict=strict, zone=tz, dates=allowed, drop_offset=True, round_date=False)
     midnight = dt.datetime.combine(today, dt.time()) if today is not None and new.type.name in _DATE_TYPES else None
     numeric = new.type.name in _NUMERIC
     textual = new.type.name in (*_TEXTS, "enum", "set")
@@ -178,7 +211,8 @@ def _compile_spec(spec: str) -> Callable[[str, int, Warn], Any]:
     # Specs logged by earlier versions have no date.
     old, new, name, zone, *today = json.loads(spec)
     day = dt.date.fromisoformat(today[0]) if today else None
-    return make_column_converter(_type_of(old), Column(name, _type_of(new)), zone, strict=False, today=day)
+    column = Column(name, _type_of(new))
+    return make_column_converter(_type_of(old), column, zone, strict=False, today=day, make_converter=logged_converter)
 
 
 def mysql_convert(text: str, spec: str) -> str | None:

@@ -200,3 +200,15 @@ def test_a_deep_cascade_is_refused(pg):
     pg.execute("INSERT INTO chain SELECT i, nullif(i - 1, 0) FROM generate_series(1, 20) i")
     with pytest.raises(psycopg.errors.FeatureNotSupported, match="more than 15 levels"):
         pg.execute("DELETE FROM chain WHERE id = 1")
+
+
+def test_json_key_that_the_binary_log_cannot_hold_is_refused(pg):
+    document = f'{{"{"k" * 65536}": 1}}'
+    pg.execute("CREATE TABLE t (j jsonb)")
+    pg.execute("INSERT INTO t VALUES ('{}')")
+    for sql in (f"INSERT INTO t VALUES ('{document}')", "UPDATE t SET j = jsonb_build_object(repeat('é', 32768), 1)"):
+        with pytest.raises(errors.ProgramLimitExceeded):
+            pg.execute(sql)
+    with pytest.raises(errors.ProgramLimitExceeded), pg.cursor().copy("COPY t FROM STDIN") as copy:
+        copy.write(document + "\n")
+    assert pg.execute("TABLE t").fetchall() == [({},)]

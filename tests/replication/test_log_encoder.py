@@ -15,6 +15,7 @@ from aurora_mysql.replication.source.encoder import LogEncoder
 from aurora_mysql.replication.source.layout import Progress, define_state_table
 from aurora_mysql.replication.source.messages import Batch, LogOptions, RedoRecord
 from aurora_mysql.replication.source.row_order import order_rows
+from aurora_mysql.replication.source.transactions import TransactionBuilder
 
 COLUMNS = tuple(Column(name, ColumnType("int")) for name in ("id", "a", "b"))
 INDEXES = tuple(Index(name, (IndexPart(c.name),), True) for name, c in zip(("PRIMARY", "a", "b"), COLUMNS, strict=True))
@@ -56,3 +57,14 @@ def test_the_gtids_of_failed_commits_become_empty_transactions():
     kinds = [event.number if isinstance(event, events.Gtid) else type(event).__name__ for event in decoded[2:]]
     assert kinds == [1, "Query", "Query", 2, "Query", "Query", 3, "Query", "Ignored", "Rows", "Xid"]
     assert outputs[-1].progress[1:] == (7, 4, 1, len(data))
+
+
+def test_a_stored_value_that_mysql_cannot_hold_becomes_an_incident_and_the_log_continues():
+    table = Table(1, "d", "t", (COLUMNS[0], Column("j", ColumnType("json"))), INDEXES[:1])
+    builder = TransactionBuilder(Catalog(tables={("d", "t"): table, BINLOG_STATE_KEY: define_state_table(2)}))
+    kinds = []
+    for gtid, document in enumerate((f'{{"{"k" * 70000}": 1}}', "1"), 1):
+        commit = Commit(changes=[TableChange(1, [(gtid, document)], (), RowsBefore())], counters={2: gtid + 1})
+        (transaction,) = builder.build(commit, gtid, full_metadata=False)
+        kinds.append([events.EventType(event.type).name for event in transaction.events])
+    assert kinds == [["INCIDENT"], ["QUERY", "TABLE_MAP", "WRITE_ROWS", "XID"]]

@@ -251,13 +251,14 @@ def test_a_new_writer_keeps_all_positions_and_logs_what_was_pending(cluster, mys
     assert subprocess.run(["grep", "-rqs", "-e", "-marker", cluster.data_dir]).returncode != 0
 
 
-def test_a_value_that_mysql_cannot_store_stops_the_replica_but_not_the_log(cluster, mysql, run):
-    run("FLUSH LOGS", "CREATE TABLE t (j JSON)", "INSERT INTO t VALUES (JSON_OBJECT(REPEAT('k', 70000), 1))")
-    run("INSERT INTO t VALUES ('1')")
-    kinds = [row[2] for row in cluster.query(f"SHOW BINLOG EVENTS IN '{cluster.query('SHOW MASTER STATUS')[0][0]}'")]
-    assert kinds[-6:] == ["Incident", "Gtid", "Query", "Table_map", "Write_rows", "Xid"]
-    wait_for(lambda: read_status(mysql)["Last_SQL_Errno"], 30, "the replica to stop")
-    assert not mysql.query("SELECT * FROM d.t")
+def test_a_json_key_that_mysql_cannot_store_is_refused_and_the_replica_continues(cluster, mysql, run):
+    run("CREATE TABLE t (j JSON)")
+    with pytest.raises(pymysql.MySQLError, match="3151"):
+        run("INSERT INTO t VALUES (JSON_OBJECT(REPEAT('k', 70000), 1))")
+    run("INSERT INTO t VALUES (JSON_OBJECT(REPEAT('k', 65535), 1))")
+    executed = cluster.query("SELECT @@gtid_executed")[0][0]
+    assert int(mysql.query(f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', 30)")[0][0]) == 0
+    assert int(mysql.query("SELECT LENGTH(j) FROM d.t")[0][0]) == 65542
 
 
 def test_a_killed_encoder_is_replaced(cluster, mysql, run):

@@ -11,6 +11,7 @@ import ctypes
 import datetime as dt
 import math
 import re
+import string
 from collections.abc import Callable
 from dataclasses import replace
 from decimal import ROUND_HALF_UP, Context, Decimal, InvalidOperation
@@ -47,7 +48,10 @@ from aurora_mysql.catalog.values.text_format import format_double, render_key, t
 from aurora_mysql.catalog.values.zero_date import REAL_DATE, DateRules, ZeroDate
 from aurora_mysql.errors import unsupported
 
-__all__ = ["INTEGER_RANGES", "TEXT_BYTES", "Converter", "Warn", "converter", "format_double", "render_key", "to_text"]
+__all__ = [
+    "INTEGER_RANGES", "MAX_FLOAT", "TEXT_BYTES", "Converter", "Warn", "converter", "format_double", "render_key",
+    "to_text",
+]  # fmt: skip
 
 
 #: (type name, unsigned) -> (lowest, highest)
@@ -59,7 +63,8 @@ INTEGER_RANGES: dict[tuple[str, bool], tuple[int, int]] = {
 
 #: An exponent with more digits than Python's Decimal accepts.
 _HUGE_EXPONENT = re.compile(r"[eE]([+-]?)0*[1-9]\d{17,}")
-_NUMBER = re.compile(r"\s*([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)")
+_NUMBER = re.compile(r"\s*([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)", re.ASCII)
+MAX_FLOAT = 3.4028234663852886e38
 #: Numbers with fewer digits always fit in 64 bits.
 _INT64_DIGITS = 19
 _ROUNDING = Context(prec=120, rounding=ROUND_HALF_UP)
@@ -82,8 +87,8 @@ def converter(
     string's UTC offset instead of converting to `zone`. With `round_date`, a DATE column rounds to whole seconds
     before it drops the time.
 
-    The converter raises MySQLError 1264, 1265, 1292, 1366, 1406 or 3140. Without `strict` it returns the nearest value
-    and warns instead.
+    The converter raises MySQLError 1264, 1265, 1292, 1366, 1406, 3140 or 3151. Without `strict` it returns the nearest
+    value and warns instead, except for JSON.
     """
     name = column.type.name
     if name in INTEGER_BITS:
@@ -138,7 +143,7 @@ def _to_number(value: Any, kind: str, reporter: ConversionReporter, row: int, wa
         else:
             reporter.incorrect(kind, text, row, warn)
         return 0
-    if text[match.end() :].strip():
+    if text[match.end() :].strip(string.whitespace):
         if kind == "decimal" and reporter.strict:
             reporter.incorrect(kind, text, row, warn)
         reporter.truncated(row, warn)
@@ -219,8 +224,8 @@ def _float_converter(column: Column, strict: bool) -> Converter:
     limit = math.inf
     if scale is not None and column.type.length is not None:
         limit = 10.0 ** (column.type.length - scale) - 10.0**-scale
-    elif single:
-        limit = 3.4028234663852886e38
+    if single:
+        limit = min(limit, MAX_FLOAT)
     reporter = ConversionReporter(column, strict)
     unsigned = column.type.unsigned
 
@@ -283,7 +288,7 @@ def _year_converter(column: Column, strict: bool) -> Converter:
         if isinstance(value, dt.date | ZeroDate):
             value = value.year
         number = int(clamp_number(_to_number(value, "integer", reporter, row, warn)))
-        if text and number == 0 and len(digits := to_text(value).strip()) < 4 and "0" in digits:
+        if text and number == 0 and len(digits := to_text(value).strip(string.whitespace)) < 4 and "0" in digits:
             return 2000
         if 0 < number < 100:
             number = expand_two_digit_year(number)

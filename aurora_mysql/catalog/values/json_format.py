@@ -42,6 +42,8 @@ _SURROGATE = re.compile(r"\\u[dD][89a-fA-F]")
 
 #: Maximum nesting depth of arrays and objects.
 MAX_JSON_DEPTH = 100
+#: MySQL's binary format, which the binary log uses too, has two bytes for the length of a key.
+_MAX_KEY_BYTES = 65_535
 #: Matches a string, in order to skip it, or a bracket.
 _STRING_OR_BRACKET = re.compile(r'"(?:[^"\\]++|\\.)*+"?|[\[{\]}]', re.DOTALL)
 
@@ -140,13 +142,38 @@ def normalise_json(text: str) -> str:
     return dump_json(parse_json(text))
 
 
+def dump_for_storage(value: Any) -> str:
+    """Print a document for a JSON column. Raises 3151 if a key is too long to be stored, and as `dump_json` does."""
+    document = dump_json(value)
+    if len(document) > _MAX_KEY_BYTES // 4 and _has_long_key(value):
+        raise mysql_error(3151)
+    return document
+
+
+def _has_long_key(value: Any) -> bool:
+    pending = [value]
+    while pending:
+        item = pending.pop()
+        if isinstance(item, dict):
+            if any(len(key) > _MAX_KEY_BYTES // 4 and _count_bytes(key) > _MAX_KEY_BYTES for key in item):
+                return True
+            item = list(item.values())
+        if isinstance(item, list):
+            pending += [inner for inner in item if isinstance(inner, dict | list)]
+    return False
+
+
+def _count_bytes(text: str) -> int:
+    return len(text.encode("utf-8", "surrogatepass"))
+
+
 class ParsedJson:
     """A JSON document that was normalized off the event loop, before it is assigned to a column."""
 
     def __init__(self, text: str | bytes) -> None:
         self._result: str | JsonError
         try:
-            self._result = normalise_json(to_text(text))
+            self._result = dump_for_storage(parse_json(to_text(text)))
         except JsonError as error:
             self._result = error
 

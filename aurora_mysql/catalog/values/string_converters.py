@@ -11,7 +11,7 @@ from aurora_mysql.catalog.collations.charsets import BMP_CHARSETS, CHARSETS, NON
 from aurora_mysql.catalog.collations.keys import collation_key, to_version_2
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.conversion_errors import ConversionReporter, Converter, Warn, clamp_number
-from aurora_mysql.catalog.values.json_format import JsonError, ParsedJson, dump_json, normalise_json
+from aurora_mysql.catalog.values.json_format import JsonError, ParsedJson, dump_for_storage, dump_json, parse_json
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import MySQLError, mysql_error
 
@@ -100,7 +100,7 @@ def text_converter(column: Column, strict: bool) -> Converter:
                     reporter.too_long(row, warn)
                 elif not is_char:
                     reporter.note(row, warn)
-                text = text[:characters]
+                text = text[:characters].rstrip(" ") if is_char else text[:characters]
         elif max_bytes is not None and len(text) > fits:
             raw = text.encode(size_codec, "surrogatepass")
             if len(raw) > max_bytes:
@@ -231,17 +231,19 @@ def set_converter(column: Column, strict: bool) -> Converter:
     return convert
 
 
-def json_converter(column: Column, table: str) -> Converter:
+def json_converter(column: Column, table: str, *, limits_keys: bool = True) -> Converter:
+    """Return the converter for JSON. With `limits_keys` it raises 3151 for a key that MySQL can't store."""
     qualified_name = f"{table}.{column.name}" if table else column.name
+    dump = dump_for_storage if limits_keys else dump_json
 
     def convert(value: Any, row: int, warn: Warn) -> Any:
         if value is None:
             return None
         try:
             if isinstance(value, bool | int | float | list | dict):
-                return dump_json(value)
+                return dump(value)
             if isinstance(value, Decimal | str | bytes | bytearray | memoryview):
-                return normalise_json(to_text(value))
+                return dump(parse_json(to_text(value)))
             if isinstance(value, ParsedJson):
                 return value.result()
             return dump_json(to_text(value))

@@ -14,6 +14,7 @@ from typing import Any
 
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.conversion_errors import ConversionReporter, Converter, Warn
+from aurora_mysql.catalog.values.date_delimiters import warn_about_delimiters
 from aurora_mysql.catalog.values.temporal_parser import (
     MAX_TIME,
     DatetimeValue,
@@ -35,10 +36,12 @@ from aurora_mysql.catalog.values.zero_date import ZERO_DATE, ZERO_DATETIME, Date
 
 _MIN_TIMESTAMP = dt.datetime(1970, 1, 1, 0, 0, 1)
 _MAX_TIMESTAMP = dt.datetime(2038, 1, 19, 3, 14, 7, 999999)
-_BEYOND_MICROSECONDS = re.compile(r"(?<=\.\d{6})\d+")
+_BEYOND_MICROSECONDS = re.compile(r"(?<=\.\d{6})\d+", re.ASCII)
 
 
-def _to_datetime(value: Any, dates: DateRules, zone: dt.tzinfo | None) -> tuple[DatetimeValue, bool]:
+def _to_datetime(
+    value: Any, dates: DateRules, zone: dt.tzinfo | None, row: int, warn: Warn
+) -> tuple[DatetimeValue, bool]:
     """Return `value` as a datetime, and False if trailing text was ignored. A TIME gets today's date in `zone`."""
     temporal = as_datetime(value)
     if temporal is not None:
@@ -50,7 +53,10 @@ def _to_datetime(value: Any, dates: DateRules, zone: dt.tzinfo | None) -> tuple[
         return today + value, True
     if isinstance(value, int | float | Decimal):
         return datetime_from_number(value, dates), True
-    return datetime_from_text(to_text(value), dates)
+    text = to_text(value)
+    parsed = datetime_from_text(text, dates)
+    warn_about_delimiters(text, row, warn)
+    return parsed
 
 
 def _handle_invalid_date(
@@ -82,7 +88,7 @@ def date_converter(
         if value is None or type(value) is dt.date:
             return value
         try:
-            parsed, complete = _to_datetime(value, dates, zone)
+            parsed, complete = _to_datetime(value, dates, zone, row, warn)
         except TemporalError as error:
             return _handle_invalid_date(reporter, "date", value, row, warn, out_of_range=error.zero)
         parsed, fits = local_datetime(parsed, offset_zone)
@@ -126,7 +132,8 @@ def _make_datetime_converter(
         if value is None:
             return None
         try:
-            parsed, complete = (value, True) if type(value) is dt.datetime else _to_datetime(value, dates, zone)
+            is_parsed = type(value) is dt.datetime
+            parsed, complete = (value, True) if is_parsed else _to_datetime(value, dates, zone, row, warn)
             if isinstance(parsed, ZeroDate):
                 if is_timestamp and parsed.clock:
                     raise TemporalError()
@@ -182,6 +189,7 @@ def time_converter(column: Column, strict: bool, offset_zone: dt.tzinfo | None) 
                 text = to_text(value)
                 span, complete = time_from_text(text, offset_zone)
                 dated = is_dated_time(text)
+                warn_about_delimiters(text, row, warn, is_time=True)
         except TemporalError:
             report(value, row, warn)
             return dt.timedelta(0)

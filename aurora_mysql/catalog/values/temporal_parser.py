@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import re
+import string
 from decimal import Decimal
 from typing import Any
 
@@ -14,23 +15,29 @@ MAX_TIME = dt.timedelta(hours=838, minutes=59, seconds=59)
 
 #: A field between separators is read in full: '31-12-2020' has the day 2020 and is invalid.
 _NUMBER = r"\d{1,9})(?!\d)"
-_SEPARATOR = r"[^\w\s]+"
+_PUNCTUATION = r"[!-/:-@\[-^`{-~]"
+_SEPARATOR = rf"{_PUNCTUATION}+"
 _SEPARATED = re.compile(
     rf"\s*(?P<year>{_NUMBER}{_SEPARATOR}(?P<month>{_NUMBER}{_SEPARATOR}(?P<day>{_NUMBER}"
-    rf"(?:(?:T|\W++)(?P<hour>{_NUMBER}(?:{_SEPARATOR}(?P<minute>{_NUMBER}(?:{_SEPARATOR}(?P<second>{_NUMBER}"
-    r"(?:\.(?P<fraction>\d*))?)?)?)?(?P<offset>[+-]\d\d:\d\d)?[^\w\s]*\s*(?P<rest>.*)",
-    re.DOTALL,
+    rf"(?:(?:T|(?:{_PUNCTUATION}|\s)++)(?P<hour>{_NUMBER}"
+    rf"(?:{_SEPARATOR}(?P<minute>{_NUMBER}(?:{_SEPARATOR}(?P<second>{_NUMBER}"
+    rf"(?:\.(?P<fraction>\d*))?)?)?)?(?P<offset>[+-]\d\d:\d\d)?{_PUNCTUATION}*\s*(?P<rest>.*)",
+    re.DOTALL | re.ASCII,
 )
-_COMPACT = re.compile(r"\s*(?P<digits>\d+)(?:T(?P<time>\d+))?(?:\.(?P<fraction>\d*))?\s*(?P<rest>.*)", re.DOTALL)
-_FAST = re.compile(r"(\d{4})-(\d\d)-(\d\d)(?: (\d\d):(\d\d):(\d\d)(?:\.(\d{1,6}))?)?\Z")
+_COMPACT = re.compile(
+    r"\s*(?P<digits>\d+)(?:T(?P<time>\d+))?(?:\.(?P<fraction>\d*))?\s*(?P<rest>.*)", re.DOTALL | re.ASCII
+)
+_FAST = re.compile(r"(\d{4})-(\d\d)-(\d\d)(?: (\d\d):(\d\d):(\d\d)(?:\.(\d{1,6}))?)?\Z", re.ASCII)
 _TIME = re.compile(
     r"\s*+(?P<sign>-)?\s*+(?:(?P<days>\d+)\s+(?=\d\S))?(?P<hour>\d+)(?::(?P<minute>\d+)(?::(?P<second>\d+))?)?"
     r"(?:\.(?P<fraction>\d*))?(?P<exponent>[eE][-+]?\d)?\s*(?P<rest>.*)",
-    re.DOTALL,
+    re.DOTALL | re.ASCII,
 )
 #: Matches a TIME argument that is really a datetime: a date followed by a space or T, or a long run of digits.
 _DATED_TIME = re.compile(
-    rf"\s*(?!\d+:\d+:\d+\s+(?!\d))(?:\d+{_SEPARATOR}\d+{_SEPARATOR}\d+(?:T\d|[^\w\s]*\s)|\d[\dT]{{11,}}(?:\.|\Z))"
+    rf"\s*(?!\d+:\d+:\d+\s+(?!\d))(?:\d+{_SEPARATOR}\d+{_SEPARATOR}\d+(?:T\d|{_PUNCTUATION}*\s)"
+    r"|\d[\dT]{11,}(?:\.|\Z))",
+    re.ASCII,
 )
 #: Maximum value of a field in a TIME string.
 _MAX_TIME_FIELD = 2**32 - 1
@@ -185,7 +192,7 @@ def is_dated_time(text: str) -> bool:
 
     Shorter strings are times even if they look like dates: '2008-02-03' is 00:20:08 with trailing text.
     """
-    return len(text.strip()) >= 12 and _DATED_TIME.match(text) is not None
+    return len(text.strip(string.whitespace)) >= 12 and _DATED_TIME.match(text) is not None
 
 
 def datetime_from_number(value: int | Decimal | float, rules: DateRules = REAL_DATE) -> DatetimeValue:
@@ -212,7 +219,7 @@ def time_from_text(text: str, zone: dt.tzinfo | None = None) -> tuple[dt.timedel
 
     A datetime with an offset is converted to `zone` first.
     """
-    undated = text.lstrip().removeprefix("-")
+    undated = text.lstrip(string.whitespace).removeprefix("-")
     if is_dated_time(undated):
         parsed, complete = datetime_from_text(undated, LOOSE_DATE)
         parsed, fits = local_datetime(parsed, zone)

@@ -45,8 +45,8 @@ class Now:
 #: Longer strings are not converted on the event loop.
 _MAX_INLINE_CHARS = 1 << 15
 #: Matches integers that may fit in 64 bits.
-_INTEGER = re.compile(r"\s*[-+]?[0-9]{1,20}\s*")
-_DECIMAL = re.compile(r"\s*([-+]?)([0-9]+)(?:\.([0-9]*))?\s*")
+_INTEGER = re.compile(r"\s*[-+]?[0-9]{1,20}\s*", re.ASCII)
+_DECIMAL = re.compile(r"\s*([-+]?)([0-9]+)(?:\.([0-9]*))?\s*", re.ASCII)
 ParamSource = int | ConvertedParam | Now | Callable[["SessionContext", "Transaction | None"], Value]
 
 

@@ -48,7 +48,7 @@ def to_bytes(text: str | bytes) -> bytes:
 _MAX_EXACT_DIGITS = 15
 
 
-_NUMBER = re.compile(r"[-+]?\d{1,30}(\.\d{1,20})?")
+_NUMBER = re.compile(r"[-+]?\d{1,30}(\.\d{1,20})?", re.ASCII)
 
 
 def parse_exact_integer(text: str) -> int:

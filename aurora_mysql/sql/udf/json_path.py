@@ -13,7 +13,7 @@ from aurora_mysql.util.memoize import bounded_cache
 _STEP = re.compile(
     r"""\s*(?:
         \.\s*(?: "((?:[^"\\]|\\.)*)" | ([A-Za-z_$\u0080-\uffff][\w$]*) | (\*) )
-      | \[\s*(?: (\*) | (last)?\s*(-?\s*\d+)? (?:\s+to\s+(last)?\s*(-?\s*\d+)?)? )\s*\]
+      | \[\s*(?: (\*) | (last)?\s*(-?\s*[0-9]+)? (?:\s+to\s+(last)?\s*(-?\s*[0-9]+)?)? )\s*\]
       | (\*\*)
     )""",
     re.VERBOSE,

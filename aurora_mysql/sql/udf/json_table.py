@@ -161,7 +161,7 @@ def _convert(value: Any, column: TableColumn) -> str | None:
 
 def _number(value: Any) -> Decimal:
     if isinstance(value, str):
-        matches = re.match(r"\s*[+-]?(\d+(?:\.\d*)?|\.\d+)([eE][+-]?\d+)?\s*$", value)
+        matches = re.match(r"\s*[+-]?(\d+(?:\.\d*)?|\.\d+)([eE][+-]?\d+)?\s*$", value, re.ASCII)
         if matches is None:
             raise _InvalidValue
     try:

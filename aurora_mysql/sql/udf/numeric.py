@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import string
 import sys
 from decimal import ROUND_DOWN, ROUND_HALF_UP, Decimal, localcontext
 
@@ -11,8 +12,8 @@ from aurora_mysql.catalog.values.text_format import format_fixed
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.registry import udf
 
-_LEADING_NUMBER = re.compile(r"\s*([+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?)")
-_LEADING_INTEGER = re.compile(r"\s*([+-]?\d+)")
+_LEADING_NUMBER = re.compile(r"\s*([+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?)", re.ASCII)
+_LEADING_INTEGER = re.compile(r"\s*([+-]?\d+)", re.ASCII)
 #: More digits than any integer type has. The limit also avoids Python's own limit on parsing integers.
 _MAX_DIGITS = 30
 _TOO_LARGE = 10**30
@@ -22,11 +23,11 @@ def leading_number(text: str) -> tuple[float, bool]:
     """Return the number that `text` starts with (0 if none), and whether it is all of `text`."""
     match = _LEADING_NUMBER.match(text)
     if match is None:
-        return 0.0, not text.strip()
+        return 0.0, not text.strip(string.whitespace)
     value = float(match.group(1))
     if math.isinf(value):
         return math.copysign(sys.float_info.max, value), False
-    return value, not text[match.end() :].strip()
+    return value, not text[match.end() :].strip(string.whitespace)
 
 
 @udf("my_num", ["VARCHAR", "BIGINT"], "DOUBLE")
@@ -66,7 +67,7 @@ def leading_decimal(text: str, precision: int, scale: int, warn: int) -> str:
     """Evaluate CAST(string AS DECIMAL(p,s)): round half up, clamp to the range, and return the digits."""
     match = _LEADING_NUMBER.match(text)
     value = _parse_decimal(match.group(1)) if match else Decimal(0)
-    if match is None or text[match.end() :].strip() or _has_huge_exponent(match.group(1)):
+    if match is None or text[match.end() :].strip(string.whitespace) or _has_huge_exponent(match.group(1)):
         conversion_warning(warn, 1292, f"Truncated incorrect DECIMAL value: '{text[:128]}'")
     with localcontext() as exact:
         exact.prec = 120
@@ -85,7 +86,8 @@ def _integer_prefix(text: str, warn: int) -> tuple[int, bool]:
         value = int(numeral)
     else:
         value = -_TOO_LARGE if numeral.startswith("-") else _TOO_LARGE
-    is_exact = match is not None and not text[match.end() :].strip() and -(2**63) <= value < 2**64
+    is_whole = match is not None and not text[match.end() :].strip(string.whitespace)
+    is_exact = is_whole and -(2**63) <= value < 2**64
     if not is_exact:
         conversion_warning(warn, 1292, f"Truncated incorrect INTEGER value: '{text[:128]}'")
     return value, is_exact

@@ -9,6 +9,7 @@ import bisect
 import calendar
 import datetime as dt
 import re
+import string
 import zoneinfo
 from dataclasses import replace
 from decimal import Decimal
@@ -137,8 +138,8 @@ def interval_parts(amount: str, unit: str, warn: int) -> tuple[int, Decimal] | N
     if "_" in unit:
         first, last = unit.split("_")
         names = _UNITS[_UNITS.index(first) : _UNITS.index(last) + 1]
-        negative = amount.strip().startswith("-")
-        digits = re.findall(r"\d+", amount)
+        negative = amount.lstrip(string.whitespace).startswith("-")
+        digits = re.findall(r"[0-9]+", amount)
         if len(digits) > len(names):
             return None
         if last == "MICROSECOND" and digits:
@@ -151,10 +152,10 @@ def interval_parts(amount: str, unit: str, warn: int) -> tuple[int, Decimal] | N
         return (-months, -micros) if negative else (months, micros)
     if unit != "SECOND":
         return _simple_unit(Decimal(leading_integer(amount, warn)), unit)
-    match = re.match(r"\s*[+-]?\d*\.?\d*(?:[eE][+-]?\d+)?", amount)
+    match = re.match(r"\s*[+-]?\d*\.?\d*(?:[eE][+-]?\d+)?", amount, re.ASCII)
     text = match.group(0).strip() if match else ""
     value = Decimal(text) if re.search(r"\d", text) else Decimal(0)
-    if match is None or not text or amount[match.end() :].strip():
+    if match is None or not text or amount[match.end() :].strip(string.whitespace):
         conversion_warning(warn, 1292, f"Truncated incorrect DECIMAL value: '{amount}'")
     return _simple_unit(value, unit)
 
@@ -273,7 +274,7 @@ def _new_year(year: int) -> int:
 @lru_cache(maxsize=256)
 def zone(name: str) -> dt.tzinfo | None:
     """Return the time zone with a MySQL name or offset, or None if it is unknown."""
-    match = re.fullmatch(r"([+-])(\d{1,2}):(\d{2})", name)
+    match = re.fullmatch(r"([+-])(\d{1,2}):(\d{2})", name, re.ASCII)
     if match:
         delta = dt.timedelta(hours=int(match.group(2)), minutes=int(match.group(3)))
         if delta > dt.timedelta(hours=14):
@@ -353,7 +354,7 @@ def extract_time(value: dt.timedelta, unit: str) -> int:
 def extract_text(text: str, unit: str, warn: int) -> int | None:
     """Extract a unit with a time part from a string, which is read as a complete datetime or else as a time."""
     timestamp, _ = read_datetime(text, zone_of(warn))
-    if timestamp is not None and len(text.strip()) >= 12:
+    if timestamp is not None and len(text.strip(string.whitespace)) >= 12:
         return extract(timestamp, unit)
     value = to_time(text, warn)
     return None if value is None else extract_time(value, unit)
@@ -467,7 +468,7 @@ def number_to_year(number: int, warn: int) -> int | None:
 @udf("my_text_year", ["VARCHAR", "BIGINT"], "BIGINT")
 def string_to_year(text: str, warn: int) -> int | None:
     """Evaluate CAST(string AS YEAR). Unlike the number, the string '0' is 2000."""
-    if not re.match(r"\s*[+-]?[0-9]", text):
+    if not re.match(r"\s*[+-]?[0-9]", text, re.ASCII):
         conversion_warning(warn, 1525, f"Incorrect YEAR value: '{text[:128]}'")
         return None
     return number_to_year(leading_integer(text, warn) or 2000, warn)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import calendar
 import datetime as dt
 import re
+import string
 from dataclasses import replace
 
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
@@ -177,9 +178,9 @@ def parsed_moment(text: str, pattern: str) -> dt.datetime | ZeroDate | None:
     while i < len(pattern) and position < len(text):
         c = pattern[i]
         i += 1
-        while position < len(text) and text[position].isspace():
+        while position < len(text) and text[position] in string.whitespace:
             position += 1
-        if c.isspace() or position == len(text):
+        if c in string.whitespace or position == len(text):
             continue
         if c != "%" or i >= len(pattern):
             if text[position] != c:
@@ -189,7 +190,7 @@ def parsed_moment(text: str, pattern: str) -> dt.datetime | ZeroDate | None:
         code = pattern[i]
         i += 1
         if code in widths:
-            match = re.compile(rf"\s*(\d{{1,{widths[code]}}})").match(text, position)
+            match = re.compile(rf"\s*(\d{{1,{widths[code]}}})", re.ASCII).match(text, position)
             if match is None:
                 return None
             digits = match.group(1)
@@ -217,7 +218,7 @@ def parsed_moment(text: str, pattern: str) -> dt.datetime | ZeroDate | None:
             pm = marker == "PM"
             position += 2
         elif code == "D":
-            match = re.compile(r"(\d{1,2})[a-z]{2}").match(text, position)
+            match = re.compile(r"([0-9]{1,2})[a-z]{2}").match(text, position)
             if match is None:
                 return None
             values["d"] = int(match.group(1))

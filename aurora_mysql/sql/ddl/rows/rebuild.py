@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 
 import duckdb
 
-from aurora_mysql.catalog.column_conversion import conversion_source, conversion_spec, make_column_converter, target_sql
+from aurora_mysql.catalog.column_conversion import build_conversion_sql, conversion_source, make_column_converter
 from aurora_mysql.catalog.duckdb_schema import (
     collation_key_columns,
     duckdb_type,
@@ -393,9 +393,7 @@ class Rebuild:
             and duckdb_type(source.type) == duckdb_type(column.type)
         ):
             return quote(source.name)
-        source_sql, source_type = conversion_source(source, column.type)
-        spec = conversion_spec(source_type, column, self._zone, self._today).replace("'", "''")
-        return target_sql(f"mysql_convert({source_sql}, '{spec}')", column.type)
+        return build_conversion_sql(source, column, self._zone, self._today)
 
     def _default_value(self, column: Column) -> Any:
         if column.default is None:

@@ -17,7 +17,9 @@ from aurora_mysql.catalog.values.converters import INTEGER_RANGES, TEXT_BYTES
 
 _DIGITS = re.compile(r"[-0-9,]*")
 _NUMBERS = re.compile(r"[-0-9.,]*")
-_DATETIME_CHARS = re.compile(r"[-0-9 :,]*")
+#: Python also reads other ISO 8601 forms, and any character between the date and the time.
+_DATES = re.compile(r"(?:\d{4}-\d\d-\d\d)*+", re.ASCII)
+_DATETIMES = re.compile(r"(?:\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)*+", re.ASCII)
 _WIDE = Context(prec=100, rounding=ROUND_HALF_UP)
 _NONE = type(None)
 #: Character sets that can hold any character.
@@ -105,7 +107,7 @@ def _convert_strings(column: Column, values: Sequence[Any], value_types: set[typ
 
 def _convert_datetimes(column: Column, values: Sequence[Any], value_types: set[type]) -> _Column | None:
     if value_types == {str}:
-        if set(map(len, values)) != {19} or not _DATETIME_CHARS.fullmatch(",".join(values)):
+        if set(map(len, values)) != {19} or not _DATETIMES.fullmatch("".join(values)):
             return None
         try:
             return list(map(dt.datetime.fromisoformat, values))
@@ -119,7 +121,7 @@ def _convert_datetimes(column: Column, values: Sequence[Any], value_types: set[t
 def _convert_dates(column: Column, values: Sequence[Any], value_types: set[type]) -> _Column | None:
     if value_types == {dt.date}:
         return list(values)
-    if value_types != {str} or set(map(len, values)) != {10} or not _DIGITS.fullmatch(",".join(values)):
+    if value_types != {str} or set(map(len, values)) != {10} or not _DATES.fullmatch("".join(values)):
         return None
     try:
         return list(map(dt.date.fromisoformat, values))

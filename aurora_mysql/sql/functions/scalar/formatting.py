@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import string
 from collections.abc import Sequence
 from decimal import ROUND_HALF_UP, Decimal, localcontext
 
@@ -44,7 +45,7 @@ def conv(numeral: str, from_base: int, to_base: int) -> str | None:
     source, target = abs(from_base), abs(to_base)
     if not numeral or not 2 <= source <= 36 or not 2 <= target <= 36:
         return None
-    numeral, value = numeral.strip().upper(), 0
+    numeral, value = numeral.strip(string.whitespace).upper(), 0
     for character in numeral.lstrip("+-"):
         digit = _DIGITS.find(character)
         if not 0 <= digit < source:

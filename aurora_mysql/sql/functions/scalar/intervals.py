@@ -178,7 +178,7 @@ def translate_interval(
     amount = interval.this
     if isinstance(amount, exp.Literal) and amount.is_string and "param" not in amount.meta:
         # The parser turns a number that is written in place, even a negative one, into a string.
-        is_number = re.fullmatch(r"-?\d+(\.\d+)?(E[-+]?\d+)?", amount.this) is not None
+        is_number = re.fullmatch(r"-?\d+(\.\d+)?(E[-+]?\d+)?", amount.this, re.ASCII) is not None
         amount = exp.Literal(
             this=format(Decimal(amount.this), "f") if is_number else amount.this, is_string=not is_number
         )

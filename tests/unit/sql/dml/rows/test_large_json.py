@@ -28,13 +28,13 @@ _STATEMENTS = (
 
 def test_long_json_is_stored_like_short_json(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     read_on: set[int] = set()
-    normalise = json_format.normalise_json
+    parse = json_format.parse_json
 
-    def noted(text: str) -> str:
+    def noted(text: str) -> object:
         read_on.add(threading.get_ident())
-        return normalise(text)
+        return parse(text)
 
-    monkeypatch.setattr(json_format, "normalise_json", noted)
+    monkeypatch.setattr(json_format, "parse_json", noted)
 
     async def work(schema: SchemaSession) -> None:
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
