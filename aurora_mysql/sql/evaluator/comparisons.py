@@ -14,6 +14,7 @@ from aurora_mysql.catalog.collations.sort_keys import text_sort_key
 from aurora_mysql.errors import ERRORS, MySQLError
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.evaluator.members import try_make_numbering
 from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.expressions.parameters import TemporalLiteral
 from aurora_mysql.sql.functions.compiled import (
@@ -109,6 +110,7 @@ def _comparable(
     compiler: Compiler, a: CompiledExpr, b: CompiledExpr, *, ordered: bool, is_listed: bool = False
 ) -> tuple[CompiledExpr, CompiledExpr]:
     """Convert both operands to values that compare in Python as they do in MySQL."""
+    a, b = _number_member(a, b), _number_member(b, a)
     kinds = {a.t.kind, b.t.kind}
     if kinds & types.TEMPORAL:
         return as_temporal_operand(compiler, a, b, is_listed), as_temporal_operand(compiler, b, a, is_listed)
@@ -144,6 +146,13 @@ def _comparable(
                 raise UnsupportedExpression
         return _as_bytes(compiler, a), _as_bytes(compiler, b)
     raise UnsupportedExpression
+
+
+def _number_member(part: CompiledExpr, other: CompiledExpr) -> CompiledExpr:
+    """Replace an ENUM or SET value with its number if `other` is a number."""
+    if other.t.kind not in _NUMBERS or (number_of := try_make_numbering(part.t)) is None:
+        return part
+    return map_value(part, types.UINT, number_of)
 
 
 def _as_bytes(compiler: Compiler, part: CompiledExpr) -> CompiledExpr:

@@ -29,6 +29,7 @@ from aurora_mysql.sql.evaluator.calls import compile_call, has_row_form
 from aurora_mysql.sql.evaluator.column_resolver import ColumnResolver
 from aurora_mysql.sql.evaluator.comparisons import COMPARISONS
 from aurora_mysql.sql.evaluator.compiler import RowCompiler
+from aurora_mysql.sql.evaluator.members import Member
 from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.expressions.arithmetic import quotient_digits
 from aurora_mysql.sql.expressions.expression import CONNECTION_COLLATION
@@ -54,8 +55,8 @@ _REGEXP_TIME_LIMIT = 32
 _MAX_FORMS = 64
 _WIDE = Context(prec=130)
 _DATE_SHIFTS = {"date_add": 1, "adddate": 1, "date_sub": -1, "subdate": -1}
-_ISO_DATE = re.compile(r"[1-9]\d{3}-\d\d-\d\d( \d\d:\d\d:\d\d(\.\d{1,6})?)?")
-_INTEGER = re.compile(r"-?\d{1,9}")
+_ISO_DATE = re.compile(r"[1-9]\d{3}-\d\d-\d\d( \d\d:\d\d:\d\d(\.\d{1,6})?)?", re.ASCII)
+_INTEGER = re.compile(r"-?[0-9]{1,9}")
 
 
 def compile_dynamic(
@@ -351,7 +352,7 @@ def _compare(test: Callable[[Any, Any], bool], left: Value, right: Value) -> Val
         return int(test(left, right))
     if isinstance(left, str | bytes | dt.date) and isinstance(right, str | bytes | dt.date):
         return int(test(_to_string(left), _to_string(right)))
-    return int(test(_to_number(left), _to_number(right)))
+    return int(test(*(side.number if isinstance(side, Member) else _to_number(side) for side in (left, right))))
 
 
 def _is_in(value: Value, *items: Value) -> Value:

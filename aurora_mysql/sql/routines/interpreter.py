@@ -167,7 +167,8 @@ class Interpreter(Variables):
     async def _choose_branch(self, node: If | Case) -> Sequence[Node]:
         operand = None
         if isinstance(node, Case) and node.operand is not None:
-            operand = node.operand
+            # Unlike the CASE expression, the statement keeps only the text of an ENUM or SET value.
+            operand = f"CONCAT({node.operand})" if self.is_member(node.operand) else node.operand
         for condition, body in node.branches:
             if await self._is_true(condition if operand is None else f"({operand}) = ({condition})"):
                 return body

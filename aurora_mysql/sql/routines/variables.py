@@ -175,12 +175,18 @@ class Variables:
         if local is not None:
             with suppress(FallbackToDuckDB):
                 return local(tuple([value for _, value in operands]), (), self._ctx)
-        if target is not None and from_column_type(target).numeric and _LONE_NAME.fullmatch(source):
-            is_member = any(kind is not None and kind.name in ("enum", "set") for kind, _ in operands)
-            source = f"{source} + 0" if is_member else source
+        if target is not None and from_column_type(target).numeric and self.is_member(source):
+            source = f"{source} + 0"
         return await query_value(
             self._bind(_expression_query(source, ansi_quotes)), self._run_inner, self._ctx, self._tx, target
         )
+
+    def is_member(self, source: str) -> bool:
+        """Return True if the expression `source` is only the name of an ENUM or SET variable or row column."""
+        if not _LONE_NAME.fullmatch(source):
+            return False
+        kinds = (self._lookup(name)[0] for name in referenced_names(source, self._ctx.settings.ansi_quotes))
+        return any(kind is not None and kind.name in ("enum", "set") for kind in kinds)
 
     def _assign_row(self, names: Sequence[str], row: Sequence[Value], columns: Sequence[ResultColumn]) -> None:
         row = _convert_row(row, columns, [self._lookup(("", name))[0] for name in names])

@@ -12,6 +12,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Index, Table
 from aurora_mysql.catalog.values.converters import Converter, converter
+from aurora_mysql.catalog.values.date_delimiters import SUPERFLUOUS_DELIMITER, WRONG_DELIMITER
 from aurora_mysql.catalog.values.zero_date import ANY_DATE
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.engine.locks.gaps import KeyRange, Leading
@@ -247,7 +248,7 @@ def _add_constraint(
     node: exp.Expression, table: Table, alias: str, constraints: dict[str, _Constraint], bound_of: BoundOf
 ) -> None:
     if isinstance(node, exp.Between):
-        column = _column(node.this, table, alias)
+        column = _ordered(_column(node.this, table, alias))
         low, high = bound_of(column, node.args["low"]), bound_of(column, node.args["high"])
         if column is not None and low is not None and high is not None:
             constraint = constraints.setdefault(column.name.lower(), _Constraint())
@@ -256,10 +257,10 @@ def _add_constraint(
     if isinstance(node, exp.In) and node.expressions:
         column = _column(node.this, table, alias)
         if LIST_PARAM in node.meta:
-            _add_list_range(node, column, constraints)
+            _add_list_range(node, _ordered(column), constraints)
             return
         if isinstance(only := node.expressions[0], exp.Anonymous) and only.this == ANY_OF and only.expressions:
-            _add_mixed_list_range(only.expressions[0], column, constraints)
+            _add_mixed_list_range(only.expressions[0], _ordered(column), constraints)
             return
         bounds = [bound_of(column, item) for item in node.expressions]
         points = [b for b in bounds if b is not None]
@@ -274,6 +275,7 @@ def _add_constraint(
     if column is None:
         left, right, kind = right, left, _FLIPPED[kind]
         column = _column(left, table, alias)
+    column = column if kind is exp.EQ else _ordered(column)
     bound = bound_of(column, right)
     if column is None or bound is None:
         return
@@ -322,6 +324,11 @@ def _column(node: exp.Expression, table: Table, alias: str) -> Column | None:
     return table.column(node.name)
 
 
+def _ordered(column: Column | None) -> Column | None:
+    """Return `column` if its index can serve a range. An ENUM or SET is indexed by its text, and not by its number."""
+    return None if column is None or column.type.name in ("enum", "set") else column
+
+
 def literal_bound(column: Column | None, node: exp.Expression) -> Bound | None:
     if column is None:
         return None
@@ -360,4 +367,5 @@ def _exact_converter(column: Column) -> Callable[[Value, SessionContext], Any]:
 
 
 def _reject_warning(level: str, errno: int, message: str) -> None:
-    raise ValueError(message)
+    if errno not in (WRONG_DELIMITER, SUPERFLUOUS_DELIMITER):  # These leave the value exact.
+        raise ValueError(message)

@@ -24,6 +24,7 @@ from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.evaluator import dynamic
 from aurora_mysql.sql.evaluator.comparisons import COMPARISONS
+from aurora_mysql.sql.evaluator.members import Member, try_make_numbering
 from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
 from aurora_mysql.sql.functions.builtins import is_volatile_call
@@ -50,6 +51,7 @@ _UNSUPPORTED = 1235
 #: Nodes that are a part of their parent's syntax and have no value.
 _SYNTAX = (exp.Tuple, exp.Interval, exp.Any, exp.All)
 _ARITHMETIC = (exp.Add, exp.Sub, exp.Mul, exp.Div, exp.IntDiv, exp.Mod)
+_COMPARING = (*COMPARISONS, exp.NullSafeEQ, exp.In, exp.Between)
 _JSON_MAKERS = frozenset(
     f"json_{name}"
     for name in ("array", "object", "extract", "set", "insert", "replace", "remove", "array_append", "array_insert",
@@ -143,6 +145,10 @@ class StepCompiler:
                 raise unsupported("this operand")
             position = len(operands)
             operands.append(part)
+            is_compared = isinstance(node, _COMPARING) or (isinstance(node, exp.Case) and part is node.this)
+            column_type = unwrap(part).meta.get(TYPE)
+            if is_compared and column_type is not None and (number_of := try_make_numbering(column_type)) is not None:
+                return partial(_read_member, position, number_of)
             return lambda values, ctx: values[position]
 
         try:
@@ -197,7 +203,7 @@ def _as_operand_of(operation: exp.Expression, node: exp.Expression) -> exp.Expre
 def _with_collation(apply: dynamic.Step, node: exp.Expression, operands: list[exp.Expression]) -> dynamic.Step:
     """Make a comparison with a string column use the column's collation."""
     collation = next((operand.meta[TYPE].collation for operand in operands if TYPE in operand.meta), None)
-    if collation is None or not isinstance(node, (*COMPARISONS, exp.NullSafeEQ, exp.In, exp.Between)):
+    if collation is None or not isinstance(node, _COMPARING):
         return apply
 
     def compare(values: Sequence[Value], ctx: SessionContext) -> Value:
@@ -206,6 +212,15 @@ def _with_collation(apply: dynamic.Step, node: exp.Expression, operands: list[ex
         return apply(values, ctx)
 
     return compare
+
+
+def _read_member(position: int, number_of: Callable[[str], int], values: Sequence[Value], _: SessionContext) -> Value:
+    value = values[position]
+    if not isinstance(value, str):
+        return value
+    member = Member(value)
+    member.number = number_of(value)
+    return member
 
 
 async def _read(position: int, row: Sequence[Value], _: Execution) -> Value:
