@@ -10,8 +10,14 @@ from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.query.privileges import Needs, check_privileges
 from aurora_mysql.postgresql.statement import Session
-from aurora_mysql.postgresql.write.violations import RowViolation, describe_foreign_key, describe_violation
+from aurora_mysql.postgresql.write.violations import (
+    RowViolation,
+    describe_cascade,
+    describe_foreign_key,
+    describe_violation,
+)
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.dml.rows.cascaded_rows import CascadeViolation
 from aurora_mysql.sql.dml.rows.foreign_keys import MAX_CASCADE_DEPTH, ForeignKeyError
 from aurora_mysql.sql.execution.autocommit import run_plan
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
@@ -35,6 +41,8 @@ async def run_write(session: Session, schema: MirrorSchema, work: Callable[[Tran
         await run_plan(session.executor.services, session.ctx, plan, ())
     except RowViolation as error:
         raise describe_violation(session.ctx, schema, error) from error
+    except CascadeViolation as error:
+        raise describe_cascade(session.ctx, schema, error) from error
     except ForeignKeyError as error:
         if error.is_too_deep:
             raise unsupported(

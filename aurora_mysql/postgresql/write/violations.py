@@ -17,10 +17,12 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import check_required
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.dml.rows.cascaded_rows import CascadeViolation
 from aurora_mysql.sql.dml.rows.foreign_keys import ForeignKeyError
 
 _MAX_SHOWN_BYTES = 64
 _MISSING_PARENT = 1452
+_CASCADE_SQLSTATES = {"null": "23502", "unique": "23505", "check": "23514"}
 
 
 class RowViolation(Exception):
@@ -62,6 +64,16 @@ def _describe_duplicate(ctx: SessionContext, schema: MirrorSchema, error: RowVio
     hint = "This key compares as in MySQL, which may ignore case, accents, trailing spaces or the end of a value."
     fields = {"n": name, "D": key and f"Key {key}already exists.", "H": "" if is_exact(table, index) else hint}
     return _build_error("23505", f'duplicate key value violates unique constraint "{name}"', table, **fields)
+
+
+def describe_cascade(ctx: SessionContext, schema: MirrorSchema, error: CascadeViolation) -> PgError:
+    child = error.child
+    if error.rule == "type":
+        return _build_error("22001", f'value too long for column "{error.name}" of relation "{child.name}"', child)
+    sqlstate = _CASCADE_SQLSTATES[error.rule]
+    if not any(relation.source is child for relation in schema.relations.values()):
+        return PgError(sqlstate, "a foreign key action violates a constraint of a table that this session cannot see")
+    return describe_violation(ctx, schema, RowViolation(sqlstate, error.name, child, error.row))
 
 
 def describe_foreign_key(ctx: SessionContext, schema: MirrorSchema, error: ForeignKeyError) -> PgError:

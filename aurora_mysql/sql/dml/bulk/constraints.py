@@ -14,7 +14,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from aurora_mysql.catalog.duckdb_schema import key_collations
-from aurora_mysql.catalog.model import ForeignKey, Table
+from aurora_mysql.catalog.model import Column, ForeignKey, Table
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.engine.transaction.row_needs import checks_parents
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -22,8 +22,9 @@ from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
 from aurora_mysql.redo.record import KeyValues
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.dml.bulk.conversion import compute_diff_mask, to_storage_rows
+from aurora_mysql.sql.dml.bulk.conversion import compute_diff_mask, to_storage_rows, try_convert_array
 from aurora_mysql.sql.dml.rows import foreign_keys
+from aurora_mysql.sql.dml.rows.cascaded_rows import is_checked, make_child_converter
 from aurora_mysql.sql.dml.rows.locked_rows import lock_columns
 
 _Result = TypeVar("_Result")
@@ -136,14 +137,22 @@ class BulkConstraintChecker:
             return False
         if action == "CASCADE" and deletes:
             return await self.delete(child, rows, depth + 1)
-        if any(column.generated is not None for column in child.columns):
+        if any(column.generated is not None for column in child.columns) or is_checked(child, fk):
             return False
+        parent = self._plan_ctx.engine.catalog.tables[fk.ref_database, fk.ref_table]
         positions = [child.position[name.lower()] for name in fk.columns]
         arrays = []
-        for number, position in enumerate(positions):
-            kind = arrow_type(child.columns[position].type)
-            cascaded = values.column(f"v{number}").take(numbers).cast(kind) if action == "CASCADE" else None
-            arrays.append(pa.nulls(len(rows), kind) if cascaded is None else cascaded)
+        for number, (position, name) in enumerate(zip(positions, fk.ref_columns, strict=True)):
+            column = child.columns[position]
+            if action == "CASCADE":
+                cascaded = values.column(f"v{number}").take(numbers).combine_chunks()
+            else:
+                cascaded = pa.nulls(len(rows), arrow_type(column.type))
+            source = parent.columns[parent.position[name.lower()]]
+            stored = await self._run_in_thread(_try_store, cascaded, source, column)
+            if stored is None:
+                return False
+            arrays.append(stored)
         changed = ColumnsBefore(
             positions, pa.table(arrays, names=[child.columns[position].name for position in positions])
         )
@@ -174,6 +183,15 @@ class BulkConstraintChecker:
 
 def _column_positions(table: Table, names: Sequence[str]) -> set[int]:
     return {table.position[name.lower()] for name in names}
+
+
+def _try_store(values: Any, source: Column, column: Column) -> Any:
+    """Convert `values` of the parent's column `source` for the child's `column`. Return None unless all of them fit."""
+    if values.null_count and not column.nullable:
+        return None
+    if source.type == column.type:
+        return values.cast(arrow_type(column.type))
+    return try_convert_array(column, values, make_child_converter(column), utc=True)
 
 
 def _replace_columns(table: Any, others: ColumnsBefore) -> Any:

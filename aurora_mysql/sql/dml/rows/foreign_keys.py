@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Sequence
+from functools import partial
 
 from aurora_mysql.catalog.duckdb_schema import key_collations
 from aurora_mysql.catalog.model import ForeignKey, Table
-from aurora_mysql.catalog.values.converters import render_key
 from aurora_mysql.engine.keys import make_normalizer
 from aurora_mysql.engine.rows.bulk_checks import foreign_key_values
 from aurora_mysql.engine.time_slice import TimeSlice
@@ -20,8 +20,7 @@ from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import ANY_TABLE_PRIVILEGE
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.dml.rows.multi_valued_keys import multi_valued_keys, refuse_shared_elements
-from aurora_mysql.sql.dml.rows.table_writer import TableWriter
+from aurora_mysql.sql.dml.rows.cascaded_rows import ChildUpdate
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.ddl.printer import format_foreign_key
 
@@ -117,6 +116,21 @@ def _build_violation_error(
     return mysql_error(1217) if errno == 1451 else mysql_error(1216)
 
 
+def _build_referenced_error(
+    plan_ctx: PlanContext,
+    ctx: SessionContext,
+    child: Table,
+    fk: ForeignKey,
+    values: tuple[Value, ...],
+    *,
+    is_too_deep: bool = False,
+) -> MySQLError:
+    """Build error 1451 or 1217 for a parent row that `child` references with `values`."""
+    children = plan_ctx.engine.catalog.referencing.get((fk.ref_database, fk.ref_table), ())
+    others = [(other.database, other.name) for other, _ in children]
+    return _build_violation_error(plan_ctx, ctx, 1451, child, fk, values, others, is_too_deep=is_too_deep)
+
+
 async def columns_have_parents(
     plan_ctx: PlanContext,
     ctx: SessionContext,
@@ -171,8 +185,8 @@ async def cascade_to_children(
     `ancestors` lists the (table id, row) pairs whose cascades led here.
 
     Raises:
-        MySQLError: 1451 or 1217 for RESTRICT, NO ACTION or more than 15 nested cascades; 1452, 1216 or 1761 for a row
-            that a cascade changes.
+        MySQLError: 1451 or 1217 for RESTRICT, NO ACTION, more than 15 nested cascades, or a value that the child's
+            column can't hold; 1452, 1216, 1761 or 3819 for a row that a cascade changes.
     """
     children = plan_ctx.engine.catalog.referencing.get((table.database, table.name))
     if not children or table.temporary or not checks_parents(ctx):
@@ -184,6 +198,7 @@ async def cascade_to_children(
             continue
         rows = await tx.find_by_columns(child, fk.columns, values, key_collations(table, fk.ref_columns))
         time_slice = TimeSlice(ctx)
+        update: ChildUpdate | None = None
         for candidate in rows:
             if time_slice.is_over():
                 await time_slice.yield_now()
@@ -194,36 +209,21 @@ async def cascade_to_children(
             if new is None and action in ("CASCADE", "SET NULL") and (child.id, row) in path:
                 continue  # this row is already being deleted
             if action not in ("CASCADE", "SET NULL") or len(ancestors) >= MAX_CASCADE_DEPTH:
-                others = [(other.database, other.name) for other, _ in children]
-                raise _build_violation_error(
-                    plan_ctx, ctx, 1451, child, fk, values, others, is_too_deep=action in ("CASCADE", "SET NULL")
+                raise _build_referenced_error(
+                    plan_ctx, ctx, child, fk, values, is_too_deep=action in ("CASCADE", "SET NULL")
                 )
             if action == "CASCADE" and new is None:
                 await cascade_to_children(plan_ctx, ctx, tx, child, row, None, path)
                 tx.delete(child, row)
                 continue
-            changed = list(row)
             new_values = (
                 (None,) * len(values) if action == "SET NULL" else _get_values(table, fk.ref_columns, new or old)
             )
-            for column, value in zip(fk.columns, new_values, strict=True):
-                changed[child.position[column.lower()]] = value
-            image = await TableWriter(child, plan_ctx).generate(tuple(changed), ctx, tx)
-            await _check_child_unique(tx, table, old, child, row, image)
+            update = update or ChildUpdate(
+                plan_ctx, table, child, fk, partial(_build_referenced_error, plan_ctx, ctx, child, fk, values)
+            )
+            image = await update.apply(ctx, tx, old, row, new_values)
             await require_parents(plan_ctx, ctx, tx, child, image, row, cascading=fk)
             await cascade_to_children(plan_ctx, ctx, tx, child, row, image, path)
             await tx.enter_gap(child, image, row)
             tx.update(child, row, image)
-
-
-async def _check_child_unique(tx: Transaction, parent: Table, old: Row, child: Table, row: Row, changed: Row) -> None:
-    """Raise 1761 if a cascade would create a duplicate unique value, or 1062 in a multi-valued index."""
-    await refuse_shared_elements(multi_valued_keys(child), tx, row, changed)
-    for index in child.indexes:
-        values = _get_values(child, index.columns, changed)
-        if not index.unique or values == _get_values(child, index.columns, row):
-            continue
-        conflict = await tx.find_unique(child, index, values)
-        if conflict is not None and conflict != row:
-            record = render_key(_get_values(parent, parent.key_columns, old))
-            raise mysql_error(1761, parent.name, record, child.name, index.name)

@@ -21,6 +21,7 @@ from aurora_mysql.sql.dml.rows import locked_rows
 from aurora_mysql.sql.execution.executor import Executor
 from aurora_mysql.sql.result import ResultSet
 from tests.support.exhaustive import mark_seeds
+from tests.support.outcomes import outcomes_of
 from tests.support.schema_session import SchemaSession, with_session
 from tests.support.statement_scripts import run_text
 
@@ -177,3 +178,46 @@ def test_bulk_writes_cascade_to_child_rows(tmp_path: Path, as_columns: Callable[
         assert used == {"change True": 5, "delete True": 2}
 
     with_session(tmp_path, work)
+
+
+@pytest.mark.parametrize("is_bulk", [False, True])
+@pytest.mark.parametrize(
+    ("child", "action", "statement", "errno"),
+    [
+        ("p INT, CHECK (p IS NOT NULL OR q IS NOT NULL)", "DELETE SET NULL", "DELETE FROM p", 3819),
+        ("p INT, CHECK (p < 10)", "UPDATE CASCADE", "UPDATE p SET p = p + 10", 3819),
+        ("p INT, CHECK (p IS NOT NULL)", "UPDATE SET NULL", "UPDATE p SET p = p + 10", 3819),
+        ("p INT, g INT AS (p * 2), CHECK (g < 10)", "UPDATE CASCADE", "UPDATE p SET p = p + 10", 3819),
+        ("p INT, g INT AS (p * 2) NOT NULL", "DELETE SET NULL", "DELETE FROM p", 1048),
+        ("p INT NOT NULL", "UPDATE CASCADE", "UPDATE p SET p = NULL", 1451),
+        ("p VARCHAR(2)", "UPDATE CASCADE", "UPDATE p SET p = CONCAT(p, 'long')", 1451),
+    ],
+)
+def test_cascade_that_violates_a_rule_of_the_child_changes_nothing(
+    tmp_path, as_columns, is_bulk, child, action, statement, errno
+):
+    used = as_columns() if is_bulk else None
+    statements = [
+        f"CREATE TABLE p (id INT PRIMARY KEY, p {'VARCHAR(9)' if 'VARCHAR' in child else 'INT'}, KEY (p))",
+        f"CREATE TABLE c (id INT PRIMARY KEY, q INT, {child}, FOREIGN KEY (p) REFERENCES p (p) ON {action})",
+        "INSERT INTO p VALUES (1, 1), (2, 2)",
+        "INSERT INTO c (id, p) VALUES (1, 1), (2, 2)",
+        statement,
+        "SELECT COUNT(*) FROM p JOIN c USING (id) WHERE p.p = id AND c.p = id",
+    ]
+    *_, refused, unchanged = [outcome for _, outcome, _ in outcomes_of(tmp_path, statements)]
+    assert (refused[0], unchanged) == (errno, [(2,)])
+    assert used is None or used
+
+
+def test_cascade_passes_a_check_that_is_true_or_not_enforced(tmp_path):
+    statements = [
+        "CREATE TABLE p (id INT PRIMARY KEY)",
+        "CREATE TABLE c (p INT, CHECK (p < 10), CHECK (p < 2) NOT ENFORCED,"
+        " FOREIGN KEY (p) REFERENCES p (id) ON UPDATE CASCADE)",
+        "INSERT INTO p VALUES (1), (2)",
+        "INSERT INTO c VALUES (1), (2)",
+        "UPDATE IGNORE p SET id = id + 8",
+        "SELECT p FROM c ORDER BY p",
+    ]
+    assert outcomes_of(tmp_path, statements)[-1][1] == [(2,), (9,)]
