@@ -5,6 +5,7 @@ For example, ``SELECT a FROM t`` becomes ``SELECT r1."a" AS c1 FROM t7 AS r1 ORD
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
@@ -66,6 +67,8 @@ from aurora_mysql.sql.translate.predicates import COMPARISONS
 from aurora_mysql.sql.translate.subqueries import COMPARED, EXACT, NAMELESS
 from aurora_mysql.sql.translate.system_table_filters import push_down_names
 from aurora_mysql.sql.translate.translator import Translator
+
+_BARE_LITERAL = re.compile(r"\(*(?:[A-Za-z]+|-?[0-9.][-+\w.]*|'(?:[^']|'')*+')\)*")
 
 
 class SelectTranslator:
@@ -202,7 +205,7 @@ class SelectTranslator:
         padded = distinct and any(needs_group_key(e) for e, _ in expressions)
         keyword = "DISTINCT " if distinct else ""
         if padded:
-            keyword = f"DISTINCT ON ({', '.join(group_key(e) for e, _ in expressions)}) "
+            keyword = _distinct_on(expressions)
         if scope.local_row:
             from_sql += f"{', ' if from_sql else ''}(SELECT TRUE AS present) AS {scope.local_row}"
         rest = f" FROM {from_sql}" if from_sql else ""
@@ -256,7 +259,7 @@ class SelectTranslator:
             sort_keys, query.order = export_order(list(dict.fromkeys(exported)))
         if hidden:
             # Deduplicate on the selected items, and sort each result row by the hidden keys of one source row.
-            keyword = f"DISTINCT ON ({', '.join(group_key(e) for e, _ in expressions)}) "
+            keyword = _distinct_on(expressions)
             visible = ", ".join(f"distinct_rows.c{i}" for i in range(1, len(columns) + 1))
             rows = f"SELECT {keyword}{', '.join([*item_sqls, *hidden])}{rest}"
             query.sql = f"SELECT {visible}{sort_keys} FROM ({rows}) AS distinct_rows"
@@ -465,6 +468,13 @@ class SelectTranslator:
             sql = "SELECT " + ", ".join(f"{text} AS c{i}" for i, (text, _) in enumerate(cells_, 1))
             parts.append(cast_columns(Query(sql, [c for _, c in cells_]), columns, self.builder.alias("u")))
         return self.apply_order_and_limit(Query(" UNION ALL ".join(f"({p})" for p in parts), columns), node, parent)
+
+
+def _distinct_on(items: list[tuple[TypedSql, str]]) -> str:
+    """Return the DISTINCT ON clause that compares the select `items` as MySQL does."""
+    # DuckDB reads a bare integer as a position in the select list, and refuses any other bare literal.
+    keys = (f"COALESCE({key})" if _BARE_LITERAL.fullmatch(key := group_key(e)) else key for e, _ in items)
+    return f"DISTINCT ON ({', '.join(keys)}) "
 
 
 def _has_aggregate(text: str) -> bool:
