@@ -23,7 +23,7 @@ from aurora_mysql.sql.ddl.alter_validation import (
     refuse_lost_indexes,
 )
 from aurora_mysql.sql.ddl.create import add_checks, filter_stored_options, resolve_engine
-from aurora_mysql.sql.ddl.foreign_keys import add_foreign_keys, drop_superseded_indexes
+from aurora_mysql.sql.ddl.foreign_keys import add_foreign_key, drop_superseded_indexes
 from aurora_mysql.sql.ddl.partition_rules import validate_partitioning
 from aurora_mysql.sql.ddl.spatial_indexes import refuse_srid_change
 from aurora_mysql.sql.ddl.table_builder import (
@@ -73,14 +73,17 @@ def alter_definition(
     altered = apply_column_clauses(table, spec, catalog, zone)
     refuse_foreign_key_changes(table, altered.table, altered.origin, altered.redefined, catalog, checked=fk_checked)
     later = [action for action in spec.actions if action.kind in _ADDED_LAST]
-    for action in later:
+    added_indexes: dict[int, str] = {}
+    for position, action in enumerate(later):
         if action.key is not None:
             _add_key(altered, action.key)
+            added_indexes[position] = altered.table.indexes[-1].name
     altered.table = finish_table(altered.table)
     _add_checks(altered, [action.check for action in later if action.check is not None], catalog)
-    for action in later:
+    for position, action in enumerate(later):
         if action.foreign_key is not None:
-            altered.table = add_foreign_keys(altered.table, [action.foreign_key], catalog, checked=fk_checked)
+            following = [name for at, name in added_indexes.items() if at > position]
+            altered.table = add_foreign_key(altered.table, action.foreign_key, catalog, following, checked=fk_checked)
             altered.new_foreign_keys.append(altered.table.foreign_keys[-1].name)
     refuse_lost_indexes(table, altered.table, altered.origin, altered.new_foreign_keys, catalog)
     validate_partitioning(altered.table)

@@ -11,7 +11,7 @@ from aurora_mysql.catalog.collations.charsets import resolve
 from aurora_mysql.catalog.duckdb_schema import with_current_keys
 from aurora_mysql.catalog.model import Catalog, Database, Table
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.ddl.foreign_keys import ImplicitNames, add_foreign_keys
+from aurora_mysql.sql.ddl.foreign_keys import ImplicitNames, add_foreign_key
 from aurora_mysql.sql.ddl.table_builder import build_check, build_column, build_index, check_identifier, finish_table
 from aurora_mysql.sql.syntax.ddl.nodes import CheckSpec, KeySpec, TableSpec
 from aurora_mysql.sql.syntax.ddl.stored_expressions import column_name_map, referenced_columns, strip_qualifiers
@@ -55,7 +55,10 @@ def build_table(spec: TableSpec, database: Database, catalog: Catalog, zone: dt.
     )
     table = with_current_keys(finish_table(table))
     table = add_checks(table, [c for column in spec.columns for c in column.checks] + spec.checks, catalog)
-    return add_foreign_keys(table, spec.foreign_keys, catalog, checked=fk_checked)
+    clause_names = [index.name for index in indexes[sum(column.primary for column in spec.columns) :]]
+    for key_spec in spec.foreign_keys:
+        table = add_foreign_key(table, key_spec, catalog, clause_names[key_spec.key_position :], checked=fk_checked)
+    return table
 
 
 def add_checks(table: Table, specs: Sequence[CheckSpec], catalog: Catalog) -> Table:
@@ -128,5 +131,5 @@ def build_table_like(source: Table, database: str, name: str, catalog: Catalog) 
         auto_increment=1,
         create_time_us=time.time_ns() // 1000,
     )
-    checks = tuple(dataclasses.replace(c, name=f"{name}_chk_{n}") for n, c in enumerate(source.checks, 1))
+    checks = tuple(dataclasses.replace(c, name=f"{name}_chk_{n}") for n, c in enumerate(source.checks_by_name, 1))
     return dataclasses.replace(copy, checks=checks)

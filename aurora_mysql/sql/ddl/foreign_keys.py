@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from aurora_mysql.catalog.model import Catalog, ColumnType, ForeignKey, Index, IndexPart, Table
@@ -13,29 +13,29 @@ from aurora_mysql.sql.syntax.ddl.nodes import ForeignKeySpec, KeySpec
 from aurora_mysql.sql.syntax.ddl.stored_expressions import referenced_columns
 
 
-def add_foreign_keys(table: Table, specs: Sequence[ForeignKeySpec], catalog: Catalog, *, checked: bool) -> Table:
-    """Return `table` with the foreign keys of `specs` and the indexes they need.
+def add_foreign_key(
+    table: Table, spec: ForeignKeySpec, catalog: Catalog, later_indexes: Collection[str], *, checked: bool
+) -> Table:
+    """Return `table` with the foreign key of `spec`, and the index that it needs ahead of the `later_indexes`.
 
     If `checked` is False (foreign_key_checks=0), the parent may be missing.
 
     Raises:
         MySQLError: 1072, 1215, 1239, 1822, 1824, 1826, 1830, 3734, 3780.
     """
-    for spec in specs:
-        fk = _build_foreign_key(table, spec)
-        for key, other in catalog.tables.items():
-            if key[0] == table.database and key != (table.database, table.name):
-                _refuse_duplicate(fk.name, other.foreign_keys)
-        _refuse_duplicate(fk.name, table.foreign_keys)
-        parent_is_self = (fk.ref_database, fk.ref_table) == (table.database, table.name)
-        parent = table if parent_is_self else catalog.table(fk.ref_database, fk.ref_table)
-        if parent is None:
-            if checked:
-                raise mysql_error(1824, fk.ref_table)
-        else:
-            fk = check_against_parent(table, fk, parent)
-        table = _ensure_child_index(replace(table, foreign_keys=(*table.foreign_keys, fk)), spec, fk)
-    return table
+    fk = _build_foreign_key(table, spec)
+    for key, other in catalog.tables.items():
+        if key[0] == table.database and key != (table.database, table.name):
+            _refuse_duplicate(fk.name, other.foreign_keys)
+    _refuse_duplicate(fk.name, table.foreign_keys)
+    parent_is_self = (fk.ref_database, fk.ref_table) == (table.database, table.name)
+    parent = table if parent_is_self else catalog.table(fk.ref_database, fk.ref_table)
+    if parent is None:
+        if checked:
+            raise mysql_error(1824, fk.ref_table)
+    else:
+        fk = check_against_parent(table, fk, parent)
+    return _ensure_child_index(replace(table, foreign_keys=(*table.foreign_keys, fk)), spec, fk, later_indexes)
 
 
 def _refuse_duplicate(name: str, existing: Sequence[ForeignKey]) -> None:
@@ -109,7 +109,7 @@ def is_child_index_missing(table: Table, fk: ForeignKey) -> bool:
     return not any(_covers(index, fk.columns) for index in table.indexes)
 
 
-def _ensure_child_index(table: Table, spec: ForeignKeySpec, fk: ForeignKey) -> Table:
+def _ensure_child_index(table: Table, spec: ForeignKeySpec, fk: ForeignKey, later_indexes: Collection[str]) -> Table:
     # As in MySQL, the index of a new foreign key replaces one that an earlier foreign key has added.
     key = KeySpec("KEY", "", [(column, None, False) for column in fk.columns])
     table = replace(table, indexes=drop_superseded_indexes(table.indexes, key))
@@ -120,7 +120,9 @@ def _ensure_child_index(table: Table, spec: ForeignKeySpec, fk: ForeignKey) -> T
     name = requested if requested and requested.lower() not in {t.lower() for t in taken} else ""
     name = name or generate_index_name(fk.columns[0], taken)
     index = Index(name, tuple(IndexPart(c) for c in fk.columns), generated=True)
-    return replace(table, indexes=sort_indexes((*table.indexes, index), table.columns))
+    # The sorts are stable, and unique indexes come first wherever they were defined.
+    indexes = sorted((*table.indexes, index), key=lambda i: i.name in later_indexes and not i.declared_unique)
+    return replace(table, indexes=sort_indexes(indexes, table.columns))
 
 
 def drop_superseded_indexes(indexes: Sequence[Index], key: KeySpec) -> tuple[Index, ...]:

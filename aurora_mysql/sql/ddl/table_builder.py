@@ -164,6 +164,8 @@ def _normalize_default(column: Column, text: str, zone: dt.tzinfo) -> str:
     value = token.value
     if text.startswith("-"):
         value = value.copy_negate() if isinstance(value, Decimal) and value else -value
+    elif token.kind == "bit" and column.type.name in _STRINGS:
+        value = value.to_bytes((len(token.text[2:].rstrip("'")) + 7) // 8, "big")
     problems: list[int] = []
     try:
         # `refuse_zero_defaults` checks zero dates, and only for the columns that a statement defines.

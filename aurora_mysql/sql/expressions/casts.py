@@ -104,6 +104,8 @@ def cast(translator: ExpressionTranslator, e: TypedSql, target: exp.DataType) ->
             e = check_utf8(translator, e, name)
             if charset is not None:
                 e = convert_charset(e, charset.name)
+                if e.type.kind == "binary" and arguments:
+                    return TypedSql(f"my_binary_cast({e.sql}, {arguments[0]}, {WARN})", types.BINARY, is_implicit=True)
                 if e.type.kind == "binary":
                     return e
             sql = as_string(e)

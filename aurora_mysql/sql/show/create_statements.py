@@ -199,9 +199,9 @@ def create_table_text(table: Table, zone: dt.tzinfo, *, auto_increment: int = 1,
             line if column_check is None else f"{line} /*M! CHECK ({expression_text(column_check.expression)}) */"
         )
     lines += [index_line(i, table) for i in table.indexes]
-    lines += [foreign_key_line(f, table) for f in sorted(table.foreign_keys, key=lambda f: f.name)]
+    lines += [foreign_key_line(f, table) for f in sorted(table.foreign_keys, key=lambda f: f.name.lower())]
     only_mysql = ""
-    for check in table.checks:
+    for check in table.checks_by_name:
         enforced = "" if check.enforced else " /*!80016 NOT ENFORCED */"
         line = f"CONSTRAINT {backtick(check.name)} CHECK ({expression_text(check.expression)}){enforced}"
         if check in column_checks.values():

@@ -101,6 +101,11 @@ def _bare(p: Printer, node: exp.Expression) -> str:
     return f"'{_escape_string(str(node.this))}'" if node.is_string else p.expr(node)
 
 
+def _introduced(p: Printer, node: exp.Introducer) -> str:
+    """Format a literal with its character set. Without a space, ``_binary 0x41`` would be read as a name."""
+    return f"{str(node.this).lower()}{'' if node.expression.is_string else ' '}{_bare(p, node.expression)}"
+
+
 def _is_condition(node: exp.Expression) -> bool:
     function = find_function(node)
     return isinstance(node, _CONDITIONS) or (function is not None and function.returns is types.BOOL)
@@ -391,7 +396,7 @@ _PRINTERS: dict[type[exp.Expression], Callable[[Printer, Any], str]] = {
     exp.Boolean: lambda p, n: "true" if n.this else "false",
     exp.HexString: lambda p, n: f"0x{n.this}" if n.this else "X''",
     exp.BitString: lambda p, n: f"0b{n.this}" if n.this else "b''",
-    exp.Introducer: lambda p, n: f"{str(n.this).lower()}{_bare(p, n.expression)}",
+    exp.Introducer: _introduced,
     exp.And: _connector("and"),
     exp.Or: _connector("or"),
     exp.Not: _not,

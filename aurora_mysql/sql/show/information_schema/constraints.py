@@ -51,7 +51,7 @@ def _table_constraints(
             (i.name, "PRIMARY KEY" if i.name == "PRIMARY" else "UNIQUE", "YES") for i in t.indexes if i.declared_unique
         ]
         entries += [(fk.name, "FOREIGN KEY", "YES") for fk in t.foreign_keys]
-        entries += [(c.name, "CHECK", "YES" if c.enforced else "NO") for c in t.checks]
+        entries += [(c.name, "CHECK", "YES" if c.enforced else "NO") for c in t.checks_by_name]
         rows += [("def", t.database, name, t.database, t.name, kind, enforced) for name, kind, enforced in entries]
     return rows
 
@@ -84,7 +84,7 @@ def _checks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         ("def", t.database, c.name, escape_expression(expression_text(c.expression)))
         for t in visible_tables(ctx, services)
-        for c in t.checks
+        for c in t.checks_by_name
     ]
 
 

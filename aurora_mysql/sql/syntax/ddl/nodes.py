@@ -77,6 +77,8 @@ class ForeignKeySpec:
     ref_columns: list[str]
     on_delete: str = "NO ACTION"
     on_update: str = "NO ACTION"
+    #: The number of key clauses before this one in CREATE TABLE.
+    key_position: int = 0
 
 
 @dataclass

@@ -23,6 +23,7 @@ _WITHOUT_PARENTHESES = {
 #: These words are types only after AS. Elsewhere they are common column names.
 _GEOMETRY_CASTS = GEOMETRY_TYPES | {"geometrycollection"}
 _CURRENT_TIMESTAMP = re.compile(r"(?i)CURRENT_TIMESTAMP\s*(\(\s*\d*\s*\))?")
+_INTRODUCER = re.compile(r"\A_\w+\s*(?=')")
 _COLUMN = re.compile(r"`((?:[^`]|``)+)`")
 
 
@@ -79,6 +80,8 @@ def canonicalize(expression: str, names: Mapping[str, str], unknown: Callable[[s
             raise misplaced_array_error()
         if token.kind == "ident" and position and tokens[position - 1].text.upper() == "COLLATE":
             text = token.value.lower()
+        elif token.kind == "string" and position and tokens[position - 1].text.upper() == "ESCAPE":
+            text = _INTRODUCER.sub("", text)  # SHOW CREATE TABLE prints one, which sqlglot can't parse here.
         elif position and tokens[position - 1].text.upper() == "AS" and text.lower() in _GEOMETRY_CASTS:
             text = text.lower()
         elif token.kind == "word" and text.lower() in _WITHOUT_PARENTHESES and not is_call:

@@ -86,6 +86,7 @@ def parse_key_or_constraint(
         keys.append(_parse_key(cur, "UNIQUE", name))
     elif cur.accept_word("FOREIGN", "KEY"):
         foreign_keys.append(_parse_foreign_key(cur, name))
+        foreign_keys[-1].key_position = len(keys)
     elif cur.peek_word("CHECK"):
         checks.append(parse_check(cur, name))
     elif constrained:
