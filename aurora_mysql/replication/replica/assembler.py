@@ -64,6 +64,8 @@ class Assembler:
         self._complete: list[Part] = []
         self._unsent_rows = self._unsent_bytes = 0
         self._get_reader = lru_cache(_MAX_READERS)(self._build_reader)
+        #: The zone that replaces SYSTEM in the settings of the source's statements.
+        self.system_zone = "SYSTEM"
 
     @property
     def open_part(self) -> Part | None:
@@ -148,6 +150,8 @@ class Assembler:
             self._count_change(transaction, len(sql))
         else:
             self._get_reader.cache_clear()
+            if event.settings.time_zone == "SYSTEM":
+                event.settings = replace(event.settings, time_zone=self.system_zone)
             if not transaction.has_begun:
                 self._end(transaction, event.header, event)
             elif not transaction.is_skipped:

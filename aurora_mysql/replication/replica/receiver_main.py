@@ -42,6 +42,7 @@ def _follow(request: Request, assembler: Assembler, pipe: ParentPipe) -> Ended:
     try:
         with closing(SourceConnection(request)) as source:
             connected = source.identify()
+            assembler.system_zone = source.find_system_zone()
             assembler.add_earlier_gtids(source.find_mariadb_gtids())
             source.request_log()
             return _stream(source, assembler, partial(pipe.send, connected))

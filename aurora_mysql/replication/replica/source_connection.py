@@ -18,6 +18,7 @@ from aurora_mysql.binlog.gtid import GtidSet, MariadbGtid, MariadbPosition
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.replication.replica.messages import Connected, Request
 from aurora_mysql.sql.context.replica_control import SourceSettings
+from aurora_mysql.util.system_zone import identify_system_zone
 
 _LOGIN_TIMEOUT_S = 10
 #: The connection counts as lost after two missed heartbeats, but not sooner than this.
@@ -70,6 +71,10 @@ class SourceConnection:
             raise mysql_error(13117, f"source and replica have the same server id, {server_id}; {advice}")
         uuid = "" if self._is_mariadb else self._query("SELECT @@global.server_uuid")[0]
         return Connected(server_id, uuid, clock_offset_s)
+
+    def find_system_zone(self) -> str:
+        """Return our name for the source's SYSTEM zone. Without one, statements that use the zone fail with 1298."""
+        return identify_system_zone(self._query) or f"SYSTEM ({self._query('SELECT @@system_time_zone')[0]})"
 
     def find_mariadb_gtids(self) -> tuple[MariadbGtid, ...]:
         """Return the GTIDs that precede a file position, which a later change to auto-positioning needs."""

@@ -147,7 +147,9 @@ async def _evaluate_schedule(run: DdlRun, spec: EventSpec, now_us: int) -> dict[
     value = await _evaluate(run, spec.every)
     amount = "" if value is None else str(value)
     parse_event_interval(amount, spec.unit)
-    starts_us = await _evaluate_time_us(run, spec.starts, "STARTS") if spec.starts else now_us // 1_000_000 * 1_000_000
+    # A replicated statement has the source's time in `timestamp`.
+    now_s = int(run.ctx.variables.get("timestamp") or now_us // 1_000_000)
+    starts_us = await _evaluate_time_us(run, spec.starts, "STARTS") if spec.starts else now_s * 1_000_000
     ends_us = await _evaluate_time_us(run, spec.ends, "ENDS") if spec.ends else 0
     if spec.ends and ends_us < starts_us:
         raise mysql_error(1543)
