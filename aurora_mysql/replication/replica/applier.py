@@ -23,7 +23,7 @@ from aurora_mysql.engine.xa.branch import Xid
 from aurora_mysql.engine.xa.record import XA_TABLE_KEY, define_xa_table
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 from aurora_mysql.replication.replica.filters import includes_table, rewrite_database
-from aurora_mysql.replication.replica.logged_statement import build_variables, decode_sql, select_statement
+from aurora_mysql.replication.replica.logged_statement import build_variables, decode_sql, select_statements
 from aurora_mysql.replication.replica.messages import Images, Part, RowChanges, Savepoint, TableName
 from aurora_mysql.replication.replica.progress import advance
 from aurora_mysql.replication.replica.state_table import StateTable
@@ -194,25 +194,29 @@ class Applier:
             ctx.replace_variables(variables)
             ctx.database = rewrite_database(filters, event.database)
             mode, catalog = ctx.settings.sql_mode, self._engine.catalog
-            if statement := await asyncio.to_thread(select_statement, sql, event, mode, filters, catalog):
+            if statements := await asyncio.to_thread(select_statements, sql, event, mode, filters, catalog):
                 if event.errno:
                     raise mysql_error(13117, f"the statement ended with error {event.errno} on the source")
                 if tx.has_writes or self._has_defined_table:
                     raise mysql_error(13117, "the statement follows other changes in its transaction")
-                await self._run_statement(part, statement)
+                await self._run_statements(part, statements)
         except MySQLError as error:
             raise _add_statement(error, sql) from None
         finally:
             ctx.replace_variables(_ROW_VARIABLES)
             ctx.schema_changes = ()
 
-    async def _run_statement(self, part: Part, statement: Statement) -> None:
+    async def _run_statements(self, part: Part, statements: Sequence[Statement]) -> None:
         position, self._has_defined_table = self._store.state.position, True
         if position.unfinished == part.name:
             return
         position = advance(position, [part]) if part.end_offset else replace(position, unfinished=part.name)
-        self._ctx.schema_changes = [self._store.build_change(position)]
-        await self._executor.run(self._ctx, statement)
+        for statement in statements:
+            if statement.text.startswith("DROP "):  # The source may only have renamed a parent table.
+                self._ctx.set_variables({"foreign_key_checks": False})
+            if statement is statements[-1]:
+                self._ctx.schema_changes = [self._store.build_change(position)]
+            await self._executor.run(self._ctx, statement)
         if not self._ctx.schema_changes:  # Otherwise the statement had nothing to commit.
             self._store.state = replace(self._store.state, position=position)
 

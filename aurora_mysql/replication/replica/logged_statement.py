@@ -69,23 +69,21 @@ def decode_sql(event: Query, charset: str) -> str:
     return event.sql.decode(get_codec(charset), "surrogateescape")
 
 
-def select_statement(sql: str, event: Query, mode: SqlMode, filters: Filters, catalog: Catalog) -> Statement | None:
-    """Return the statement to run for `event`, whose text is `sql`, or None if it is skipped."""
+def select_statements(sql: str, event: Query, mode: SqlMode, filters: Filters, catalog: Catalog) -> list[Statement]:
+    """Return the statements to run for `event`, whose text is `sql`. All but the last may be repeated."""
     statements = split_in_mode(sql, mode)
     if not statements:
-        return None
+        return []
     if len(statements) > 1:
         raise mysql_error(1064, "", 1)
     (statement,) = statements
     if not is_parsed_in_mode(statement):
         mode &= ~SqlMode.NO_BACKSLASH_ESCAPES  # Splitting has escaped the backslashes.
     cur = TokenCursor.from_sql(statement.text, backslash_escapes=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
-    text = StatementScope(cur, rewrite_database(filters, event.database), filters, catalog).select_sql()
-    if text is None:
-        return None
-    if text == statement.text:
-        text = _adapt_sql(text, cur.tokens, event.settings)
-    return statement if text == statement.text else split_in_mode(text, mode)[0]
+    texts = StatementScope(cur, rewrite_database(filters, event.database), filters, catalog).select_sql()
+    if texts == [statement.text]:
+        texts = [_adapt_sql(statement.text, cur.tokens, event.settings)]
+    return [statement if text == statement.text else split_in_mode(text, mode)[0] for text in texts]
 
 
 def _adapt_sql(sql: str, tokens: Sequence[Token], settings: QuerySettings) -> str:

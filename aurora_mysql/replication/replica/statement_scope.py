@@ -6,8 +6,14 @@ from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.replication.replica.filters import includes_accounts, includes_table
 from aurora_mysql.replication.replica.messages import STATEMENT_FORMAT, TableName
+from aurora_mysql.replication.replica.renames import (
+    Rename,
+    build_drop,
+    quote_table,
+    require_local_copy,
+    translate_renames,
+)
 from aurora_mysql.sql.context.replica_control import Filters
-from aurora_mysql.sql.syntax.ddl.printer import backtick
 from aurora_mysql.sql.syntax.lexer import TokenCursor
 
 _MAINTENANCE = ("FLUSH", "ANALYZE", "OPTIMIZE", "REPAIR")
@@ -24,82 +30,114 @@ class StatementScope:
     def __init__(self, cur: TokenCursor, database: str, filters: Filters, catalog: Catalog) -> None:
         self._cur, self._database, self._filters, self._catalog = cur, database, filters, catalog
 
-    def select_sql(self) -> str | None:
-        """Return the SQL to run, or None to skip the statement. Raises 13117 for a write to a replicated table."""
+    def select_sql(self) -> list[str]:
+        """Return the statements to run, of which all but the last are drops that may be repeated.
+
+        Raises 13117 for a write to a replicated table, and 1146 for a rename that brings in an unknown table.
+        """
         cur = self._cur
         if cur.at_end or cur.peek_any(*_MAINTENANCE):
-            return None
+            return []
         if cur.peek_any("GRANT", "REVOKE") or cur.peek_word("SET", "PASSWORD") or cur.peek_word("SET", "DEFAULT"):
             return self._select_account_statement()
         if verb := cur.accept_any("CREATE", "ALTER", "DROP", "RENAME"):
             return self._select_definition(verb)
         if cur.accept_word("TRUNCATE"):
             cur.accept_word("TABLE")
-            return self._select_for([self._read_name()])
+            return self._select_for(self._read_name())
         target = self._find_write_target()
         if target is not None and not self._includes(target):
-            return None
+            return []
         raise mysql_error(13117, STATEMENT_FORMAT)
 
     def _includes(self, name: TableName) -> bool:
         return includes_table(self._filters, name)
 
-    def _select_for(self, names: list[TableName]) -> str | None:
-        return self._cur.sql if any(map(self._includes, names)) else None
+    def _select_for(self, *names: TableName) -> list[str]:
+        return [self._cur.sql] if any(map(self._includes, names)) else []
 
-    def _select_account_statement(self) -> str | None:
-        return self._cur.sql if includes_accounts(self._filters) else None
+    def _select_account_statement(self) -> list[str]:
+        return [self._cur.sql] if includes_accounts(self._filters) else []
 
-    def _select_definition(self, verb: str) -> str | None:
+    def _select_definition(self, verb: str) -> list[str]:
         cur = self._cur
         kind = self._skip_to(*_KINDS)
         has_if_exists = cur.accept_word("IF", "EXISTS")
         cur.accept_word("IF", "NOT", "EXISTS")
         if kind is None:
-            return cur.sql  # The executor reports what is not supported.
+            return [cur.sql]  # The executor reports what is not supported.
         if kind in ("TEMPORARY", "INSTANCE"):
-            return None
+            return []
         if kind in ("USER", "ROLE"):
             return self._select_account_statement()
         if kind in _DATABASES:
             has_name = verb != "ALTER" or not cur.peek_any("CHARSET", "ENCRYPTION")
-            return self._select_for([((has_name and cur.accept_ident()) or self._database, "")])
+            return self._select_for(((has_name and cur.accept_ident()) or self._database, ""))
+        if (verb, kind) == ("ALTER", "EVENT"):
+            return self._select_event_change()
         if kind in _PROGRAMS:
-            return self._select_for([(self._read_name()[0], "")])
+            return self._select_for((self._read_name()[0], ""))
         if kind == "TRIGGER":
             return self._select_trigger(verb)
         if kind == "INDEX":
             self._skip_to("ON")
         elif verb == "DROP":
             return self._select_drop(f"DROP {kind} IF EXISTS" if has_if_exists else f"DROP {kind}")
-        sql = self._select_for(self._read_changed_tables(verb))
+        elif verb == "RENAME":
+            return self._select_renames(cur.parse_list(self._read_rename))
+        elif (verb, kind) == ("ALTER", "TABLE"):
+            return self._select_table_change()
+        sql = self._select_for(self._read_name())
         if sql and verb == "CREATE" and kind == "TABLE" and self._skip_to("SELECT"):
             raise mysql_error(13117, STATEMENT_FORMAT)
         return sql
 
-    def _select_trigger(self, verb: str) -> str | None:
+    def _select_trigger(self, verb: str) -> list[str]:
         database, name = self._read_name()
         if verb == "CREATE":
             self._skip_to("ON")
-            return self._select_for([(database, self._read_name()[1])])
+            return self._select_for((database, self._read_name()[1]))
         trigger = self._catalog.triggers.get((database, name))
-        return None if trigger is None else self._select_for([(database, trigger.table)])
+        return [] if trigger is None else self._select_for((database, trigger.table))
 
-    def _select_drop(self, start: str) -> str | None:
+    def _select_drop(self, start: str) -> list[str]:
         names = filter(self._includes, self._cur.parse_list(self._read_name))
-        listed = ", ".join(".".join(map(backtick, name)) for name in names)
-        return f"{start} {listed}" if listed else None
+        listed = ", ".join(map(quote_table, names))
+        return [f"{start} {listed}"] if listed else []
 
-    def _read_changed_tables(self, verb: str) -> list[TableName]:
-        """Return the statement's table and new names, so that a rename into a replicated table is never skipped."""
-        cur, names = self._cur, [self._read_name()]
-        while verb == "RENAME" and (cur.accept_word("TO") or cur.accept_op(",")):
-            names.append(self._read_name())
-        while verb == "ALTER" and self._skip_to("RENAME", "TABLE"):
-            if not cur.peek_any("COLUMN", "INDEX", "KEY"):
+    def _read_rename(self) -> Rename:
+        old = self._read_name()
+        self._skip_to("TO")  # MariaDB allows WAIT and NOWAIT here.
+        return old, self._read_name()
+
+    def _select_renames(self, renames: list[Rename]) -> list[str]:
+        if all(self._includes(name) for rename in renames for name in rename):
+            return [self._cur.sql]
+        return translate_renames(renames, self._includes, self._catalog)
+
+    def _select_table_change(self) -> list[str]:
+        cur, exchanged = self._cur, []
+        old = new = self._read_name()
+        while word := self._skip_to("RENAME", "TABLE"):
+            if word == "TABLE":
+                exchanged.append(self._read_name())
+            elif not cur.peek_any("COLUMN", "INDEX", "KEY"):
                 cur.accept_any("TO", "AS")
-                names.append(self._read_name())
-        return names
+                new = self._read_name()
+        if self._includes(old) and not self._includes(new):
+            return [build_drop(old, self._catalog)]
+        if self._includes(new) and not self._includes(old):
+            require_local_copy(old, self._catalog)
+        return self._select_for(new, *exchanged)
+
+    def _select_event_change(self) -> list[str]:
+        cur = self._cur
+        old = new = self._read_name()
+        if self._skip_to("RENAME", "DO") == "RENAME" and cur.accept_word("TO"):
+            new = self._read_name()
+        if self._includes((old[0], "")) and not self._includes((new[0], "")):
+            return [f"DROP EVENT IF EXISTS {quote_table(old)}"]
+        return self._select_for((new[0], ""))
 
     def _find_write_target(self) -> TableName | None:
         """Return the table of a write to one table, or None for any other statement."""
