@@ -195,6 +195,8 @@ class Engine(EngineState):
         self._make_visible(items[-1].commit)
         if self.on_durable is not None:
             self.on_durable(items)
+        if self.on_committed is not None:
+            self.on_committed(items)
 
     # --- schema ----------------------------------------------------------------------------------------------
 

@@ -132,6 +132,8 @@ class EngineState:
         self.write_guard: Callable[[ClientSession], None] | None = None
         #: Called on the loop with every batch of durable commits (the redo stream).
         self.on_durable: Callable[[list[InFlight]], None] | None = None
+        #: Called like `on_durable`, for replication from an external source.
+        self.on_committed: Callable[[list[InFlight]], None] | None = None
         #: Called on the event loop with the variables that a commit has persisted; None is a removed value.
         self.on_persisted: Callable[[Mapping[str, Any]], None] | None = None
         #: Called on the event loop after a fatal error.

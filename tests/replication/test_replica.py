@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from functools import cache
 from pathlib import Path
+from unittest.mock import patch
 
 import pymysql
 import pytest
@@ -28,6 +29,7 @@ mainly_on_mysql = pytest.mark.parametrize(
     "follower", ["mysql", pytest.param("mariadb", marks=EXHAUSTIVE), NEWEST], indirect=True
 )
 FILTERS = ("DO_DB", "IGNORE_DB", "DO_TABLE", "IGNORE_TABLE", "WILD_DO_TABLE", "WILD_IGNORE_TABLE", "REWRITE_DB")
+SYSTEM_ZONES = {"mysql": "America/New_York", "mariadb": "Asia/Kolkata", "newest": "Asia/Tokyo"}
 DIGITS = "(" + " UNION ".join(f"SELECT {digit} n" for digit in range(10)) + ")"
 NUMBERS = f"(SELECT ROW_NUMBER() OVER () n FROM {DIGITS} a, {DIGITS} b, {DIGITS} c, {DIGITS} d) numbers"
 
@@ -43,7 +45,12 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 @pytest.fixture(scope="module")
 def get_source(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str], SourceServer]]:
     with ExitStack() as stack:
-        yield cache(lambda kind: stack.enter_context(run_source(kind, tmp_path_factory.mktemp(kind))))
+
+        def start(kind: str) -> SourceServer:
+            with patch.dict(os.environ, TZ=SYSTEM_ZONES[kind]):
+                return stack.enter_context(run_source(kind, tmp_path_factory.mktemp(kind)))
+
+        yield cache(start)
 
 
 @pytest.fixture
@@ -158,9 +165,44 @@ def test_statements_run_with_the_settings_of_their_session(follower: Follower) -
     follower.catch_up()
 
 
+@on_every_source
+def test_statements_run_in_the_system_time_zone_of_the_source(follower: Follower) -> None:
+    follower.query("START REPLICA")
+    follower.write("""
+        CREATE TABLE t (id INT PRIMARY KEY, d DATETIME, s TIMESTAMP NULL);
+        INSERT INTO t VALUES (1, '2026-06-01 12:00', '2026-06-01 12:00'), (2, '1999-12-01 12:00', '1999-12-01 12:00');
+        ALTER TABLE t MODIFY d TIMESTAMP NULL;
+        ALTER TABLE t MODIFY s DATETIME;
+        ALTER TABLE t ADD c DATETIME DEFAULT CURRENT_TIMESTAMP;
+        ALTER TABLE t ADD f TIMESTAMP NULL DEFAULT '2020-02-02 02:02';
+        CREATE EVENT e ON SCHEDULE EVERY 1 DAY STARTS '2030-01-01 03:00' DO DO 1;
+        SET timestamp = 2000000000; CREATE EVENT implicit_start ON SCHEDULE EVERY 1 DAY DO DO 1
+    """)
+    follower.catch_up()
+    for sql in (
+        "SELECT UNIX_TIMESTAMP(d), s, c, UNIX_TIMESTAMP(f) FROM app.t ORDER BY id",
+        "SELECT CONVERT_TZ(starts, time_zone, '+00:00') FROM information_schema.events ORDER BY 1",
+    ):
+        assert follower.query(sql) == follower.source.query(sql)
+
+
+def test_a_table_that_is_renamed_out_of_the_filter_is_dropped(follower: Follower) -> None:
+    follower.query("CHANGE REPLICATION FILTER REPLICATE_DO_DB = (app)")
+    follower.query("START REPLICA")
+    follower.write("""
+        CREATE DATABASE attic; CREATE TABLE p (id INT PRIMARY KEY); CREATE TABLE t SELECT 1 n;
+        CREATE TABLE c (id INT, FOREIGN KEY (id) REFERENCES p (id)); CREATE TABLE new SELECT 2 n;
+        RENAME TABLE p TO attic.p; RENAME TABLE t TO attic.t, new TO t; RENAME TABLE t TO attic.x, c TO t, attic.x TO c
+    """)
+    follower.assert_equal()
+    follower.write("RENAME TABLE attic.t TO back; SET foreign_key_checks = 0; DROP DATABASE attic")
+    assert "its rows were not replicated" in follower.wait_until_stopped()["Last_SQL_Error"]
+
+
 @mainly_on_mysql
 def test_xa_transactions(follower: Follower) -> None:
     follower.query("START REPLICA")
+    last_local_write = follower.query("SHOW STATUS LIKE 'Aurora_replica_local_write_lsn'")[0]
     follower.write("CREATE TABLE t (id INT PRIMARY KEY)")
     with follower.source.connect("app") as connection, connection.cursor() as cursor:
         for sql in ("XA START 'a', 'b', 3", "INSERT INTO t VALUES (1)", "XA END 'a', 'b', 3", "XA PREPARE 'a', 'b', 3"):
@@ -173,6 +215,7 @@ def test_xa_transactions(follower: Follower) -> None:
         assert len(follower.query("XA RECOVER")) == 1
         cursor.execute("XA COMMIT 'a', 'b', 3")
     follower.assert_equal()
+    assert follower.query("SHOW STATUS LIKE 'Aurora_replica_local_write_lsn'") == [last_local_write]
 
 
 @mainly_on_mysql

@@ -8,9 +8,11 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 
+from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.replication.replica.channel import Channel
+from aurora_mysql.replication.replica.local_writes import is_local_write
 from aurora_mysql.replication.replica.progress import StopCondition, set_gtids
 from aurora_mysql.replication.replica.state_table import StateTable
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
@@ -19,6 +21,9 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.execution.executor import Executor
 
 log = logging.getLogger(__name__)
+
+#: The status variable with which `aurora-mysql migrate` notices that its comparison is outdated.
+_LOCAL_WRITE_STATUS = "Aurora_replica_local_write_lsn"
 
 
 class ReplicaService:
@@ -34,7 +39,17 @@ class ReplicaService:
 
     def start(self) -> None:
         """Resume replication in the background if it was running on this cluster's previous writer."""
+        self._note_local_write()  # The previous writer's are unknown.
+        self._services.engine.on_committed = self._watch_commits
         self._resuming = asyncio.create_task(self._resume())
+
+    def _note_local_write(self) -> None:
+        self._services.status[_LOCAL_WRITE_STATUS] = self._services.engine.visible_lsn
+
+    def _watch_commits(self, items: list[InFlight]) -> None:
+        state, catalog = self._store.state, self._services.engine.catalog
+        if state.source.host and any(is_local_write(item.commit, catalog, state) for item in items):
+            self._note_local_write()
 
     async def _resume(self) -> None:
         try:
@@ -82,7 +97,10 @@ class ReplicaService:
         async with self._lock:
             if self.is_running:
                 raise mysql_error(3081)
+            old = self._store.state
             await self._edit(ctx, edit)
+            if (old.position, old.filters) != (self._store.state.position, self._store.state.filters):
+                self._note_local_write()  # Changes of the source may be skipped.
 
     async def set_purged(self, ctx: SessionContext, text: str) -> None:
         if text.strip("+ ") or not self.is_running:
