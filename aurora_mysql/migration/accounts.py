@@ -20,6 +20,12 @@ _LOGIN_OPTIONS = re.compile(rf"^(GRANT [^`]* ON \*\.\* TO {_NAME}@{_NAME}).*?( W
 _DEFAULT_ROLES = re.compile(rf" DEFAULT ROLE ((?:{_NAME}@{_NAME},?)+)(?= REQUIRE )")
 #: The cluster refuses comments on accounts, which must not keep a login from moving.
 _ATTRIBUTES = re.compile(r"( PASSWORD REQUIRE CURRENT[\w ]*?) ATTRIBUTE '.*", re.S)
+#: The cluster can't enforce these options. The first alternatives skip quoted names and hashes.
+_POLICIES = re.compile(
+    rf"{_NAME}|'(?:[^'\\]|\\.)*'| (PASSWORD HISTORY [1-9]\d*|PASSWORD REUSE INTERVAL [1-9]\d* DAY"
+    r"|PASSWORD REQUIRE CURRENT(?! DEFAULT| OPTIONAL)|MAX_(?:QUERIES|UPDATES)_PER_HOUR [1-9]\d*)",
+    re.S,
+)
 _PRIVILEGE_LIST = re.compile(r"GRANT ([\w ,]+?)( ON [*`].*)", re.S)
 
 
@@ -32,6 +38,7 @@ class Account:
     definition: str
     statements: list[str]
     has_password: bool
+    has_second_password: bool
 
     @property
     def sql_name(self) -> str:
@@ -48,11 +55,18 @@ def _quote_account(user: str, host: str) -> str:
 def _read_accounts(source: Client) -> list[Account]:
     if source.fetch_variables().get("print_identified_with_as_hex") == "ON":
         source.run("SET print_identified_with_as_hex = OFF")
-    rows = source.run("SELECT user, host, authentication_string <> '' FROM mysql.user ORDER BY 1, 2")
-    return [_read_account(source, user, host, flag == "1") for user, host, flag in rows if user not in _INTERNAL_USERS]
+    second = "NULL" if source.is_mariadb else "JSON_EXTRACT(user_attributes, '$.additional_password')"
+    rows = source.run(
+        f"SELECT user, host, authentication_string <> '', {second} IS NOT NULL FROM mysql.user ORDER BY 1, 2"
+    )
+    return [
+        _read_account(source, user, host, has_first == "1", has_second == "1")
+        for user, host, has_first, has_second in rows
+        if user not in _INTERNAL_USERS
+    ]
 
 
-def _read_account(source: Client, user: str, host: str, has_password: bool) -> Account:
+def _read_account(source: Client, user: str, host: str, has_password: bool, has_second_password: bool) -> Account:
     is_role = source.is_mariadb and not host
     name = quote_name(user) if is_role else _quote_account(user, host)
     definition = f"CREATE ROLE {name}" if is_role else source.fetch_value(f"SHOW CREATE USER {name}")
@@ -63,7 +77,7 @@ def _read_account(source: Client, user: str, host: str, has_password: bool) -> A
         statements.append(f"SET DEFAULT ROLE {roles[1]} TO {name}")
     # MariaDB also lists the grants of the roles that a role has.
     statements = [text for text in statements if not is_role or re.search(f" TO ({re.escape(name)}|PUBLIC)", text)]
-    return Account(user, host or "%", definition, statements, has_password)
+    return Account(user, host or "%", definition, statements, has_password, has_second_password)
 
 
 def _convert_grant(grant: str) -> str:
@@ -82,20 +96,23 @@ def drop_accounts(cluster: Client, state: State) -> None:
 
 
 def copy_accounts(source: Client, cluster: Client, state: State) -> list[Finding]:
-    """Replace the accounts that were copied before, unless the source's are still the same."""
+    """Replace the accounts that were copied before, unless the source's are still the same. Return the warnings."""
     accounts = _read_accounts(source) if state.selection.has_accounts else []
     digest = compute_digest(repr(accounts))
     if digest == state.accounts_digest:
-        return []
+        return [Finding(text, advice, is_problem=False) for text, advice in state.account_warnings]
     drop_accounts(cluster, state)
     accounts, findings = _select_accounts(cluster, accounts)
     state.accounts, state.accounts_digest = [account.sql_name for account in accounts], ""
     state.save(cluster)
     for account in accounts:
         findings += _create_account(cluster, account)
+        if account.has_second_password:
+            advice = "Give the applications the newer one, and run ALTER USER ... DISCARD OLD PASSWORD on the source."
+            findings.append(account.warn("has two passwords, and only the newer one works in the cluster", advice))
     for account in accounts:
         findings += _grant_privileges(cluster, account)
-    state.accounts_digest = digest
+    state.accounts_digest, state.account_warnings = digest, [[item.text, item.advice] for item in findings]
     state.save(cluster)
     return findings
 
@@ -123,14 +140,28 @@ def _create_account(cluster: Client, account: Account) -> list[Finding]:
     reason = "it has no password"
     if account.has_password or not can_log_in:
         try:
-            cluster.run(account.definition)
-            return []
+            return _create_login(cluster, account)
         except StatementError as error:
             # A syntax error would quote the password hash.
             reason = "its way of logging in is not supported" if error.errno == ER.PARSE_ERROR else error.reason
     cluster.run(f"CREATE USER {account.sql_name} ACCOUNT LOCK")
     advice = "If you need it, run ALTER USER ... IDENTIFIED BY ... ACCOUNT UNLOCK after the cutover."
     return [account.warn(f"is locked in the cluster: {reason}", advice)]
+
+
+def _create_login(cluster: Client, account: Account) -> list[Finding]:
+    """Create an account with its password. It is locked if it would otherwise escape one of its limits."""
+    policies = [policy for policy in _POLICIES.findall(account.definition) if policy]
+    definition = _POLICIES.sub(lambda match: _disable_policy(match[1]) if match[1] else match[0], account.definition)
+    cluster.run(f"{definition} ACCOUNT LOCK" if policies else definition)
+    if not policies:
+        return []
+    advice = "Remove that on the source before the cutover, or run ALTER USER ... ACCOUNT UNLOCK after it."
+    return [account.warn(f"is locked in the cluster, which can't enforce {', '.join(policies)}", advice)]
+
+
+def _disable_policy(policy: str) -> str:
+    return "" if policy.startswith("PASSWORD") else f" {policy.split()[0]} 0"
 
 
 def _try_run(cluster: Client, sql: str) -> bool:

@@ -21,6 +21,7 @@ _PRIVILEGES = (
 )
 #: Applications notice if these settings differ.
 _VISIBLE_SETTINGS = ("sql_mode", "time_zone", "transaction_isolation", "auto_increment_increment")
+_PRIMARY_KEY_PREFIX = re.compile(r"^  (PRIMARY KEY \(.*`\(\d+\)(?: DESC)?(?:,`.*`(?: DESC)?)?\))", re.M)
 #: These engines store no rows of their own.
 _FORWARDING_ENGINES = ("FEDERATED", "MRG_MYISAM", "BLACKHOLE", "SPIDER", "CONNECT")
 
@@ -58,23 +59,29 @@ def check_log_filters(log_status: Mapping[str, str], databases: Iterable[str]) -
             yield Finding(f"the source doesn't log database {name}", "Remove binlog_do_db and binlog_ignore_db.")
 
 
-def check_settings(source: Mapping[str, str], cluster: Mapping[str, str]) -> Iterator[Finding]:
+def check_settings(source: Mapping[str, str], cluster: Mapping[str, str], system_zone: str | None) -> Iterator[Finding]:
+    """Compare the global variables. `system_zone` is the cluster's name for the source's SYSTEM time zone."""
+    if system_zone is None:
+        advice = "Restart the source with a zone of the IANA database in its TZ variable."
+        yield Finding(f"the cluster knows no zone like the source's {source['system_time_zone']}", advice)
     if cluster["local_infile"] != "ON":
         yield Finding("local_infile is off in the cluster", "Run SET PERSIST local_infile = ON for the copy.")
-    theirs, ours = _normalize_settings(source), _normalize_settings(cluster)
+    theirs, ours = _normalize_settings(source, system_zone or "SYSTEM"), _normalize_settings(cluster, "SYSTEM")
     for name in _VISIBLE_SETTINGS:
         if theirs[name] != ours[name]:
-            advice = f"If your applications depend on it, run SET PERSIST {name} = ... in the cluster."
+            value = f"'{theirs[name]}'" if name == "time_zone" else "..."
+            advice = f"If your applications depend on it, run SET PERSIST {name} = {value} in the cluster."
             yield Finding(f"{name} is '{theirs[name]}' on the source, but not in the cluster", advice, is_problem=False)
     if source["lower_case_table_names"] != cluster["lower_case_table_names"]:
         advice = "Check that applications and schema changes write table names as SHOW TABLES does."
         yield Finding("the source ignores the case of table names, unlike the cluster", advice, is_problem=False)
 
 
-def _normalize_settings(variables: Mapping[str, str]) -> dict[str, str]:
-    zone = variables["system_time_zone"] if variables["time_zone"] == "SYSTEM" else variables["time_zone"]
+def _normalize_settings(variables: Mapping[str, str], system_zone: str) -> dict[str, str]:
+    zone = system_zone if variables["time_zone"] == "SYSTEM" else variables["time_zone"]
     isolation = variables.get("transaction_isolation") or variables["tx_isolation"]
-    return {**variables, "time_zone": zone.replace("+00:00", "UTC"), "transaction_isolation": isolation}
+    zone = "UTC" if zone in ("SYSTEM", "+00:00") else zone
+    return {**variables, "time_zone": zone, "transaction_isolation": isolation}
 
 
 def check_tables(inventory: Inventory) -> Iterator[Finding]:
@@ -87,6 +94,10 @@ def check_tables(inventory: Inventory) -> Iterator[Finding]:
         if table.key is None and table.kind == "TABLE":
             advice = "Add one if the table is large: following its updates is slow, and it is compared as a whole."
             yield Finding(f"table {table} has no primary key", advice, is_problem=False)
+        if prefix := _PRIMARY_KEY_PREFIX.search(table.definition):
+            advice = "It accepts rows that share the prefix, which stop the way back. Add a UNIQUE key on the prefix."
+            text = f"table {table} has {prefix[1]}, but the cluster compares whole values in a primary key"
+            yield Finding(text, advice, is_problem=False)
 
 
 def check_definers(inventory: Inventory, accounts: Collection[str], server: str) -> Iterator[Finding]:

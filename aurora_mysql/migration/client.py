@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import socket
 import ssl
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
 import pymysql
@@ -15,6 +17,7 @@ from pymysql.converters import escape_string
 
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.util.addresses import format_endpoint
+from aurora_mysql.util.system_zone import identify_system_zone
 
 #: Both servers print and read values in the same way, and the cluster accepts whatever the source may have stored.
 SESSION_SETTINGS = (
@@ -26,6 +29,8 @@ ACCESS_DENIED = (ER.ACCESS_DENIED_ERROR, ER.SPECIFIC_ACCESS_DENIED_ERROR)
 _OVERFLOW = "a row exceeds max_allowed_packet on {}: raise that setting"
 _READ_ONLY_INSTANCE = 1836
 _LOST_CONNECTION = (CR.CR_CONN_HOST_ERROR, CR.CR_SERVER_GONE_ERROR, CR.CR_SERVER_LOST, ER.SERVER_SHUTDOWN)
+#: These are the first versions with SHOW REPLICA STATUS and with the privileges that the check asks for.
+_OLDEST_MYSQL, _OLDEST_MARIADB = "8.0.22", "10.5.9"
 _FULL_PACKET_BYTES = 0xFFFFFF
 _FILE_PACKET_BYTES = 1 << 20
 #: The first bytes of a packet in a result that are not the length of a value.
@@ -79,6 +84,18 @@ def quote_list(texts: Iterable[str]) -> str:
     return f"({', '.join(map(quote_text, texts))})"
 
 
+def parse_version(version: str) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", version)[:3]))
+
+
+def require_supported_version(label: str, version: str) -> None:
+    if parse_version(version) < parse_version(_OLDEST_MARIADB if "MariaDB" in version else _OLDEST_MYSQL):
+        raise MigrationError(
+            f"{label} has version {version}, but a live migration needs MySQL {_OLDEST_MYSQL}, Aurora MySQL 3, "
+            f"MariaDB {_OLDEST_MARIADB} or a later one. Upgrade it, or migrate with a dump (docs/migrating.md)"
+        )
+
+
 def _create_tls_context(server: Server) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = server.ssl_mode == "verify-identity"
@@ -100,7 +117,8 @@ class Client:
         self.uses_tls = isinstance(self._connection._sock, ssl.SSLSocket)
         if not self.uses_tls and server.ssl_mode not in ("disabled", "preferred"):
             raise MigrationError(f"{server.label} doesn't support TLS")
-        self.version: str = self._connection.get_server_info().removeprefix("5.5.5-")
+        self.version = self.fetch_value("SELECT VERSION()")  # a proxy may put an older one into the greeting
+        require_supported_version(server.label, self.version)
         self.is_mariadb = "MariaDB" in self.version
         self.run(SESSION_SETTINGS)
         self.run("SET max_statement_time = 0" if self.is_mariadb else "SET max_execution_time = 0")
@@ -164,6 +182,11 @@ class Client:
 
     def fetch_variables(self) -> dict[str, str]:
         return {name: value for name, value in self.run("SHOW GLOBAL VARIABLES")}
+
+    @cached_property
+    def system_zone(self) -> str | None:
+        """The cluster's name for this server's SYSTEM time zone, or None if it knows no such zone."""
+        return identify_system_zone(lambda sql: self.run(sql)[0])
 
     def stream_values(self, sql: str, batch_bytes: int) -> Iterator[list[bytes]]:
         """Yield the values of a one-column query in batches. PyMySQL's cursors take several times as long per row."""

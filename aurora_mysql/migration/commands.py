@@ -15,6 +15,7 @@ from aurora_mysql.migration.client import Client, MigrationError, Server
 from aurora_mysql.migration.comparison import compare_servers
 from aurora_mysql.migration.output import print_line
 from aurora_mysql.migration.state import Phase, Selection, State, delete_state, is_state_locked, load_state, lock_state
+from aurora_mysql.migration.write_guard import MAKE_WRITABLE
 
 PASSWORD_VARIABLE = "AURORA_MYSQL_SOURCE_PASSWORD"
 _DEFAULT_PORT = 3306
@@ -146,5 +147,9 @@ def _finish(options: argparse.Namespace, cluster: Client, state: State) -> None:
         print_line("the source no longer follows; if the cutover made it read-only, it stays so")
     with cluster.skip_binary_log():
         cluster.run(f"DROP USER IF EXISTS {WAY_BACK_USER}")
+        if state.has_set_read_only and state.phase == Phase.REVERTED:
+            print_line(f"the cluster stays read-only, because the source is in use; to undo that, run {MAKE_WRITABLE}")
+        elif state.has_set_read_only and not is_complete:
+            cluster.run(MAKE_WRITABLE)
     delete_state(cluster)
     print_line("the migration has ended; both servers keep their data")

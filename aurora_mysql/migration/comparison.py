@@ -7,11 +7,13 @@ from functools import partial
 
 from aurora_mysql.migration.chunks import choose_chunks, compute_checksums, find_differing_chunks, find_runs
 from aurora_mysql.migration.client import Client, MigrationError
+from aurora_mysql.migration.definitions import compare_definitions
 from aurora_mysql.migration.following import catch_up, wait_for_position
 from aurora_mysql.migration.inventory import Inventory, Table, read_inventory, restrict_to_source
 from aurora_mysql.migration.output import Progress, format_count, print_line
 from aurora_mysql.migration.snapshot import LOCK_WAIT_S, Snapshot, begin_snapshot
 from aurora_mysql.migration.state import Phase, State
+from aurora_mysql.migration.write_guard import read_last_local_write
 
 _CATCH_UP_S = 300
 _SNAPSHOT_ATTEMPTS = 3
@@ -23,9 +25,12 @@ def compare_servers(source: Client, cluster: Client, state: State, jobs: int) ->
         raise MigrationError(f"one server must follow the other, but the migration's phase is '{state.phase}'")
     origin, replica = (source, cluster) if state.phase == Phase.FOLLOWING else (cluster, source)
     catch_up(origin, replica, _CATCH_UP_S)
+    last_write = read_last_local_write(cluster)
     selection = restrict_to_source(source, state.selection)
     expected, actual = read_inventory(origin, selection), read_inventory(replica, selection)
     differences = _list_missing(expected, actual, replica) + _list_missing(actual, expected, origin)
+    theirs, ours = (expected, actual) if origin is source else (actual, expected)
+    differences += compare_definitions(cluster, theirs, ours, state, is_mariadb=source.is_mariadb)
     columns = {table.sql_name: table.column_names for table in actual.tables}
     tables = [table for table in expected.tables if columns.get(table.sql_name) == table.column_names]
     progress = Progress("comparing", sum(table.estimated_rows for table in tables), is_steady=False)
@@ -38,7 +43,7 @@ def compare_servers(source: Client, cluster: Client, state: State, jobs: int) ->
     print_line(f"compared {format_count(progress.rows, 'row')} in {format_count(len(tables), 'table')}: {outcome}")
     if differences and state.phase == Phase.FOLLOWING:
         print_line("to repair the copy, repeat the command that began the migration with --recopy")
-    state.is_compared = not differences
+    state.is_compared, state.compared_write = not differences, last_write
     state.save(cluster)
     return not differences
 
@@ -61,9 +66,9 @@ def _take_snapshots(stack: ExitStack, origin: Client, replica: Client, tables: l
 
 
 def _list_missing(expected: Inventory, actual: Inventory, server: Client) -> list[str]:
-    """Name the objects and columns that `server` lacks."""
+    """Name the databases, objects and columns that `server` lacks."""
     present = {(item.kind, item.sql_name): item for item in (*actual.tables, *actual.programs)}
-    missing = []
+    missing = [f"database {name}" for name in expected.databases if name not in actual.databases]
     for item in (*expected.tables, *expected.programs):
         other = present.get((item.kind, item.sql_name))
         if other is None:

@@ -21,6 +21,7 @@ from aurora_mysql.migration.client import (
     Server,
     StatementError,
     TransientError,
+    parse_version,
     quote_name,
     quote_text,
 )
@@ -33,8 +34,19 @@ from aurora_mysql.migration.inventory import (
 )
 from aurora_mysql.migration.output import Finding, print_findings, print_line
 from aurora_mysql.migration.state import Phase, Selection, State
+from aurora_mysql.migration.write_guard import (
+    MAKE_WRITABLE,
+    is_read_only,
+    list_other_databases,
+    make_read_only,
+    read_last_local_write,
+)
 
 _NOT_COMPARED = "the data is not known to be equal: run `aurora-mysql migrate compare`, or pass --force"
+_OUTDATED = (
+    "since the comparison, the copy was written to in the cluster, or the cluster's writer has changed: "
+    "run `aurora-mysql migrate compare` again, or pass --force"
+)
 _CATCH_UP_S = 60
 #: A server that takes this much longer than the cutover's limit to answer counts as lost.
 _ANSWER_GRACE_S = 2
@@ -57,6 +69,7 @@ def cut_over(source: Client, cluster: Client, state: State, options: CutoverOpti
     began_s = time.monotonic()
     if state.phase != Phase.CUT_OVER:
         _check_readiness(source, state, options)
+        _check_comparison(cluster, state, options)
         following.catch_up(source, cluster, _CATCH_UP_S)
         print_findings(copy_accounts(source, cluster, state))
         login = _prepare_way_back(source, cluster, options.way_back) if options.way_back else None
@@ -82,6 +95,8 @@ def _check_readiness(source: Client, state: State, options: CutoverOptions) -> N
         raise MigrationError(f"the cluster must follow the source, but the migration's phase is '{state.phase}'")
     if following.read_replica_status(source):
         raise MigrationError("the source is itself a replica: run STOP REPLICA and RESET REPLICA ALL on it first")
+    if options.way_back and not source.is_mariadb and parse_version(source.version) < (8, 0, 23):
+        raise MigrationError(f"--way-back needs MySQL 8.0.23 or later, but the source has version {source.version}")
     tables = read_tables(source, state.selection) if options.way_back else []
     if names := ", ".join(str(table) for table in tables if not table.has_snapshots):
         raise MigrationError(
@@ -98,6 +113,13 @@ def _check_readiness(source: Client, state: State, options: CutoverOptions) -> N
             f"the source's other databases ({', '.join(others)}) would become read-only too: "
             "pass --force, or stop the writes yourself and pass --keep-writable"
         )
+
+
+def _check_comparison(cluster: Client, state: State, options: CutoverOptions) -> None:
+    if state.is_compared and read_last_local_write(cluster) != state.compared_write:
+        if not options.is_forced:
+            raise MigrationError(_OUTDATED)
+        state.is_compared = False
 
 
 def _prepare_way_back(source: Client, cluster: Client, address: tuple[str, int]) -> Server:
@@ -146,8 +168,10 @@ def _switch(source: Client, cluster: Client, state: State, options: CutoverOptio
     position = following.read_position(source)
     following.wait_for_position(cluster, position, deadline_s - time.monotonic())
     cluster.run("STOP REPLICA")
+    _check_comparison(cluster, state, options)
     for statement in _build_counter_statements(source, cluster, state.selection):
         cluster.run(statement)
+        state.compared_write = read_last_local_write(cluster)  # if the cutover is undone, the comparison still holds
     if login is not None:
         state.undo_statements += ["STOP REPLICA", "RESET REPLICA ALL"]
         # The cluster accepts functions that are not declared deterministic, and they must not stop the source.
@@ -163,7 +187,8 @@ def _switch(source: Client, cluster: Client, state: State, options: CutoverOptio
         raise MigrationError("the source is still being written")
     if time.monotonic() > deadline_s:
         raise MigrationError(f"it took longer than {options.timeout_s:g} s: raise --timeout")
-    state.final_statements = ["RESET REPLICA ALL", following.CLEAR_FILTER, *(f"{event} ENABLE" for event in events)]
+    state.final_statements = ["RESET REPLICA ALL", following.CLEAR_FILTER, MAKE_WRITABLE]
+    state.final_statements += [f"{event} ENABLE" for event in events]
 
 
 def _stop_writes(source: Client, cluster: Client, state: State, events: list[str], options: CutoverOptions) -> None:
@@ -238,7 +263,7 @@ def _run_final_statements(server: Client, cluster: Client, state: State) -> None
 
 
 def revert(source: Client, cluster: Client, state: State, *, is_forced: bool) -> None:
-    """Go back to the source, after the applications have stopped writing to the cluster."""
+    """Go back to the source, and leave the cluster read-only."""
     if state.phase == Phase.CUTTING_OVER:
         _undo_cutover(source.server, cluster.server, state)
     elif state.phase == Phase.REVERTED or state.is_source_following:
@@ -254,21 +279,28 @@ def revert(source: Client, cluster: Client, state: State, *, is_forced: bool) ->
 
 
 def _hand_back(source: Client, cluster: Client, state: State) -> None:
-    """Stop the cluster's events, wait for the source, and store the statements that put it back into use."""
+    """Stop the cluster's writes, wait for the source, and store the statements that put it back into use."""
+    _run_final_statements(cluster, cluster, state)  # an interrupted attempt may have left the cluster read-only
     following.catch_up(cluster, source, _CATCH_UP_S)
-    _run_final_statements(cluster, cluster, state)  # an interrupted attempt may have left events disabled
-    events = _list_running_events(cluster, restrict_to_source(source, state.selection))
-    state.final_statements = [f"{event} ENABLE" for event in events]
+    selection = restrict_to_source(source, state.selection)
+    events = _list_running_events(cluster, selection)
+    enabling = [f"{event} ENABLE" for event in events]
+    state.final_statements = enabling if is_read_only(cluster) else [MAKE_WRITABLE, *enabling]
     state.save(cluster)
-    with cluster.skip_binary_log():
-        for event in events:
-            cluster.run(f"{event} DISABLE")
-    position = following.read_position(cluster)
-    following.wait_for_position(source, position, _CATCH_UP_S)
-    counters = _build_counter_statements(cluster, source, state.selection)
-    if following.read_position(cluster) != position:
-        _run_final_statements(cluster, cluster, state)
-        raise MigrationError("the cluster is still being written: stop your applications first")
+    try:
+        with cluster.skip_binary_log():
+            for event in events:
+                cluster.run(f"{event} DISABLE")
+        make_read_only(cluster, state, list_other_databases(cluster, selection.databases))
+        position = following.read_position(cluster)
+        following.wait_for_position(source, position, _CATCH_UP_S)
+        counters = _build_counter_statements(cluster, source, state.selection)
+        if following.read_position(cluster) != position:
+            raise MigrationError("the cluster is still being written: stop your applications first")
+    except (MigrationError, KeyboardInterrupt):
+        with _reconnect(cluster.server) as connected:
+            _run_final_statements(connected, connected, state)
+        raise
     state.phase = Phase.REVERTED
-    state.final_statements[:0] = ["STOP REPLICA", "RESET REPLICA ALL", "SET GLOBAL read_only = OFF", *counters]
+    state.final_statements = ["STOP REPLICA", "RESET REPLICA ALL", MAKE_WRITABLE, *counters, *enabling]
     state.save(cluster)

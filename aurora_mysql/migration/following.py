@@ -6,7 +6,7 @@ import json
 import re
 import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -137,14 +137,15 @@ def change_source(replica: Client, source: Server, position: Position) -> None:
         replica.run(f"CHANGE REPLICATION SOURCE TO {clauses}, SOURCE_RETRY_COUNT = 86400, GET_SOURCE_PUBLIC_KEY = 1")
 
 
-def _build_filter(selection: Selection) -> str:
-    def list_patterns(databases: list[str] | tuple[str, ...]) -> str:
+def _build_filter(selection: Selection, ignored: Iterable[str]) -> str:
+    def list_patterns(databases: Iterable[str]) -> str:
         return quote_list(re.sub(r"[\\%_]", r"\\\g<0>", name) + ".%" for name in databases)
 
     excluded = ", ".join(quote_name(*name.split(".", 1)) for name in selection.excluded)
     return (
         f"CHANGE REPLICATION FILTER REPLICATE_WILD_DO_TABLE = {list_patterns(selection.databases)}, "
-        f"REPLICATE_WILD_IGNORE_TABLE = {list_patterns(SYSTEM_DATABASES)}, REPLICATE_IGNORE_TABLE = ({excluded})"
+        f"REPLICATE_WILD_IGNORE_TABLE = {list_patterns([*SYSTEM_DATABASES, *ignored])}, "
+        f"REPLICATE_IGNORE_TABLE = ({excluded})"
     )
 
 
@@ -153,12 +154,15 @@ def stop_following(replica: Client) -> None:
     replica.run("RESET REPLICA ALL")
 
 
-def start_following(cluster: Client, source: Client, selection: Selection, position: Position) -> None:
+def start_following(
+    cluster: Client, source: Client, selection: Selection, position: Position, other_databases: Iterable[str]
+) -> None:
+    """Replicate the selection from `position`, but nothing into the cluster's `other_databases`."""
     # A replica skips the events that have its own server id, and 1 is every server's default.
     if cluster.fetch_value("SELECT @@server_id") in ("1", source.fetch_value("SELECT @@server_id")):
         cluster.run(f"SET PERSIST server_id = {2**30 + secrets.randbelow(2**30)}")
     if position.gtids is not None:
         cluster.run(f"SET GLOBAL gtid_purged = {quote_text(position.gtids)}")
     change_source(cluster, source.server if source.uses_tls else replace(source.server, ssl_mode="disabled"), position)
-    cluster.run(_build_filter(selection))
+    cluster.run(_build_filter(selection, other_databases))
     cluster.run("START REPLICA")

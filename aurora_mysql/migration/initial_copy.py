@@ -10,11 +10,14 @@ from dataclasses import replace
 from aurora_mysql.migration import checks, following, schema
 from aurora_mysql.migration.accounts import copy_accounts, drop_accounts, list_accounts
 from aurora_mysql.migration.client import Client, MigrationError, Server, TransientError, quote_name
-from aurora_mysql.migration.inventory import Inventory, list_databases, read_inventory, read_tables
+from aurora_mysql.migration.definitions import record_copied_definitions
+from aurora_mysql.migration.dependencies import check_dependencies
+from aurora_mysql.migration.inventory import Inventory, list_databases, read_inventory, read_tables, restrict_to_source
 from aurora_mysql.migration.output import Finding, Progress, format_count, print_findings, print_line
 from aurora_mysql.migration.snapshot import Snapshot
 from aurora_mysql.migration.state import Phase, Selection, State, delete_state, load_state, lock_state
 from aurora_mysql.migration.table_copy import TableCopier
+from aurora_mysql.migration.write_guard import list_other_databases, make_read_only
 
 _RETRY_DELAYS_S = (1, 2, 4, 8, 15, 30)
 _CONNECT_TIMEOUT_S = 30
@@ -94,9 +97,12 @@ def _copy_and_follow(source: Client, cluster: Client, state: State, jobs: int) -
         cluster.run(f"DROP TRIGGER {trigger.sql_name}")  # it must not fire for the copied rows
     state.phase = Phase.COPYING
     state.save(cluster)
+    other_databases = list_other_databases(cluster, inventory.databases)
+    make_read_only(cluster, state, other_databases)
     position = _copy_rows(source, cluster, state, inventory, jobs)
     _report(list(schema.create_programs(cluster, triggers).values()))
-    following.start_following(cluster, source, state.selection, position)
+    record_copied_definitions(inventory, read_inventory(cluster, restrict_to_source(source, state.selection)), state)
+    following.start_following(cluster, source, state.selection, position, other_databases)
     state.phase = Phase.FOLLOWING
     state.save(cluster)
 
@@ -134,7 +140,8 @@ def _prepare_cluster(source: Client, cluster: Client, state: State) -> Inventory
     counts.update(item.kind.lower() for item in (*inventory.tables, *inventory.programs))
     size = f"about {sum(table.size_bytes for table in inventory.tables) / 1e6:,.0f} MB"
     print_line("found " + ", ".join([*(format_count(count, kind) for kind, count in counts.items()), size]))
-    findings, clashes = _check_source(source, cluster, inventory), _check_names(cluster, inventory, state)
+    findings = _check_source(source, cluster, inventory) + check_dependencies(source, cluster, inventory, state)
+    clashes = _check_names(cluster, inventory, state)
     try:
         _report([*findings, *(clashes or _create_definitions(source, cluster, inventory, state))])
     except MigrationError:
@@ -150,7 +157,7 @@ def _check_source(source: Client, cluster: Client, inventory: Inventory) -> list
     return [
         *checks.check_binary_log(variables, is_replica=bool(following.read_replica_status(source))),
         *checks.check_log_filters(following.read_log_status(source), inventory.databases),
-        *checks.check_settings(variables, cluster.fetch_variables()),
+        *checks.check_settings(variables, cluster.fetch_variables(), source.system_zone),
         *checks.check_tables(inventory),
         *(
             Finding(f"function {name} is not copied", advice, False)

@@ -120,11 +120,16 @@ def read_inventory(client: Client, selection: Selection) -> Inventory:
     return Inventory(chosen, read_tables(client, selection), read_programs(client, selection))
 
 
-def _show_create(client: Client, kind: str, database: str, name: str) -> dict[str, str]:
+def show_definition(client: Client, kind: str, database: str, name: str) -> tuple[str, dict[str, str]]:
+    """Return an object's CREATE statement, and the session variables of its creation."""
     try:
-        return client.fetch_record(f"SHOW CREATE {kind} {quote_name(database, name)}")
+        shown = client.fetch_record(f"SHOW CREATE {kind} {quote_name(database, name)}")
     except StatementError:
-        return {}  # the report names the objects that have no definition
+        return "", {}  # the report names the objects that have no definition
+    settings = {key: shown[key] for key in _PROGRAM_SETTINGS if key in shown}
+    if settings.get("time_zone") == "SYSTEM":  # it means another zone on each server
+        settings["time_zone"] = client.system_zone or "SYSTEM"
+    return shown.get(f"Create {kind.title()}") or shown.get("SQL Original Statement", ""), settings
 
 
 def read_tables(client: Client, selection: Selection) -> list[Table]:
@@ -137,7 +142,7 @@ def read_tables(client: Client, selection: Selection) -> list[Table]:
     fields = "table_name, table_type, engine, IFNULL(table_rows, 0), IFNULL(data_length, 0)"
     for database, name, kind, engine, rows, size in list_objects(client, selection, "tables", "table_schema", fields):
         if kind != "VIEW":
-            definition = _show_create(client, "TABLE", database, name).get("Create Table", "")
+            definition = show_definition(client, "TABLE", database, name)[0]
             own = tuple(columns[database, name])
             key = next((column for column in own if column.name == keys.get((database, name))), None)
             kind, digest = kind.removeprefix("BASE "), compute_digest(definition)
@@ -159,8 +164,6 @@ def read_programs(client: Client, selection: Selection) -> list[Program]:
     for view, database_column, columns, order in _PROGRAM_LISTS:
         rows = list_objects(client, selection, view, database_column, f"{columns}, definer", order)
         for database, name, kind, definer in rows:
-            shown = _show_create(client, kind, database, name)
-            text = shown.get(f"Create {kind.title()}") or shown.get("SQL Original Statement", "")
-            settings = {key: shown[key] for key in _PROGRAM_SETTINGS if key in shown}
+            text, settings = show_definition(client, kind, database, name)
             programs.append(Program(database, name, kind, text, compute_digest(text), definer, settings))
     return programs

@@ -23,6 +23,11 @@ def _needs_hex(column: Column) -> bool:
     return column.charset not in _CONVERTIBLE_CHARSETS and column.type not in ("enum", "set")
 
 
+def may_be_inexact(column: Column) -> bool:
+    """Return True if the cluster, which stores text as Unicode, may change a value without a warning."""
+    return column.charset == "ucs2" or column.charset not in _CONVERTIBLE_CHARSETS  # ucs2 allows surrogates
+
+
 def build_value(column: Column) -> str:
     """Return an expression whose string form is the exact value."""
     name = quote_name(column.name)
@@ -44,7 +49,7 @@ def build_row_hash(table: Table) -> str:
 
 
 def _build_hashed_value(column: Column) -> str:
-    value = build_value(column)
+    value = f"HEX({quote_name(column.name)})" if may_be_inexact(column) else build_value(column)
     if column.type in ("float", "double"):
         # Servers print very small and large numbers alike only in JSON, which is slow.
         number = f"({quote_name(column.name)} + 0e0)"

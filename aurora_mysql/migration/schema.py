@@ -2,21 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 
-from aurora_mysql.migration.client import SESSION_SETTINGS, Client, StatementError, quote_name, quote_text
+from aurora_mysql.migration.client import Client, StatementError, quote_name
+from aurora_mysql.migration.definitions import normalize_tables
 from aurora_mysql.migration.inventory import Inventory, Program, SchemaObject, Table, read_programs, read_tables
 from aurora_mysql.migration.output import Finding
 from aurora_mysql.migration.state import Selection, State
-
-#: The first alternatives skip quoted names.
-_EVENT_STATUS = re.compile(r"""`[^`]*`|"[^"]*"|(?<= PRESERVE )(ENABLE|DISABLE(?: ON (?:REPLICA|SLAVE))?)""")
-_ARIA_OPTIONS = re.compile(
-    r"^\) ENGINE=Aria([^'\n]*?) PAGE_CHECKSUM=\d([^'\n]*?)(?: TRANSACTIONAL=\d)?(?= COMMENT|$)", re.M
-)
-#: This default mode of MariaDB describes what MySQL 8.0 always does.
-_IMPLIED_MODE = "NO_AUTO_CREATE_USER"
+from aurora_mysql.migration.statements import convert_table, try_create_program
 
 
 def _report_refusal(item: SchemaObject, reason: str) -> Finding:
@@ -26,11 +19,13 @@ def _report_refusal(item: SchemaObject, reason: str) -> Finding:
 def create_tables(cluster: Client, inventory: Inventory, state: State) -> list[Finding]:
     """Create the databases and tables. Those of an earlier attempt are kept if their definitions haven't changed."""
     digests = {table.sql_name: table.digest for table in inventory.tables}
-    present = {table.sql_name: table.column_names for table in read_tables(cluster, state.selection)}
+    present = {table.sql_name: table for table in read_tables(cluster, state.selection)}
     kept = {
         table.sql_name
         for table in inventory.tables
-        if state.table_digests.get(table.sql_name) == table.digest and present.get(table.sql_name) == table.column_names
+        if state.table_digests.get(table.sql_name) == table.digest
+        and table.sql_name in present
+        and _can_keep(cluster, table, present[table.sql_name])
     }
     for name in {*state.table_digests, *(digests.keys() & present)} - kept:
         cluster.run(f"DROP TABLE IF EXISTS {name}")
@@ -51,6 +46,12 @@ def create_tables(cluster: Client, inventory: Inventory, state: State) -> list[F
     return findings
 
 
+def _can_keep(cluster: Client, theirs: Table, ours: Table) -> bool:
+    """Return True if the definitions are equal, except for unique keys, which the copy adds if they are missing."""
+    their_parts, our_parts = normalize_tables(cluster, theirs, ours)
+    return [part for part in their_parts if part in our_parts or not part.startswith("UNIQUE KEY")] == our_parts
+
+
 def _try_create_table(cluster: Client, table: Table) -> str | None:
     if table.kind != "TABLE":
         return "MySQL doesn't have this kind of table"
@@ -58,7 +59,7 @@ def _try_create_table(cluster: Client, table: Table) -> str | None:
         return "the source doesn't show its definition"
     try:
         cluster.run(f"USE {quote_name(table.database)}")
-        cluster.run(_ARIA_OPTIONS.sub(r") ENGINE=InnoDB\1\2", table.definition))
+        cluster.run(convert_table(table))
     except StatementError as error:
         return error.reason
     return None
@@ -67,32 +68,10 @@ def _try_create_table(cluster: Client, table: Table) -> str | None:
 def create_programs(cluster: Client, programs: Sequence[Program]) -> dict[Program, Finding]:
     """Create views and stored programs. Failures are repeated while others succeed, since views use other views."""
     while True:
-        failures = [(program, reason) for program in programs if (reason := _try_create_program(cluster, program))]
+        failures = [(program, reason) for program in programs if (reason := try_create_program(cluster, program))]
         if len(failures) == len(programs):
             return {program: _report_refusal(program, reason) for program, reason in failures}
         programs = [program for program, _ in failures]
-
-
-def _try_create_program(cluster: Client, program: Program) -> str | None:
-    if not program.definition:
-        return "the source doesn't show its definition"
-    settings = dict(program.settings)
-    settings["sql_mode"] = ",".join(mode for mode in settings.get("sql_mode", "").split(",") if mode != _IMPLIED_MODE)
-    try:
-        cluster.run(f"USE {quote_name(program.database)}")
-        cluster.run("SET " + ", ".join(f"{name} = {quote_text(value)}" for name, value in settings.items()))
-        cluster.run(suspend_event(program.definition) if program.kind == "EVENT" else program.definition)
-    except StatementError as error:
-        return error.reason
-    finally:
-        cluster.run(SESSION_SETTINGS)
-    return None
-
-
-def suspend_event(definition: str) -> str:
-    """Change CREATE EVENT so that the event doesn't run before the cutover."""
-    status = next(match for match in _EVENT_STATUS.finditer(definition) if match[1])
-    return f"{definition[: status.start()]}DISABLE ON SLAVE{definition[status.end() :]}"
 
 
 def drop_programs(cluster: Client, state: State) -> None:

@@ -47,7 +47,15 @@ class State:
     #: The digests of the source's definitions when they were copied.
     table_digests: dict[str, str] = field(default_factory=dict)
     accounts_digest: str = ""
+    #: The text and the advice of each warning about the copied accounts, which the cutover repeats.
+    account_warnings: list[list[str]] = field(default_factory=list)
+    #: The source's and the cluster's digest of each definition, when both were last known to be equal.
+    equal_digests: dict[str, list[str]] = field(default_factory=dict)
     is_compared: bool = False
+    #: The cluster's last write to the copy when the comparison began. The comparison holds until there is another.
+    compared_write: str = ""
+    #: The migration has turned on the cluster's read_only, so abandoning it turns that off.
+    has_set_read_only: bool = False
     has_way_back: bool = False
     #: The statements that restore the source if the cutover is not completed.
     undo_statements: list[str] = field(default_factory=list)

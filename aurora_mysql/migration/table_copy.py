@@ -9,14 +9,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 from pymysql.constants import ER
 
-from aurora_mysql.migration.chunks import choose_chunks, compute_checksums, find_differing_chunks
+from aurora_mysql.migration.chunks import Chunks, choose_chunks, compute_checksums, find_differing_chunks
 from aurora_mysql.migration.client import Client, MigrationError, StatementError
-from aurora_mysql.migration.inventory import Table
+from aurora_mysql.migration.inventory import Column, Table
 from aurora_mysql.migration.output import Progress
-from aurora_mysql.migration.row_format import RowFormat
+from aurora_mysql.migration.row_format import RowFormat, may_be_inexact
 
 #: The amount of data in one transaction.
 _FILE_BYTES = 24 << 20
@@ -26,6 +27,7 @@ _BATCH_BYTES = 256 << 10
 _LATE_UNIQUE_KEY_ROWS = 5_000_000
 _UNIQUE_KEY = re.compile(r"^  (UNIQUE KEY (`(?:[^`]|``)+`) .*?),?$", re.M)
 _NEEDED_BY_FOREIGN_KEY = 1553
+_ADVICE = "Correct it on the source or --exclude the table, and run the command again"
 
 
 class TableCopier:
@@ -51,6 +53,7 @@ class TableCopier:
                     raise MigrationError(f"the cluster has stored {inserted} of {rows} rows")
                 self._progress.add(rows)
                 rows, parts = upcoming.result()
+        _verify_text(source, cluster, table)
         _restore_unique_keys(cluster, table)
 
     def _delete_stale_rows(self, source: Client, cluster: Client, table: Table) -> str:
@@ -107,6 +110,23 @@ def _restore_unique_keys(cluster: Client, table: Table) -> None:
         cluster.run(f"ALTER TABLE {table.sql_name} {', '.join(clauses)}")
 
 
+def _verify_text(source: Client, cluster: Client, table: Table) -> None:
+    """Fail if the load has changed text without a warning, such as a character that has two codes in cp932."""
+
+    def find_differences(chunks: Chunks, *columns: Column) -> list[int]:
+        chunks = replace(chunks, table=replace(table, columns=columns))
+        return find_differing_chunks(compute_checksums(source, chunks), compute_checksums(cluster, chunks))
+
+    columns = [column for column in table.columns if may_be_inexact(column)]
+    if not columns or not find_differences(Chunks(table, []), *columns):
+        return
+    chunks = choose_chunks(source, table)
+    column = next((column for column in columns if find_differences(Chunks(table, []), column)), columns[0])
+    first = min(find_differences(chunks, *columns), default=0)
+    place = f"column {column.name} ({column.charset}), in {chunks.describe(range(first, first + 1))}"
+    raise MigrationError(f"the cluster can't store a value as it is: {place}. {_ADVICE}")
+
+
 def _check_warnings(cluster: Client, table: Table) -> None:
     """Fail if the last load has changed or skipped a value, which LOAD DATA LOCAL reports only as a warning."""
     # The empty error value of an ENUM is stored exactly, in spite of its warning. A question mark may stand for a
@@ -118,5 +138,4 @@ def _check_warnings(cluster: Client, table: Table) -> None:
     )
     for _, code, message in cluster.run("SHOW WARNINGS"):
         if int(code) != ER.WARN_DATA_TRUNCATED or not message.startswith(harmless):
-            advice = "Correct it on the source or --exclude the table, and run the command again"
-            raise MigrationError(f"the cluster can't store a row as it is: {message}. {advice}")
+            raise MigrationError(f"the cluster can't store a row as it is: {message}. {_ADVICE}")

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pymysql
 import pytest
@@ -85,6 +86,8 @@ PROGRAMS = """
     GRANT clerk TO app;
     CREATE USER admin IDENTIFIED BY 'other', admin@'127.0.0.1' IDENTIFIED BY 'other';
 """
+SYSTEM_ZONES = {"mysql": "Asia/Tokyo", "mariadb": "Europe/Berlin", "newest": "America/Chicago"}
+EVENT_TIMES = "SELECT CONVERT_TZ(starts, time_zone, '+00:00') FROM information_schema.events ORDER BY 1"
 ENABLED_EVENTS = "SELECT event_name FROM information_schema.events WHERE status = 'ENABLED'"
 
 
@@ -163,7 +166,9 @@ def get_source(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[s
 
         def start(description: str) -> SourceServer:
             kind, *options = description.split()
-            return stack.enter_context(run_source(kind, tmp_path_factory.mktemp(kind), "--event-scheduler", *options))
+            directory = tmp_path_factory.mktemp(kind)
+            with patch.dict(os.environ, TZ=SYSTEM_ZONES[kind]):
+                return stack.enter_context(run_source(kind, directory, "--event-scheduler", *options))
 
         yield cache(start)
 
@@ -175,10 +180,12 @@ def pair(request: Any, cluster: Cluster, get_source: Any, monkeypatch: pytest.Mo
     yield Pair(source, cluster)
     run(source, "STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF, GLOBAL binlog_format = ROW")
     run(cluster, f"STOP REPLICA; RESET REPLICA ALL; DROP USER IF EXISTS root@localhost, {source.user}")
+    run(cluster, "SET GLOBAL read_only = OFF")
     run(source, "DROP USER IF EXISTS admin, admin@'127.0.0.1'")
     for server in (source, cluster):
         drops = "".join(f"DROP DATABASE IF EXISTS {name};" for name in ("shop", "crm", "aurora_migration"))
-        run(server, f"{drops} DROP USER IF EXISTS app, migration; DROP ROLE IF EXISTS clerk")
+        users = "app, migration, history, asking, limited"
+        run(server, f"SET foreign_key_checks = 0; {drops} DROP USER IF EXISTS {users}; DROP ROLE IF EXISTS clerk")
 
 
 @pytest.mark.parametrize(
@@ -189,7 +196,7 @@ def test_everything_moves_under_load_and_comes_back(pair: Pair) -> None:
     pair.create(ITEMS + VALUES + PROGRAMS + f"SET DEFAULT ROLE clerk {'FOR' if source.kind == 'mariadb' else 'TO'} app")
     with pair.keep_writing(user="app", password="old"):
         assert "admin@127.0.0.1 is not copied" in pair.migrate(pair.url)
-        for sql in VALUE_QUERIES:
+        for sql in (*VALUE_QUERIES, EVENT_TIMES):
             pair.assert_equal(sql)
         assert not cluster.query(ENABLED_EVENTS)
         run(source, "ALTER USER app IDENTIFIED BY 'new'; ALTER USER admin ACCOUNT LOCK")
@@ -206,6 +213,9 @@ def test_everything_moves_under_load_and_comes_back(pair: Pair) -> None:
         run(source, "INSERT INTO item (n) VALUES (2)", **app)
     pair.migrate("revert")
     run(source, "INSERT INTO item (n) VALUES (2)", **app)
+    assert "the cluster stays read-only" in pair.migrate("finish")
+    with pytest.raises(pymysql.Error, match="1290"):
+        run(cluster, "INSERT INTO item (n) VALUES (3)", **app)
     assert source.query("SELECT * FROM shop.item WHERE id >= 100000") == [(100001, 20), (100002, 30)]
     assert (source.query(ENABLED_EVENTS), cluster.query(ENABLED_EVENTS)) == ([("running",)], [])
 
@@ -263,9 +273,126 @@ def test_copy_resumes_after_a_bad_value_a_kill_and_a_failover(pair: Pair) -> Non
             wait_for(lambda: set(pair.cluster.query(waiting)) - set(killed), 60, "the resumed copy")
             pair.cluster.kill(pair.cluster.writer())
             assert process.wait(120) == 0
+    assert pair.cluster.query("SELECT @@read_only") == [(1,)]
     pair.migrate("compare")
     pair.assert_equal()
     pair.assert_equal("SELECT * FROM shop.bad, shop.digit ORDER BY d")
+    pair.migrate("finish", "--force")
+    assert pair.cluster.query("SELECT @@read_only") == [(0,)]
+
+
+def test_only_administrators_can_write_and_that_outdates_the_comparison(pair: Pair) -> None:
+    pair.create("""CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1);
+        CREATE USER app IDENTIFIED BY 'p'; GRANT ALL ON shop.* TO app""")
+    pair.migrate(pair.url)
+    with pytest.raises(pymysql.Error, match="1290"):
+        run(pair.cluster, "DELETE FROM shop.t", user="app", password="p")
+    for write, undo in (
+        ("DELETE FROM shop.t WHERE id = 1", "INSERT INTO shop.t VALUES (1)"),
+        ("TRUNCATE shop.t", "INSERT INTO shop.t VALUES (1)"),
+        ("CREATE PROCEDURE shop.p() DO 1", "DROP PROCEDURE shop.p"),
+    ):
+        pair.migrate("compare")
+        run(pair.cluster, write)
+        assert "since the comparison" in pair.migrate("cutover", code=1)
+        run(pair.cluster, undo)
+    pair.migrate("compare")
+    run(pair.source, "INSERT INTO shop.t VALUES (2); ALTER TABLE shop.t ADD n INT")
+    pair.migrate("cutover", "--timeout=30s")
+    run(pair.cluster, "DELETE FROM shop.t", user="app", password="p")
+
+
+def test_a_cluster_with_other_databases_stays_writable_for_them(pair: Pair) -> None:
+    pair.create("CREATE TABLE t (id INT PRIMARY KEY)")
+    run(pair.cluster, "CREATE DATABASE crm; CREATE TABLE crm.t (n INT); CREATE USER app; GRANT ALL ON crm.* TO app")
+    assert "stays writable, because it has other databases (crm)" in pair.migrate(pair.url)
+    pair.migrate("compare")
+    run(pair.cluster, "INSERT INTO crm.t VALUES (1)", user="app", password="")
+    pair.migrate("cutover", "--timeout=30s")
+
+
+def test_check_names_both_ends_of_a_dependency_on_what_stays_behind(pair: Pair) -> None:
+    pair.create("""CREATE DATABASE crm; CREATE TABLE crm.p (id INT PRIMARY KEY); CREATE TABLE p (id INT PRIMARY KEY);
+        CREATE TABLE ch (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES crm.p (id) ON DELETE CASCADE,
+            FOREIGN KEY (id) REFERENCES p (id));
+        CREATE TABLE lg (id INT); CREATE TRIGGER g AFTER INSERT ON ch FOR EACH ROW INSERT INTO lg VALUES (NEW.id);
+        CREATE TABLE crm.note (id INT, FOREIGN KEY (id) REFERENCES shop.ch (id));
+        CREATE PROCEDURE report() SELECT * FROM crm.p""")
+    excluded = (f"--exclude=shop.{name}" for name in ("p", "lg", "CH"))
+    output = pair.migrate("check", f"{pair.url}/shop", "--no-accounts", *excluded, code=1)
+    assert set(re.findall(r"^.*(?:not copied|matches nothing).*", output, re.M)) == {
+        "problem: --exclude shop.CH matches nothing",
+        "problem: table shop.ch has a foreign key to crm.p, which is not copied",
+        "problem: table shop.ch has a foreign key to shop.p, which is not copied",
+        "problem: trigger shop.g uses shop.lg, which is not copied",
+        "warning: procedure shop.report uses crm.p, which is not copied",
+        "warning: table crm.note is not copied, but has a foreign key to shop.ch",
+    }
+
+
+@pytest.mark.parametrize("pair", ["mysql", pytest.param("mariadb", marks=pytest.mark.exhaustive)], indirect=True)
+def test_comparison_names_the_definitions_that_differ(pair: Pair) -> None:
+    pair.create("CREATE TABLE u (id INT PRIMARY KEY, e VARCHAR(9), UNIQUE (e))")
+    pair.migrate(pair.url)
+    run(
+        pair.source,
+        """USE shop; CREATE TABLE c (id INT PRIMARY KEY, n INT, CHECK (n != -1), FOREIGN KEY (n) REFERENCES u (id));
+        CREATE TABLE o (a INT, b INT); CREATE FUNCTION f(x INT) RETURNS INT DETERMINISTIC RETURN x + 1;
+        CREATE VIEW same AS SELECT f(id) x, UCASE(e) y FROM u WHERE id > 2 * 3;
+        CREATE VIEW rewritten AS SELECT id FROM u WHERE NOT EXISTS (SELECT 1 FROM o);
+        CREATE VIEW v AS SELECT 1 + 2 * id AS x FROM u;
+        CREATE TRIGGER g1 BEFORE INSERT ON u FOR EACH ROW SET NEW.e = 'a';
+        CREATE TRIGGER g2 BEFORE INSERT ON u FOR EACH ROW PRECEDES g1 SET NEW.e = 'b';
+        CREATE EVENT e ON SCHEDULE AT '2037-01-01' DO DO 1""",
+    )
+    assert re.findall(r"an expression of (.*) differently", pair.migrate("compare")) == ["view shop.rewritten"]
+    definer = f"DEFINER = {pair.source.user}"
+    run(
+        pair.cluster,
+        f"""USE shop; ALTER TABLE u DROP KEY e, MODIFY e VARCHAR(5); ALTER TABLE c DROP FOREIGN KEY c_ibfk_1;
+        ALTER TABLE o MODIFY b INT FIRST; ALTER {definer} VIEW v AS SELECT (1 + 2) * id AS x FROM u;
+        DROP FUNCTION f; CREATE {definer} FUNCTION f(x INT) RETURNS INT DETERMINISTIC RETURN x + 2;
+        DROP TRIGGER g2; CREATE {definer} TRIGGER g2 BEFORE INSERT ON u FOR EACH ROW SET NEW.e = 'b';
+        ALTER {definer} EVENT e ON SCHEDULE AT '2037-01-01'""",
+    )
+    output = pair.migrate("compare", code=1)
+    assert set(re.findall(r"shop\.(\w+) differs", output)) == {"u", "c", "o", "v", "f", "e"}
+    for text in ("only the source has UNIQUE KEY `e`", "only the cluster has `e` varchar(5)", "fire in another order"):
+        assert text in output
+    pair.migrate(pair.url, "--recopy")
+    assert "warning" not in pair.migrate("compare")
+
+
+def test_cutover_repeats_which_logins_will_fail(pair: Pair) -> None:
+    pair.create("""CREATE USER app IDENTIFIED BY 'old'; ALTER USER app IDENTIFIED BY 'new' RETAIN CURRENT PASSWORD;
+        CREATE USER history IDENTIFIED BY 'p' PASSWORD HISTORY 3 PASSWORD REUSE INTERVAL 9 DAY;
+        CREATE USER asking IDENTIFIED BY 'p' PASSWORD REQUIRE CURRENT;
+        CREATE USER limited IDENTIFIED BY 'p' WITH MAX_QUERIES_PER_HOUR 5""")
+    for output in (pair.migrate(pair.url), pair.migrate("cutover", "--force", "--timeout=30s")):
+        assert "app@% has two passwords" in output
+        assert dict(re.findall(r"account (\w+)@% is locked in the cluster, which can't enforce (.*)", output)) == {
+            "history": "PASSWORD HISTORY 3, PASSWORD REUSE INTERVAL 9 DAY",
+            "asking": "PASSWORD REQUIRE CURRENT",
+            "limited": "MAX_QUERIES_PER_HOUR 5",
+        }
+    for user in ("history", "asking", "limited"):
+        with pytest.raises(pymysql.Error, match="3118"):
+            run(pair.cluster, "DO 1", user=user, password="p")
+        run(pair.cluster, f"ALTER USER {user} ACCOUNT UNLOCK")
+        run(pair.cluster, "DO 1", user=user, password="p")
+
+
+@pytest.mark.parametrize(
+    ("column", "value"),
+    [
+        ("CHAR(2) CHARSET cp932", "x'8790'"),
+        ("ENUM(x'adf0') CHARSET eucjpms", "1"),
+        ("VARCHAR(2) CHARSET ucs2", "x'd83dde00'"),
+    ],
+)
+def test_text_that_would_change_stops_the_copy(pair: Pair, column: str, value: str) -> None:
+    pair.create(f"CREATE TABLE t (fine TEXT CHARSET gbk, odd {column}); INSERT INTO t VALUES ('汉', {value})")
+    assert "shop.t: the cluster can't store a value as it is: column odd" in pair.migrate(pair.url, code=1)
 
 
 def test_large_table_gets_its_unique_keys_after_the_copy(pair: Pair) -> None:
@@ -327,6 +454,7 @@ def test_a_broken_way_back_is_explained_and_not_taken(pair: Pair) -> None:
     assert "not known to be equal" in pair.migrate("revert", code=1)
     run(pair.cluster, "DELETE FROM shop.t")
     assert "Can't find record" in pair.migrate("revert", "--force", code=1)
+    assert pair.cluster.query("SELECT @@read_only") == [(0,)]
     run(pair.source, "SET GLOBAL super_read_only = OFF; INSERT INTO shop.t VALUES (1); START REPLICA")
     assert "the source lacks admin@%" in pair.migrate("revert", "--force")
     run(pair.cluster, "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1'")
