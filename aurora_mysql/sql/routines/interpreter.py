@@ -15,7 +15,7 @@ from aurora_mysql.sql.context.services import RunInner
 from aurora_mysql.sql.context.session import SessionContext, Warning_
 from aurora_mysql.sql.result import Ok, OutParameters, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
-from aurora_mysql.sql.routines.call import procedure_name, resolve_call
+from aurora_mysql.sql.routines.call import is_stored_call, procedure_name, resolve_call
 from aurora_mysql.sql.routines.nodes import (
     Assign,
     Block,
@@ -197,7 +197,7 @@ class Interpreter(Variables):
         ctx = self._ctx
         ctx.clear_warnings()
         statement = node.statement
-        if statement.type == "CALL":
+        if is_stored_call(statement, ctx.database):
             ctx.previous_warnings = ()
             async for nested in call(self._run_inner, statement, ctx, self._tx, self):
                 yield nested
