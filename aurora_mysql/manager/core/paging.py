@@ -1,22 +1,73 @@
-"""Split the results of a listing action into pages."""
+"""Split the results of a listing action into pages.
+
+A marker holds the sort key of its page's last item, so that deleting or adding items between two requests neither hides
+nor repeats the others.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any
+import base64
+import json
+import re
+from collections.abc import Callable, Sequence
+from typing import Any, TypeVar
 
 from aurora_mysql.manager.core.errors import InvalidParameter
 
+#: Also the default, where AWS has 100: most listings then fit in one page, which a client that doesn't page relies on.
 MAX_PAGE_ITEMS = 1000
+_KEY_PREFIX = "k"
+
+T = TypeVar("T")
+SortKey = tuple[str | float, ...]
+
+
+def by_members(*names: str) -> Callable[[dict[str, Any]], SortKey]:
+    """Return a function that takes an item's sort key from these members."""
+    return lambda item: tuple(item[name] for name in names)
 
 
 def paginate(
-    params: dict[str, Any], member: str, items: Sequence[Any], *, token: str = "Marker", limit: str = "MaxRecords"
+    params: dict[str, Any],
+    member: str,
+    items: Sequence[T],
+    key: Callable[[T], SortKey] | None = None,
+    *,
+    is_descending: bool = False,
+    token: str = "Marker",
+    limit: str = "MaxRecords",
 ) -> dict[str, Any]:
-    """Return a result with one page of `items` in `member`. `token` and `limit` are the action's parameter names."""
-    marker = params.get(token) or "0"
-    if not (marker.isascii() and marker.isdigit() and len(marker) < 10):
-        raise InvalidParameter(f"{token} is not a value that an earlier response returned.")
-    start = int(marker)
-    end = start + max(1, min(params.get(limit) or MAX_PAGE_ITEMS, MAX_PAGE_ITEMS))
-    return {member: list(items[start:end]), token: str(end) if end < len(items) else None}
+    """Return a result with one page of `items` in `member`, ordered by `key`, which must be unique.
+
+    Without `key`, the items keep their order, and the marker is an offset.
+    `token` and `limit` are the action's parameter names. Raises InvalidParameter.
+    """
+    marker = params.get(token)
+    size = max(1, min(params.get(limit) or MAX_PAGE_ITEMS, MAX_PAGE_ITEMS))
+    if marker and re.fullmatch(r"[0-9]{1,9}", marker):
+        # A listing that a manager of an older version began has an offset into the unsorted items.
+        end = int(marker) + size
+        return {member: list(items[int(marker) : end]), token: str(end) if end < len(items) else None}
+    if key is None:
+        if marker:
+            raise InvalidParameter(f"{token} is not a value that an earlier response returned.")
+        return paginate({**params, token: "0"}, member, items, token=token, limit=limit)
+    remaining = sorted(items, key=key, reverse=is_descending)
+    if marker:
+        try:
+            last = _decode_key(marker)
+            remaining = [item for item in remaining if (key(item) < last if is_descending else key(item) > last)]
+        except (ValueError, TypeError, RecursionError):
+            raise InvalidParameter(f"{token} is not a value that an earlier response returned.") from None
+    return {member: remaining[:size], token: _encode_key(key(remaining[size - 1])) if len(remaining) > size else None}
+
+
+def _encode_key(key: SortKey) -> str:
+    return _KEY_PREFIX + base64.urlsafe_b64encode(json.dumps(key).encode()).decode()
+
+
+def _decode_key(marker: str) -> SortKey:
+    values = json.loads(base64.urlsafe_b64decode(marker.removeprefix(_KEY_PREFIX)))
+    if not (isinstance(values, list) and values):
+        raise ValueError("the marker has no key")
+    return tuple(values)

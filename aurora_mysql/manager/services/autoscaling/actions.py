@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 import uuid
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from aurora_mysql.cluster.state.config import MAX_READERS
@@ -13,7 +13,7 @@ from aurora_mysql.cluster.supervisor.auto_scaler import read_rules as read_confi
 from aurora_mysql.manager.core.clusters import CLUSTERS
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import SortKey, by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.autoscaling.records import (
@@ -67,13 +67,13 @@ def _require_target(document: Document, params: Params) -> Record:
     return target
 
 
-def _select_page(params: Params, member: str, items: Iterable[Params]) -> Params:
+def _select_page(params: Params, member: str, items: Iterable[Params], key: Callable[[Params], SortKey]) -> Params:
     """Return one page of the items that match the request's namespace, dimension and resources."""
     resource_ids = params.get("ResourceIds") or ([params["ResourceId"]] if params.get("ResourceId") else [])
     wanted = {resource_id.lower() for resource_id in resource_ids}
     is_ours = (params["ServiceNamespace"], params.get("ScalableDimension") or DIMENSION) == (NAMESPACE, DIMENSION)
     found = [item for item in items if is_ours and (not wanted or item["ResourceId"].lower() in wanted)]
-    return paginate(params, member, found, token="NextToken", limit="MaxResults")
+    return paginate(params, member, found, key, token="NextToken", limit="MaxResults")
 
 
 # -- targets ----------------------------------------------------------------------------------------------------------
@@ -137,7 +137,8 @@ async def deregister_scalable_target(call: Call) -> Params:
 @SERVICE.action("DescribeScalableTargets", f"ServiceNamespace ResourceIds ScalableDimension {_PAGE}")
 async def describe_scalable_targets(call: Call) -> Params:
     targets = call.manager.document[TARGETS].values()
-    return _select_page(call.params, "ScalableTargets", (target["attributes"] for target in targets))
+    key = by_members("CreationTime", "ResourceId")
+    return _select_page(call.params, "ScalableTargets", (target["attributes"] for target in targets), key)
 
 
 # -- policies ---------------------------------------------------------------------------------------------------------
@@ -203,13 +204,15 @@ async def delete_scaling_policy(call: Call) -> Params:
 async def describe_scaling_policies(call: Call) -> Params:
     names = call.params.get("PolicyNames")
     policies = (policy for target in call.manager.document[TARGETS].values() for policy in target["policies"].values())
-    return _select_page(call.params, "ScalingPolicies", (p for p in policies if not names or p["PolicyName"] in names))
+    found = (policy for policy in policies if not names or policy["PolicyName"] in names)
+    return _select_page(call.params, "ScalingPolicies", found, by_members("CreationTime", "ResourceId", "PolicyName"))
 
 
 @SERVICE.action("DescribeScalingActivities", f"{_RESOURCE} {_PAGE}")
 async def describe_scaling_activities(call: Call) -> Params:
     activities = [entry["attributes"] for entries in call.manager.document[ACTIVITIES].values() for entry in entries]
-    return _select_page(call.params, "ScalingActivities", sorted(activities, key=lambda one: -one["StartTime"]))
+    activities.sort(key=lambda one: -one["StartTime"])
+    return _select_page(call.params, "ScalingActivities", activities, lambda a: (-a["StartTime"], a["ActivityId"]))
 
 
 # -- tags -------------------------------------------------------------------------------------------------------------

@@ -11,7 +11,7 @@ from aurora_mysql.manager.api.scalars import to_datetime
 from aurora_mysql.manager.core import tags
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.cloudwatch.alarm_states import (
     ACTION_LISTS,
@@ -133,7 +133,8 @@ async def describe_alarms(call: Call) -> Params:
         and params.get("StateValue") in (None, alarm["StateValue"])
         and (not prefix or any(action.startswith(prefix) for key in ACTION_LISTS.values() for action in alarm[key]))
     ]
-    return {"CompositeAlarms": [], **paginate(params, "MetricAlarms", alarms, token="NextToken")}
+    page = paginate(params, "MetricAlarms", alarms, by_members("AlarmName"), token="NextToken")
+    return {"CompositeAlarms": [], **page}
 
 
 @SERVICE.action("DescribeAlarmsForMetric", "Namespace MetricName Dimensions Statistic Period Unit")
@@ -173,9 +174,9 @@ async def describe_alarm_history(call: Call) -> Params:
         if start_s <= item["Timestamp"] <= end_s
         and all(params.get(key) in (None, item[key]) for key in ("AlarmName", "HistoryItemType"))
     ]
-    return paginate(
-        params, "AlarmHistoryItems", items if order == "TimestampAscending" else items[::-1], token="NextToken"
-    )
+    key, is_descending = by_members("Timestamp", "AlarmName", "HistorySummary"), order == "TimestampDescending"
+    ordered = items[::-1] if is_descending else items
+    return paginate(params, "AlarmHistoryItems", ordered, key, is_descending=is_descending, token="NextToken")
 
 
 @SERVICE.action("SetAlarmState", "AlarmName StateValue StateReason StateReasonData", _find_arns)

@@ -12,7 +12,7 @@ from aurora_mysql.manager.api.scalars import to_datetime
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import SortKey, paginate
 from aurora_mysql.manager.services.cloudwatch.definitions import NAMESPACE, UNITS
 from aurora_mysql.manager.services.cloudwatch.history import RETENTION_S, Periods
 from aurora_mysql.manager.services.cloudwatch.parameters import check_choice, check_period, check_statistic
@@ -49,7 +49,11 @@ async def list_metrics(call: Call) -> Params:
         and params.get("MetricName", name) == name
         and all(any(n == wanted and value in (None, v) for n, v in dimensions) for wanted, value in filters.items())
     ]
-    return paginate(params, "Metrics", metrics, token="NextToken")
+    return paginate(params, "Metrics", metrics, _build_sort_key, token="NextToken")
+
+
+def _build_sort_key(metric: Params) -> SortKey:
+    return metric["MetricName"], *(text for item in metric["Dimensions"] for text in (item["Name"], item["Value"]))
 
 
 @SERVICE.action("GetMetricStatistics", "Namespace MetricName Dimensions StartTime EndTime Period Statistics Unit")

@@ -11,7 +11,7 @@ from typing import Any
 
 from aurora_mysql.manager.core.context import Call, Manager, Params
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import SortKey, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags
 
@@ -83,11 +83,19 @@ def describe(call: Call, prefix: str, member: str, ids_parameter: str, items: li
             raise build_not_found(prefix, min(unknown))
         items = [item for item in items if item[key] in wanted]
     items = [{**item, "Tags": list_tags(manager.document, format_arn(manager, item[key]))} for item in items]
-    return select_page(call.params, member, items, filters)
+
+    def build_key(item: Params) -> SortKey:
+        """Put the default security group first, and subnets in the order of their zones."""
+        name = item.get("GroupName") or item.get("AvailabilityZone", "")
+        return name != "default", name, item[key]
+
+    return select_page(call.params, member, items, filters, build_key)
 
 
-def select_page(params: Params, member: str, items: list[Params], filters: Filters) -> Params:
-    return paginate(params, member, apply_filters(params, items, filters), token="NextToken", limit="MaxResults")
+def select_page(
+    params: Params, member: str, items: list[Params], filters: Filters, key: Callable[[Params], SortKey]
+) -> Params:
+    return paginate(params, member, apply_filters(params, items, filters), key, token="NextToken", limit="MaxResults")
 
 
 def apply_filters(params: Params, items: list[Params], filters: Filters) -> list[Params]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.paging import by_members
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.ec2.groups import list_groups
@@ -64,4 +65,4 @@ async def describe_tags(call: Call) -> Params:
         for tag in list_tags(manager.document, format_arn(manager, resource_id))
     ]
     filters = {"resource-id": "ResourceId", "resource-type": "ResourceType", "key": "Key", "value": "Value"}
-    return select_page(call.params, "Tags", tags, filters)
+    return select_page(call.params, "Tags", tags, filters, by_members("ResourceId", "Key"))

@@ -15,7 +15,7 @@ from aurora_mysql.iam.policies import PolicyError, validate_policy
 from aurora_mysql.iam.trust import revoke_principal
 from aurora_mysql.manager.core.context import Call, Params
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 
@@ -154,8 +154,10 @@ def has_path_prefix(call: Call, record: Record) -> bool:
     return bool(record["path"].startswith(call.params.get("PathPrefix", "/")))
 
 
-def build_page(call: Call, member: str, items: Sequence[Any]) -> Params:
-    page = paginate(call.params, member, items, limit="MaxItems")
+def build_page(call: Call, member: str, items: Sequence[Any], *order: str, is_descending: bool = False) -> Params:
+    """Return one page of the items, sorted by their members `order`. Without `order`, the items are names."""
+    key = by_members(*order) if order else lambda name: (name,)
+    page = paginate(call.params, member, items, key, is_descending=is_descending, limit="MaxItems")
     return page | {"IsTruncated": page["Marker"] is not None}
 
 

@@ -68,7 +68,7 @@ async def list_attached_policies(kind: Kind, call: Call) -> Params:
     document = call.manager.document
     policies = (find_policy(document, arn) for arn in kind.find(call, document)[1]["attached"])
     found = [{"PolicyName": p["name"], "PolicyArn": p["arn"]} for p in policies if has_path_prefix(call, p)]
-    return build_page(call, "AttachedPolicies", found)
+    return build_page(call, "AttachedPolicies", found, "PolicyArn")
 
 
 async def detach_policy(kind: Kind, call: Call) -> Params:

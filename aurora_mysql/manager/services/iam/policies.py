@@ -90,7 +90,7 @@ async def list_policies(call: Call) -> Params:
         for arn, policy in sorted(policies.items())
         if has_path_prefix(call, policy) and (counts[arn] or not call.params.get("OnlyAttached"))
     ]
-    return build_page(call, "Policies", found)
+    return build_page(call, "Policies", found, "Arn")
 
 
 @SERVICE.action("DeletePolicy", "PolicyArn", list_policy_arns)
@@ -143,9 +143,8 @@ async def get_policy_version(call: Call) -> Params:
 @SERVICE.action("ListPolicyVersions", f"PolicyArn {PAGING}", list_policy_arns)
 async def list_policy_versions(call: Call) -> Params:
     policy = find_policy(call.manager.document, call.params["PolicyArn"])
-    return build_page(
-        call, "Versions", [_describe_version(policy, version) for version in reversed(policy["versions"])]
-    )
+    versions = [_describe_version(policy, version) for version in reversed(policy["versions"])]
+    return build_page(call, "Versions", versions, "CreateDate", "VersionId", is_descending=True)
 
 
 @SERVICE.action("SetDefaultPolicyVersion", "PolicyArn VersionId", list_policy_arns)

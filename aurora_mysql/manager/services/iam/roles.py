@@ -40,7 +40,8 @@ async def get_role(call: Call) -> Params:
 
 @SERVICE.action("ListRoles", f"PathPrefix {PAGING}")
 async def list_roles(call: Call) -> Params:
-    return build_page(call, "Roles", [_describe(call.manager.document, name) for name in ROLE.list_names(call)])
+    roles = [_describe(call.manager.document, name) for name in ROLE.list_names(call)]
+    return build_page(call, "Roles", roles, "RoleName")
 
 
 @SERVICE.action("UpdateRole", "RoleName Description MaxSessionDuration", ROLE.list_arns)

@@ -42,7 +42,7 @@ def _register_listing(title: str, parameter: str, resources: FindResources, find
     @SERVICE.action(f"List{title}Tags", f"{parameter} {PAGING}", resources)
     async def list_all(call: Call) -> Params:
         document = call.manager.document
-        return build_page(call, "Tags", list_tags(document, find(call, document)["arn"]))
+        return build_page(call, "Tags", list_tags(document, find(call, document)["arn"]), "Key")
 
 
 for _add in (_register, _register_listing):

@@ -41,7 +41,8 @@ async def get_user(call: Call) -> Params:
 
 @SERVICE.action("ListUsers", f"PathPrefix {PAGING}")
 async def list_users(call: Call) -> Params:
-    return build_page(call, "Users", [USER.describe(call.manager.document, name) for name in USER.list_names(call)])
+    users = [USER.describe(call.manager.document, name) for name in USER.list_names(call)]
+    return build_page(call, "Users", users, "UserName")
 
 
 @SERVICE.action("UpdateUser", "UserName NewUserName NewPath", USER.list_arns)
@@ -90,7 +91,8 @@ async def create_access_key(call: Call) -> Params:
 async def list_access_keys(call: Call) -> Params:
     document = call.manager.document
     keys = _list_keys(document, USER.find(call, document)[0])
-    return build_page(call, "AccessKeyMetadata", [_describe_key(key_id, key) for key_id, key in keys.items()])
+    described = [_describe_key(key_id, key) for key_id, key in keys.items()]
+    return build_page(call, "AccessKeyMetadata", described, "CreateDate", "AccessKeyId")
 
 
 @SERVICE.action("UpdateAccessKey", "UserName AccessKeyId Status", USER.list_arns)

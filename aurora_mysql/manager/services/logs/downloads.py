@@ -6,7 +6,7 @@ from typing import Any
 
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.services.logs.access import read_logs
 from aurora_mysql.manager.services.logs.portions import MAX_PORTION_BYTES
 from aurora_mysql.manager.services.rds.names import INSTANCE_RESOURCE
@@ -38,7 +38,7 @@ async def describe_db_log_files(call: Call) -> Params:
         and file["LastWritten"] >= params.get("FileLastWritten", 0)
         and file["Size"] > params.get("FileSize", -1)
     ]
-    return paginate(params, "DescribeDBLogFiles", files)
+    return paginate(params, "DescribeDBLogFiles", files, by_members("LogFileName"))
 
 
 @SERVICE.action("DownloadDBLogFilePortion", "DBInstanceIdentifier LogFileName Marker NumberOfLines", INSTANCE_RESOURCE)

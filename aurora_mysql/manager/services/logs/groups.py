@@ -13,7 +13,7 @@ from typing import Any
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import SortKey, paginate
 from aurora_mysql.manager.services.logs.access import READ_LOGS, read_local_logs, read_logs
 from aurora_mysql.manager.services.logs.files import KINDS
 from aurora_mysql.manager.services.logs.pages import Page, merge_pages
@@ -87,7 +87,7 @@ async def describe_log_groups(call: Call) -> Params:
 
     prefix, part = call.params.get("logGroupNamePrefix", ""), call.params.get("logGroupNamePattern", "")
     groups = [g for name, g in sorted(_list_groups(call.manager).items()) if name.startswith(prefix) and part in name]
-    page = paginate(call.params, "logGroups", groups, token="nextToken", limit="limit")
+    page = paginate(call.params, "logGroups", groups, lambda group: (group.name,), token="nextToken", limit="limit")
     return page | {"logGroups": [await describe(group) for group in page["logGroups"]]}
 
 
@@ -105,8 +105,15 @@ async def describe_log_streams(call: Call) -> Params:
         for found in await read_logs(call.manager, group.cluster, "describe_streams", kind=group.kind, prefix=prefix)
         for stream in found
     ]
-    streams.sort(key=lambda stream: stream.get(order, 0), reverse=params.get("descending", False))
-    return paginate(params, "logStreams", streams, token="nextToken", limit="limit")
+
+    def build_key(stream: Params) -> SortKey:
+        return stream.get(order, 0), stream["logStreamName"]
+
+    descending = params.get("descending", False)
+    streams.sort(key=build_key, reverse=descending)
+    return paginate(
+        params, "logStreams", streams, build_key, is_descending=descending, token="nextToken", limit="limit"
+    )
 
 
 @SERVICE.action("GetLogEvents", f"{_GROUP} logStreamName startTime endTime nextToken limit startFromHead", _find_arn)

@@ -8,7 +8,7 @@ from functools import partial
 
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.parameter_groups.definitions import (
@@ -63,10 +63,11 @@ def _add_group(kind: GroupKind, call: Call, document: Document, member: str, rec
 
 
 async def describe_groups(kind: GroupKind, call: Call) -> Params:
-    document = call.manager.document
+    document, member = call.manager.document, f"{kind.shape}s"
     name = _get_name(kind, call) if call.params.get(kind.name_member) else ""
     groups = {name: kind.find(document, name)} if name else kind.list_groups(document)
-    return paginate(call.params, f"{kind.shape}s", [_describe(kind, call, *item) for item in groups.items()])
+    page = paginate(call.params, member, list(groups), lambda one: (one != DEFAULT_PARAMETER_GROUP, one))
+    return page | {member: [_describe(kind, call, one, groups[one]) for one in page[member]]}
 
 
 async def delete_group(kind: GroupKind, call: Call) -> Params:
@@ -92,12 +93,13 @@ async def describe_parameters(kind: GroupKind, call: Call) -> Params:
             parameter |= {"ParameterValue": entry["text"], "Source": "user", "ApplyMethod": entry["method"]}
         if source in ("", parameter["Source"]):
             parameters.append(parameter)
-    return paginate(call.params, "Parameters", parameters)
+    return paginate(call.params, "Parameters", parameters, by_members("ParameterName"))
 
 
 async def describe_engine_defaults(call: Call) -> Params:
     _check_family(call.params)
-    page = paginate(call.params, "Parameters", [describe_default(name) for name in _filter_names(call.params)])
+    parameters = [describe_default(name) for name in _filter_names(call.params)]
+    page = paginate(call.params, "Parameters", parameters, by_members("ParameterName"))
     return {"EngineDefaults": {"DBParameterGroupFamily": FAMILY, **page}}
 
 

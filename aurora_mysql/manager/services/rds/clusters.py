@@ -8,7 +8,7 @@ from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks, records
 from aurora_mysql.manager.services.rds.addresses import is_port_free
@@ -64,7 +64,8 @@ async def describe_db_clusters(call: Call) -> Params:
     await sync_home(call.manager)
     document = call.manager.document
     found = [_find(call, document)] if call.params.get("DBClusterIdentifier") else list(document[CLUSTERS].values())
-    page = paginate(call.params, "DBClusters", apply_filters(call.params, found, _FILTERS))
+    found, key = apply_filters(call.params, found, _FILTERS), by_members("ClusterCreateTime", "DBClusterIdentifier")
+    page = paginate(call.params, "DBClusters", found, lambda record: key(record["attributes"]))
     return page | {"DBClusters": await describe_clusters(call.manager, document, page["DBClusters"])}
 
 

@@ -10,7 +10,7 @@ from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import SortKey, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.rds import hooks
@@ -35,6 +35,7 @@ _MEMBER_LISTS = ("StaticMembers", "ExcludedMembers")
 _CHANGEABLE = f"{_NAME} EndpointType {' '.join(_MEMBER_LISTS)}"
 #: By the cluster's status. An endpoint's own changes are complete when the request is answered.
 _STATUSES = {"creating": "creating", "deleting": "deleting", "stopped": "inactive", "failed": "inactive"}
+_LISTED_TYPES = ("WRITER", "READER", "ROUTING", "CUSTOM")
 _FILTERS = {
     "db-cluster-endpoint-type": "EndpointType",
     "db-cluster-endpoint-custom-type": "CustomEndpointType",
@@ -174,7 +175,12 @@ async def describe_endpoints(call: Call) -> Params:
             raise InvalidParameter(f"A filter's name must be one of {', '.join(_FILTERS)}.")
         values = {value.lower() for value in condition["Values"]}
         views = [view for view in views if view.get(_FILTERS[condition["Name"]], "").lower() in values]
-    return paginate(params, "DBClusterEndpoints", views)
+
+    def build_key(view: Params) -> SortKey:
+        cluster, position = view["DBClusterIdentifier"], _LISTED_TYPES.index(view["EndpointType"])
+        return clusters[cluster].attributes["ClusterCreateTime"], cluster, position, view.get(_NAME, "")
+
+    return paginate(params, "DBClusterEndpoints", views, build_key)
 
 
 def _derive_listeners(manager: Manager, cluster: ClusterRef) -> Settings:

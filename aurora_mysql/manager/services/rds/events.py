@@ -8,7 +8,7 @@ from datetime import datetime
 
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds.names import format_arn
 
@@ -63,7 +63,7 @@ async def describe_events(call: Call) -> Params:
         and name in ("", event["SourceIdentifier"])
         and (not categories or categories.intersection(event["EventCategories"]))
     ]
-    return paginate(params, "Events", events)
+    return paginate(params, "Events", events, by_members("Date", "SourceIdentifier", "Message"))
 
 
 def _to_seconds(moment: datetime | None, default_s: float) -> float:

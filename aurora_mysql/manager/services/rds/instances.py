@@ -7,7 +7,7 @@ from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks, records
 from aurora_mysql.manager.services.rds.addresses import choose_instance_address
@@ -68,7 +68,8 @@ async def describe_db_instances(call: Call) -> Params:
     await sync_home(call.manager)
     document, params = call.manager.document, call.params
     found = [_find(call, document)[0]] if params.get("DBInstanceIdentifier") else list(document[INSTANCES].values())
-    page = paginate(params, "DBInstances", apply_filters(params, found, _FILTERS))
+    key = by_members("InstanceCreateTime", "DBInstanceIdentifier")
+    page = paginate(params, "DBInstances", apply_filters(params, found, _FILTERS), lambda one: key(one["attributes"]))
     return page | {"DBInstances": await describe_instances(call.manager, document, page["DBInstances"])}
 
 

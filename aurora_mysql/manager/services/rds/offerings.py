@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.services.rds.attributes import ENGINE, ENGINE_VERSION, LOG_TYPES, is_engine_version
 from aurora_mysql.manager.services.rds.classes import CLASS_NAMES
 from aurora_mysql.manager.services.rds.new_cluster import list_zones
@@ -49,7 +49,7 @@ async def describe_db_engine_versions(call: Call) -> Params:
         for version in _list_versions(call.params)
         if (call.params.get("DBParameterGroupFamily") or _FAMILY) == _FAMILY
     ]
-    return paginate(call.params, "DBEngineVersions", versions)
+    return paginate(call.params, "DBEngineVersions", versions, by_members("EngineVersion"))
 
 
 @SERVICE.action(
@@ -76,7 +76,8 @@ async def describe_orderable_db_instance_options(call: Call) -> Params:
         for name in CLASS_NAMES
         if (params.get("DBInstanceClass") or name) == name and (params.get("LicenseModel") or _LICENSE) == _LICENSE
     ]
-    return paginate(params, "OrderableDBInstanceOptions", options)
+    positions = {name: position for position, name in enumerate(CLASS_NAMES)}
+    return paginate(params, "OrderableDBInstanceOptions", options, lambda one: (positions[one["DBInstanceClass"]],))
 
 
 @SERVICE.action("DescribeGlobalClusters", "GlobalClusterIdentifier Filters MaxRecords Marker")

@@ -88,7 +88,8 @@ async def create_subnet_group(call: Call) -> Params:
 async def describe_subnet_groups(call: Call) -> Params:
     manager, document, wanted = call.manager, call.manager.document, call.params.get("DBSubnetGroupName")
     names = [_find_name(manager, document, wanted)] if wanted else [_DEFAULT, *document[_TABLE]]
-    return paginate(call.params, "DBSubnetGroups", [_describe(manager, document, name) for name in names])
+    page = paginate(call.params, "DBSubnetGroups", names, lambda name: (name != _DEFAULT, name))
+    return page | {"DBSubnetGroups": [_describe(manager, document, name) for name in page["DBSubnetGroups"]]}
 
 
 def _find_changeable_name(call: Call, document: Document) -> str:

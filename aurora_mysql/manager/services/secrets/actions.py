@@ -10,7 +10,7 @@ import uuid
 
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.secrets import records
@@ -175,7 +175,8 @@ async def list_secret_version_ids(call: Call) -> Params:
         for version_id, version in secret["versions"].items()
         if (stages := records.list_stages(secret, version_id)) or call.params.get("IncludeDeprecated")
     ]
-    return _identify(secret) | paginate(call.params, "Versions", versions, token="NextToken", limit="MaxResults")
+    key = by_members("CreatedDate", "VersionId")
+    return _identify(secret) | paginate(call.params, "Versions", versions, key, token="NextToken", limit="MaxResults")
 
 
 def _describe(document: Document, secret: Secret, stages_member: str) -> Params:
@@ -199,9 +200,10 @@ async def list_secrets(call: Call) -> Params:
         if ("DeletedDate" not in entry or params.get("IncludePlannedDeletion"))
         and all(_matches_filter(entry, condition) for condition in _check_filters(params.get("Filters", [])))
     ]
-    if params.get("SortOrder") == "desc":
+    key, descending = by_members("CreatedDate", "Name"), params.get("SortOrder") == "desc"
+    if descending:
         found.reverse()
-    return paginate(params, "SecretList", found, token="NextToken", limit="MaxResults")
+    return paginate(params, "SecretList", found, key, is_descending=descending, token="NextToken", limit="MaxResults")
 
 
 def _check_filters(filters: list[Params]) -> list[Params]:
