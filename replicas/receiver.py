@@ -21,6 +21,7 @@ from aurora_mysql.redo.frames import (
     HELLO,
     PROGRESS,
     PROTOCOL_VERSION,
+    READ_VIEWS,
     REDO,
     SYNC,
     SYNCED,
@@ -93,6 +94,8 @@ class Receiver:
         self.topology: Sequence[Sequence[Any]] = ()
         #: Each reader's LSN, as last reported by the writer of a multi-machine cluster.
         self.progress: Mapping[str, int] = {}
+        #: The LSN of each instance's oldest snapshot, as last reported by the writer.
+        self.oldest_views: Mapping[str, int] = {}
         self.connected = False
         self.sync = WriterSync()
         #: The VDL in the first handshake with a writer, or None until then.
@@ -266,7 +269,10 @@ class Receiver:
                     self.lag.heartbeat(vdl, sent_us, now_us, engine.visible_lsn)
                     transport.write(
                         encode_frame(ACK, [engine.visible_lsn, self.lag.lag_ms(now_us), self._cpu_percent()])
+                        + encode_frame(READ_VIEWS, engine.oldest_view_lsn)
                     )
+                elif kind == READ_VIEWS:
+                    self.oldest_views = body
                 elif kind == PROGRESS:
                     self.progress = body
                 return None

@@ -154,7 +154,7 @@ class EngineState:
             self.apply_queue,
             self.executor,
             keys_of=self._keys_of_id,
-            get_horizon_lsn=self._get_horizon_lsn,
+            get_horizon_lsn=lambda: self.oldest_view_lsn,
             on_readable=self._publish_table,
             take_native_hits=self.native.core.take_hits,
         )
@@ -241,7 +241,9 @@ class EngineState:
     def next_transaction_id(self) -> int:
         return next(self._transaction_ids)
 
-    def _get_horizon_lsn(self) -> int:
+    @property
+    def oldest_view_lsn(self) -> int:
+        """The LSN of the oldest open snapshot, or of the next one if none is open."""
         return min([self.native.core.get_horizon_lsn(), *[view.snapshot_lsn for view in self.read_views.values()]])
 
     async def _pin_views(self, lsn: int) -> None:

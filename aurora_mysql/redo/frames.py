@@ -10,7 +10,7 @@ import msgpack
 
 from aurora_mysql.errors import StorageError
 
-HELLO, WELCOME, GONE, REDO, HEARTBEAT, ACK, PROGRESS, SYNC, SYNCED, TABLES_LOCKED = range(1, 11)
+HELLO, WELCOME, GONE, REDO, HEARTBEAT, ACK, PROGRESS, SYNC, SYNCED, TABLES_LOCKED, READ_VIEWS = range(1, 12)
 PROTOCOL_VERSION = 1
 #: The length of the body, and the frame's type.
 HEAD = struct.Struct("<IB")

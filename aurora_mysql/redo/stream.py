@@ -13,7 +13,7 @@ import logging
 import socket
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -27,6 +27,7 @@ from aurora_mysql.redo.frames import (
     MAX_REQUEST_BYTES,
     PROGRESS,
     PROTOCOL_VERSION,
+    READ_VIEWS,
     REDO,
     SYNC,
     SYNCED,
@@ -57,6 +58,7 @@ class Follower:
     """A connected reader and its last acknowledgement.
 
     `lag_ms` is None until the reader has measured it. `read_port` accepts offloaded reads (0: none).
+    `oldest_view_lsn` is the LSN of its oldest snapshot, or 0 until it has reported one.
     """
 
     id: str
@@ -68,6 +70,7 @@ class Follower:
     last_seen_us: int = 0
     descriptor: int = -1
     read_port: int = 0
+    oldest_view_lsn: int = 0
 
 
 class RedoStreamServer:
@@ -116,6 +119,8 @@ class RedoStreamServer:
         self.confirm_role: Callable[[], None] = lambda: None
         #: The sessions that hold a WRITE lock from LOCK TABLES (see replicas/writer_sync.py).
         self.table_lockers: Collection[int] = ()
+        #: Returns the LSN of the writer's oldest snapshot, by the writer's id.
+        self.get_own_view: Callable[[], Mapping[str, int]] = dict
 
     async def start(self, host: str = "127.0.0.1", port: int = 0) -> int:
         """Listen and return the port; 0 picks a free one."""
@@ -190,12 +195,17 @@ class RedoStreamServer:
         if self.followers.get(follower.id) is follower:
             del self.followers[follower.id]
 
+    def list_oldest_views(self) -> dict[str, int]:
+        """Return the LSN of each instance's oldest snapshot."""
+        return {**{name: one.oldest_view_lsn for name, one in self.followers.items()}, **self.get_own_view()}
+
     async def _heartbeats(self) -> None:
         rows: list[list[Any]] = []
         for number in itertools.count():
             await asyncio.sleep(HEARTBEAT_S)
             if number % _TOPOLOGY_HEARTBEATS == 0:
                 rows = [list(row) for row in self._topology()]
+                self._send(encode_frame(READ_VIEWS, self.list_oldest_views()))
                 if self.sends_progress:
                     self._send(encode_frame(PROGRESS, {name: one.visible_lsn for name, one in self.followers.items()}))
             self._flush()  # a heartbeat's VDL never runs ahead of the records
@@ -218,6 +228,8 @@ class RedoStreamServer:
                 kind, body = await read_frame(reader, limit_bytes=MAX_REQUEST_BYTES)
                 if kind == SYNC:
                     self._answer_sync(follower)
+                elif kind == READ_VIEWS:
+                    follower.oldest_view_lsn = int(body)
                 elif kind == ACK:
                     visible_lsn, lag_ms, cpu_percent = body
                     follower.visible_lsn = int(visible_lsn)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import select
 import signal
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
@@ -14,6 +15,7 @@ from pymysql.constants import CLIENT
 
 from tests.rig.ways.binary_protocol import execute, prepare
 from tests.support.cluster import PASSWORD, Cluster, wait_for
+from tests.support.raw_client import RawClient, login_packet
 
 pytestmark = pytest.mark.cluster
 
@@ -284,6 +286,50 @@ def test_a_reader_refuses_writes_unless_forwarding_is_on(connect):
     assert int(session.run("SHOW GLOBAL STATUS LIKE 'Aurora_fwd_replica_dml_stmt_count'")[0][1]) > 0
 
 
+def test_init_connect_runs_once_for_a_routed_session(cluster, connect):
+    cluster.query("CREATE USER greeted IDENTIFIED BY 'pw'")
+    try:
+        cluster.query("SET GLOBAL init_connect = 'SET @logins = IFNULL(@logins, 0) + 1'")
+        session = connect(user="greeted", password="pw", database=None)
+        assert session.on_reader("SELECT @logins, @@innodb_read_only") == (1,)
+        cluster.query("SET GLOBAL init_connect = 'invalid'")
+        with pytest.raises(pymysql.MySQLError, match="1184"):
+            cluster.connect("routing", user="greeted", password="pw")
+    finally:
+        cluster.query("SET GLOBAL init_connect = DEFAULT")
+
+
+def test_each_step_of_a_routed_login_has_the_whole_timeout(cluster):
+    cluster.query("CREATE USER slow IDENTIFIED WITH mysql_native_password")
+    try:
+        cluster.query("SET GLOBAL connect_timeout = 2")
+        client, login = RawClient(cluster.endpoints["routing"][1]), login_packet("slow")
+        client.read()
+        for part in (len(login).to_bytes(3, "little") + b"\1", login[:9], login[9:20], login[20:]):
+            assert not select.select([client.socket], [], [], 0.8)[0]
+            client.raw(part)
+        assert client.read()[:1] == b"\0"
+        client.close()
+    finally:
+        cluster.query("SET GLOBAL connect_timeout = DEFAULT")
+
+
+def test_the_writer_sees_a_readers_long_transaction(cluster):
+    history = "SELECT count FROM information_schema.innodb_metrics WHERE name = 'trx_rseg_history_len'"
+    oldest = "SELECT server_id FROM mysql.ro_replica_status ORDER BY -oldest_read_view_lsn DESC LIMIT 1"
+    with cluster.connect("reader") as reader, reader.cursor() as cursor:
+        cursor.execute("SELECT @@aurora_server_id, COUNT(*) FROM shop.item")
+        reader_id = cursor.fetchone()[0]
+        for _ in range(5):
+            cluster.query("INSERT INTO shop.item (name) VALUES ('history')")
+        views = "SELECT COUNT(DISTINCT oldest_read_view_trx_id), COUNT(*) FROM information_schema.replica_host_status"
+        for endpoint in ("cluster", "reader"):
+            wait_for(lambda at=endpoint: cluster.query(oldest, at) == [(reader_id,)], 10, "the reader's snapshot")
+        wait_for(lambda: cluster.query(views) == [(2, 3)], 10, "the other reader to advance")
+        assert cluster.query(history)[0][0] >= 5
+    wait_for(lambda: cluster.query(history) == [(0,)], 10, "the history to shrink")
+
+
 def test_a_stopped_reader_is_bypassed(cluster, connect):
     session = connect()
     (reader,) = session.on_reader("SELECT @@aurora_server_id, @@innodb_read_only")
@@ -318,6 +364,38 @@ def test_a_prepared_xa_transaction_survives_a_failover(cluster, connect):
     assert cluster.query("XA RECOVER", "reader") == []
     assert other.run("CALL mysql.rds_show_configuration")[0][1] == "24"
     assert other.value("SELECT COUNT(*) FROM mysql.user WHERE user LIKE 'AWS%S3_ACCESS'") == 2
+
+
+def test_read_only_and_offline_mode_apply_to_every_endpoint_and_survive_a_failover(cluster, connect):
+    cluster.query("CREATE USER app IDENTIFIED BY 'pw'")
+    cluster.query("GRANT ALL ON shop.* TO app")
+    cluster.wait_caught_up()
+    endpoints, write = ("cluster", "routing", "reader"), "INSERT INTO item (name) VALUES ('refused')"
+    sessions = [connect(endpoint, user="app", password="pw") for endpoint in endpoints]
+    for session in sessions:
+        session.run("BEGIN")
+        session.run(write)
+    try:
+        connect().run("SET GLOBAL read_only = ON")
+        assert [session.fail("COMMIT") for session in sessions] == [1290] * 3
+        cluster.kill(cluster.writer())
+        assert sessions[1].fail(write) == 1290
+        cluster.wait_all_available()
+        sessions = [connect(endpoint, user="app", password="pw") for endpoint in endpoints]
+        assert [session.fail(write) for session in sessions] == [1290] * 3
+        modes = "SELECT @@read_only, @@innodb_read_only"
+        assert [session.run(modes) for session in sessions] == [[(1, 0)], [(1, 0)], [(1, 1)]]
+        cluster.query("SET GLOBAL offline_mode = ON")
+        cluster.wait_caught_up()
+        for session, endpoint in zip(sessions, endpoints, strict=True):
+            assert session.fail("SELECT 1") in (2006, 2013)
+            with pytest.raises(pymysql.MySQLError, match="3032"):
+                cluster.connect(endpoint, user="app", password="pw")
+    finally:
+        cluster.query("SET GLOBAL read_only = OFF, offline_mode = OFF")
+    cluster.wait_caught_up()
+    assert cluster.query(modes, "reader") == [(1, 1)]
+    assert connect(user="app", password="pw").value("SELECT COUNT(*) FROM item WHERE name = 'refused'") == 0
 
 
 def test_sessions_survive_repeated_failovers(cluster, connect):

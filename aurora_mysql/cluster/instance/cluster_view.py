@@ -9,6 +9,7 @@ import signal
 import socket
 import time
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from aurora_mysql.cluster.instance.backtrack import BacktrackRunner
@@ -42,6 +43,12 @@ class InstanceView:
         return self._instance.is_writer
 
     def replica_host_status(self) -> Sequence[ReplicaStatus]:
+        stream, receiver = self._role.stream, self._instance.receiver
+        reported = stream.list_oldest_views() if stream else receiver.oldest_views if receiver else {}
+        views = {**reported, self.server_id: self._instance.engine.oldest_view_lsn}
+        return [replace(row, oldest_view_lsn=views.get(row.server_id, 0)) for row in self._list_instances()]
+
+    def _list_instances(self) -> Sequence[ReplicaStatus]:
         instance = self._instance
         if self._role.term is not None:
             return self._role.term.replica_host_status()

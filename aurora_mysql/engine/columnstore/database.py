@@ -31,6 +31,7 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore import filesystem
 from aurora_mysql.engine.columnstore.eviction_queues import EvictionQueues
 from aurora_mysql.engine.columnstore.memory_limit import MemoryLimit
+from aurora_mysql.engine.columnstore.scan_counters import ScanCounters
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.errors import CheckpointBlockedError
 from aurora_mysql.redo.catalog_codec import decode_catalog, decode_delta, encode_catalog, encode_delta
@@ -81,6 +82,7 @@ class ColumnStore:
         path.parent.mkdir(parents=True, exist_ok=True)
         spill = path.parent / "spill"
         spill.mkdir(exist_ok=True)
+        self.scans = ScanCounters(spill)
         before = _list_native_threads()
         self._root = duckdb.connect(
             ":memory:",

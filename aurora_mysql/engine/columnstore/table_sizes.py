@@ -25,4 +25,7 @@ class TableSizes:
         if self._refreshed_at is None or applied - self._refreshed_at >= _STALE_ROWS:
             self._refreshed_at = applied
             self._rows = await asyncio.get_running_loop().run_in_executor(self._executor, self._column_store.table_rows)
+        return self.get_last_estimate(table)
+
+    def get_last_estimate(self, table: Table) -> int:
         return self._rows.get(table.storage_name, 0)

@@ -81,6 +81,8 @@ class LockManager:
         self.deadlocks = 0
         self.timeouts = 0
         self.waits = 0
+        #: The locks of LOCK TABLES that were granted at once, and those that had to wait.
+        self.table_locks_immediate = self.table_locks_waited = 0
         #: The total and the longest duration of the waits that have ended.
         self.total_wait_s = self.max_wait_s = 0.0
         #: innodb_deadlock_detect: off, cycles of row locks end by innodb_lock_wait_timeout alone.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from decimal import Decimal
@@ -27,6 +28,8 @@ _T = TypeVar("_T")
 
 #: Rows per batch of a streamed result.
 STREAM_BATCH_ROWS = 2048
+#: A query that takes less time than this has not filled DuckDB's memory.
+_MIN_SPILL_S = 0.02
 #: Maximum cached SQL variants per query. Its parameter types rarely vary.
 _MAX_SQL_VARIANTS = 4
 
@@ -309,14 +312,18 @@ class TransactionQueries(TransactionView):
     async def _reading(
         self, tables: Sequence[Table], latest: bool, relations: Mapping[str, Any] | None = None
     ) -> AsyncIterator[duckdb.DuckDBPyConnection]:
+        engine, began_s = self._engine, time.monotonic()
         async with self._reading_tables(tables, latest) as cursor:
+            engine.column_store.scans.add_query([engine.table_sizes.get_last_estimate(table) for table in tables])
             for name, relation in (relations or {}).items():
                 cursor.register(name, relation)
             try:
                 yield cursor
             finally:
                 for name in relations or ():
-                    self._engine.abandoned_queries.run_when_idle(cursor, partial(cursor.unregister, name))
+                    engine.abandoned_queries.run_when_idle(cursor, partial(cursor.unregister, name))
+        if time.monotonic() - began_s > _MIN_SPILL_S:
+            await asyncio.get_running_loop().run_in_executor(engine.executor, engine.column_store.scans.check_spill)
 
     @asynccontextmanager
     async def _reading_tables(self, tables: Sequence[Table], latest: bool) -> AsyncIterator[duckdb.DuckDBPyConnection]:

@@ -15,7 +15,8 @@ class ReplicaStatus:
     """One row of information_schema.replica_host_status.
 
     `session_id` is MASTER_SESSION_ID for the writer and a UUID for a reader; `lag_ms` is exactly 0 for the writer
-    and above 0 for a reader; `last_update_us` is Unix microseconds.
+    and above 0 for a reader; `last_update_us` is Unix microseconds. `oldest_view_lsn` is the LSN of the instance's
+    oldest open or future snapshot, or 0 if it is unknown.
     """
 
     server_id: str
@@ -23,6 +24,7 @@ class ReplicaStatus:
     cpu_percent: float
     lag_ms: float
     last_update_us: int
+    oldest_view_lsn: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import math
+import re
 from bisect import bisect_right
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
@@ -27,6 +29,8 @@ _MAX_EXPANDED_CHARS = 8192
 _BUCKET_BOUNDS_S = [1e-5 * 10 ** (number / 50) for number in range(449)]
 #: A statement that can't be parsed has no digest. Its text could also hold a password that can't be recognized.
 _PARSE_ERRORS = (1064, 1065)
+#: The clauses for which a statement builds an intermediate table.
+_GROUPING = re.compile(r" (?:GROUP BY|DISTINCT|UNION(?! ALL)) ")
 
 
 @dataclass(slots=True, eq=False)
@@ -37,6 +41,7 @@ class DigestStatistics:
         is_current: False once the summary has been cleared; cached statements may still refer to the row.
         python_reasons, duckdb_reasons: the number of statements that ran in Python, or used DuckDB, by reason.
         buckets: the number of statements in each latency bucket that is not empty.
+        sorts, groups: the digest has ORDER BY, or a clause that needs an intermediate table.
         shown: the row as a system table last showed it, with the key that decides whether it is still valid.
     """
 
@@ -63,6 +68,12 @@ class DigestStatistics:
     sample_seen_s: float = 0.0
     sample_latency_s: float = 0.0
     shown: tuple[object, tuple[Value, ...]] = (None, ())
+    sorts: bool = field(init=False)
+    groups: bool = field(init=False)
+
+    def __post_init__(self) -> None:
+        text = "" if self.digest is None else self.digest.text
+        self.sorts, self.groups = " ORDER BY " in text, _GROUPING.search(text) is not None
 
     @property
     def native_count(self) -> int:
@@ -89,12 +100,27 @@ class DigestSummary:
     def __init__(self, max_digests: int = MAX_DIGESTS) -> None:
         self._max_digests = max_digests
         self._rows: dict[tuple[str, str] | None, DigestStatistics] = {}
+        self._cleared_work = Counter(Sort_scan=0, Sort_range=0, Sort_rows=0, Created_tmp_tables=0)
 
     @property
     def rows(self) -> list[DigestStatistics]:
         return list(self._rows.values())
 
+    def count_work(self) -> Counter[str]:
+        """Return the status variables for sorts and intermediate tables. Deriving them from the digests costs a
+        statement nothing, and covers every execution path."""
+        work = self._cleared_work.copy()
+        for row in self._rows.values():
+            if row.sorts:
+                work["Sort_scan"] += row.duckdb_count
+                work["Sort_range"] += row.row_store_count
+                work["Sort_rows"] += row.rows_sent
+            if row.groups:
+                work["Created_tmp_tables"] += row.duckdb_count + row.row_store_count
+        return work
+
     def clear(self) -> None:
+        self._cleared_work = self.count_work()
         for row in self._rows.values():
             row.is_current = False
             row.buckets.clear()

@@ -42,6 +42,7 @@ _TABLE = """
     innodb_thread_concurrency 0
     innodb_write_io_threads 4
     key_buffer_size 8388608
+    key_cache_block_size 1024
     large_pages OFF
     log_error stderr
     log_queries_not_using_indexes OFF
@@ -57,6 +58,7 @@ _TABLE = """
     skip_external_locking ON
     skip_name_resolve ON
     skip_show_database OFF
+    slow_launch_time 2
     slow_query_log_file
     ssl_ca
     ssl_cert

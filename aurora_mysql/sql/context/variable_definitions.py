@@ -25,7 +25,7 @@ DEFAULT_SQL_MODE = (
     "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,"
     "NO_ENGINE_SUBSTITUTION"
 )
-_ENGINES = ("InnoDB", "MyISAM", "MEMORY")
+_ENGINES = ("InnoDB", "MyISAM", "MEMORY", "ARCHIVE", "BLACKHOLE", "CSV", "MRG_MYISAM")
 _OPTIMIZER_SWITCH = (
     "index_merge=on,index_merge_union=on,index_merge_sort_union=on,index_merge_intersection=on,"
     "engine_condition_pushdown=on,index_condition_pushdown=on,mrr=on,mrr_cost_based=on,block_nested_loop=on,"
@@ -45,6 +45,8 @@ class Effect(Enum):
     HARMLESS = auto()
     #: The value would change MySQL's behaviour but doesn't change ours, so SET warns unless it assigns the default.
     IGNORED = auto()
+    #: Any other value than the default would break clients if it were ignored, so SET refuses it.
+    DEFAULT_ONLY = auto()
     READ_ONLY = auto()
 
 
@@ -132,6 +134,9 @@ VARIABLES: dict[str, Variable] = {
     "aurora_fwd_writer_idle_timeout": _number(APPLIED, 60, 1, 86400, "global"),
     "aurora_memory_plans": Variable(APPLIED, True),
     "aurora_offload_reads": Variable(APPLIED, False),
+    "aurora_disable_hash_join": Variable(HARMLESS, False),
+    "aurora_parallel_query": Variable(HARMLESS, False),
+    "aurora_read_replica_read_committed": Variable(HARMLESS, False),
     "autocommit": Variable(APPLIED, True),
     "auto_increment_increment": _number(APPLIED, 1, 1, 65535),
     "auto_increment_offset": _number(APPLIED, 1, 1, 65535),
@@ -141,7 +146,7 @@ VARIABLES: dict[str, Variable] = {
     "block_encryption_mode": Variable(
         APPLIED,
         "aes-128-ecb",
-        choices=tuple(f"aes-{bits}-{mode}" for bits in (128, 192, 256) for mode in ("ecb", "cbc")),
+        choices=tuple(f"aes-{bits}-{mode}" for mode in ("ecb", "cbc") for bits in (128, 192, 256)),
     ),
     "bulk_insert_buffer_size": _number(HARMLESS, 8388608),
     "character_set_client": Variable(APPLIED, "utf8mb4"),
@@ -154,7 +159,7 @@ VARIABLES: dict[str, Variable] = {
     "collation_database": Variable(IGNORED, "utf8mb4_0900_ai_ci"),
     "collation_server": Variable(APPLIED, "utf8mb4_0900_ai_ci"),
     "default_collation_for_utf8mb4": Variable(IGNORED, "utf8mb4_0900_ai_ci"),
-    "completion_type": Variable(HARMLESS, "NO_CHAIN", choices=("NO_CHAIN",)),
+    "completion_type": Variable(Effect.DEFAULT_ONLY, "NO_CHAIN", choices=("NO_CHAIN",)),
     "connect_timeout": _number(APPLIED, 10, 2, 31536000, "global"),
     "cte_max_recursion_depth": _number(APPLIED, 1000, 0, 2**32 - 1),
     "eq_range_index_dive_limit": _number(HARMLESS, 200, 0, 2**32 - 1),
@@ -319,10 +324,13 @@ VARIABLES: dict[str, Variable] = {
     "range_alloc_block_size": _number(HARMLESS, 4096, 4096, 4294966272),
     "range_optimizer_max_mem_size": _number(HARMLESS, 8388608),
     "rbr_exec_mode": Variable(HARMLESS, "STRICT", "session", choices=("STRICT", "IDEMPOTENT")),
-    "resultset_metadata": Variable(HARMLESS, "FULL", "session", choices=("FULL",)),
+    "resultset_metadata": Variable(Effect.DEFAULT_ONLY, "FULL", "session", choices=("FULL",)),
     "secondary_engine_cost_threshold": Variable(HARMLESS, 100_000.0),
     "select_into_buffer_size": _number(HARMLESS, 131072, 8192, 2147479552),
     "show_create_table_skip_secondary_engine": Variable(HARMLESS, False, "session"),
+    "temptable_max_mmap": _number(HARMLESS, 1 << 30, scope="global"),
+    "temptable_max_ram": _number(HARMLESS, 1 << 30, 2 << 20, scope="global"),
+    "temptable_use_mmap": Variable(HARMLESS, True, "global"),
     "terminology_use_previous": Variable(HARMLESS, "NONE", choices=("NONE", "BEFORE_8_0_26")),
     "transaction_alloc_block_size": _number(HARMLESS, 8192, 1024, 131072),
     "transaction_prealloc_size": _number(HARMLESS, 4096, 1024, 131072),

@@ -65,6 +65,8 @@ def validate_value(name: str, variable: Variable, value: Value, warn: Warn) -> V
 
 def _boolean(name: str, value: Value) -> bool:
     text = str(value).upper()
+    if name == "updatable_views_with_limit" and text in ("YES", "NO"):
+        return text == "YES"
     if text in ("1", "ON", "TRUE"):
         return True
     if text in ("0", "OFF", "FALSE"):

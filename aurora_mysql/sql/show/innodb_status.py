@@ -10,6 +10,7 @@ from typing import Any
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.show.information_schema.innodb_metrics import measure_history_length
 from aurora_mysql.sql.show.information_schema.locks import describe_resource
 
 _LOCK_KINDS = {"m": "metadata lock", "t": "table lock", "r": "record lock", "u": "record lock", "g": "gap lock"}
@@ -31,6 +32,7 @@ def innodb_status(services: InstanceServices) -> str:
         victim = next((n for n, (owner, _, _) in enumerate(deadlock.cycle, 1) if owner == deadlock.victim_id), 0)
         lines.append(f"*** WE ROLL BACK TRANSACTION ({victim})")
     lines += [*_heading("TRANSACTIONS"), f"Trx id counter {max(engine.transactions, default=0) + 1}"]
+    lines.append(f"History list length {measure_history_length(services)}")
     lines += ["LIST OF TRANSACTIONS FOR EACH SESSION:", *_transaction_lines(engine)]
     locks = engine.locks
     lines += [

@@ -81,7 +81,11 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
                 await engine.global_read_lock.acquire_write_intent(owner, ctx, timeout_s)
                 engine.check_write(ctx)
             for (_, _), (table, mode) in sorted(_tables(catalog, modes).items(), key=lambda item: item[1][0].id):
-                for resource, lock_mode in _resources(table, mode):
+                resources = _resources(table, mode)
+                is_free = all(engine.locks.is_free(*resource) for resource in resources)
+                engine.locks.table_locks_immediate += is_free
+                engine.locks.table_locks_waited += not is_free
+                for resource, lock_mode in resources:
                     await engine.locks.acquire(owner, resource, lock_mode, timeout_s)
                     acquired.append(resource)
         except BaseException:

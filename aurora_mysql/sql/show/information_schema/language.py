@@ -24,6 +24,7 @@ _EFFECTS = {
     Effect.APPLIED: "Setting it takes effect.",
     Effect.HARMLESS: "It can be set, and no result depends on it.",
     Effect.IGNORED: "Setting it has no effect and gives a warning.",
+    Effect.DEFAULT_ONLY: "It can be set only to its default.",
     Effect.READ_ONLY: "It is read-only.",
 }
 

@@ -11,6 +11,7 @@ from aurora_mysql.sql.show.information_schema import (
     empty,
     grants,
     innodb,
+    innodb_metrics,
     instance,
     language,
     objects,
@@ -60,11 +61,13 @@ _BY_DATABASE: dict[str, dict[str, SystemTable]] = {
     "information_schema": {
         name: _finish(name, relation)
         for name, relation in empty.add_missing_tables(
-            "information_schema", _INFORMATION_SCHEMA, innodb.ROW_SOURCES | usage.ROW_SOURCES
+            "information_schema",
+            _INFORMATION_SCHEMA,
+            innodb.ROW_SOURCES | innodb_metrics.ROW_SOURCES | usage.ROW_SOURCES,
         ).items()
     },
     "performance_schema": empty.add_missing_tables("performance_schema", system.PERFORMANCE_SCHEMA, {}),
-    "mysql": system.MYSQL,
+    "mysql": system.MYSQL | aurora.MYSQL,
     "sys": system.SYS,
 }
 SYSTEM_TABLES = SystemTables(

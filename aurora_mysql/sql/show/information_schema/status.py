@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from typing import Any
 
@@ -16,6 +17,13 @@ _INITIAL = dict.fromkeys(
     (*COUNTER_NAMES, "Aborted_clients", "Aborted_connects", "Bytes_received", "Bytes_sent", "Questions",
      "Connection_errors_max_connections", "Prepared_stmt_count", "Max_execution_time_exceeded",
      "Max_execution_time_set", "Aurora_native_statements"),
+    0,
+)  # fmt: skip
+#: These count mechanisms of MySQL that never run here: MyISAM's key cache, the table cache, threads for connections,
+#: and two ways of reading rows. Tools compute ratios from them.
+_UNUSED = dict.fromkeys(
+    ("Key_blocks_used", "Key_blocks_unused", "Key_read_requests", "Key_reads", "Opened_tables", "Slow_launch_threads",
+     "Threads_created", "Threads_cached", "Handler_read_rnd", "Select_range_check"),
     0,
 )  # fmt: skip
 _PAGE_BYTES: int = VARIABLES["innodb_page_size"].default
@@ -45,15 +53,28 @@ def _engine_status(engine: Engine) -> dict[str, int]:
     }
 
 
+def _work_status(services: InstanceServices) -> dict[str, int]:
+    """Return the counters of scans, sorts and table locks."""
+    scans, locks = services.engine.column_store.scans, services.engine.locks
+    return {
+        **services.digests.count_work(),
+        "Handler_read_first": scans.tables,
+        "Handler_read_rnd_next": scans.rows,
+        "Select_full_join": scans.joins,
+        "Sort_merge_passes": scans.spills,
+        "Created_tmp_disk_tables": scans.spills,
+        "Table_locks_immediate": locks.table_locks_immediate,
+        "Table_locks_waited": locks.table_locks_waited,
+    }
+
+
 def _session_status(services: InstanceServices) -> dict[str, int]:
     processes = services.processes
     return {
         "Uptime": int(time.time() - services.cluster.started_s),
         "Threads_connected": len(processes),
         "Threads_running": sum(1 for session in processes if session.command != "Sleep"),
-        # No thread is ever created or cached for a connection.
-        "Threads_created": 0,
-        "Threads_cached": 0,
+        "Open_files": len(os.listdir("/proc/self/fd")),
         "Connections": processes.total_connections,
         "Max_used_connections": processes.max_used_connections,
         "Queries": services.status["Questions"],
@@ -71,6 +92,8 @@ def status_rows(scope: str) -> Rows:
         services.statements.flush()
         values: dict[str, Any] = {
             **_INITIAL,
+            **_UNUSED,
+            **_work_status(services),
             **_engine_status(services.engine),
             **_session_status(services),
             **services.status,

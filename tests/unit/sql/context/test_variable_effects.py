@@ -18,7 +18,12 @@ from tests.support.local_server import LocalServer, query, run_local_server
 
 SOURCE = Path(aurora_mysql.__file__).parent
 MANUAL = (SOURCE.parent / "docs" / "variables.md").read_text()
-HEADINGS = {Effect.APPLIED: "take effect", Effect.HARMLESS: "are harmless", Effect.IGNORED: "give a warning"}
+HEADINGS = {
+    Effect.APPLIED: "take effect",
+    Effect.HARMLESS: "are harmless",
+    Effect.IGNORED: "give a warning",
+    Effect.DEFAULT_ONLY: "accept only their default",
+}
 #: Files that name variables without acting on their values.
 DECLARATIONS = ("variable_definitions.py", "read_only_variables.py", "variable_values.py", "sql_mode.py")
 #: Values other than the default, for text variables that don't accept any word.
@@ -61,7 +66,7 @@ def section(heading: str) -> str:
 def other_value(name: str) -> Any:
     variable = VARIABLES[name]
     if variable.choices:
-        return next((choice for choice in variable.choices if choice != variable.default), variable.default)
+        return next(choice for choice in variable.choices if choice != variable.default)
     if isinstance(variable.default, str):
         return OTHER_VALUES.get(name, "other")
     if isinstance(variable.default, bool):
@@ -97,6 +102,22 @@ def test_only_ignored_variables_warn(connection: pymysql.Connection, effect: Eff
         assert warnings_of(connection, f"SET {target} = {target}") == [], name
         assert warnings_of(connection, f"SET {target} = {other_value(name)!r}") == expected, name
         assert warnings_of(connection, f"SET {target} = DEFAULT") == [], name
+
+
+@pytest.mark.parametrize(
+    ("name", "value"), [("completion_type", "1"), ("completion_type", "'RELEASE'"), ("resultset_metadata", "NONE")]
+)
+def test_some_variables_accept_only_their_default(connection: pymysql.Connection, name: str, value: str) -> None:
+    assert VARIABLES[name].effect is Effect.DEFAULT_ONLY
+    assert warnings_of(connection, f"SET {name} = @@{name}") == []
+    with pytest.raises(pymysql.MySQLError, match="1231"):
+        query(connection, f"SET {name} = {value}")
+
+
+def test_values_are_read_as_in_mysql(connection: pymysql.Connection) -> None:
+    assignments = "default_storage_engine = ARCHIVE, updatable_views_with_limit = NO, block_encryption_mode = 1"
+    assert warnings_of(connection, f"SET {assignments}") == [1235, 1235]
+    assert query(connection, "SELECT @@block_encryption_mode") == [("aes-192-ecb",)]
 
 
 def test_the_settings_of_dumps_and_drivers_give_no_warning(connection: pymysql.Connection) -> None:
