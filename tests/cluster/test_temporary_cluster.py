@@ -71,6 +71,7 @@ def test_reset_undoes_what_a_test_left_behind(temporary: TemporaryCluster) -> No
     )
     temporary.wait_for_readers()
     query(reader, "SET GLOBAL sql_mode = 'ANSI'")
+    query(writer, "SET GLOBAL read_only = ON, offline_mode = ON")
     writing, locking, reading = writer.connect(), writer.connect(), reader.connect()
     writing.cursor().execute("INSERT INTO parent VALUES (1)")
     reading.cursor().execute("SELECT * FROM parent")
