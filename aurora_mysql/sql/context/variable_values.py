@@ -20,7 +20,7 @@ Warn = Callable[[str, int, str], None]
 
 #: The last second of the year 3000, the latest timestamp that MySQL accepts.
 _MAX_TIMESTAMP_S = 32_536_771_199
-_OFFSET = re.compile(r"([+-])(\d{1,2}):(\d{2})$")
+_OFFSET = re.compile(r"([+-])(\d{1,2}):(\d{2})$", re.ASCII)
 _MAX_VALUE_LENGTH = 1 << 16
 
 

@@ -19,6 +19,7 @@ SELECT id FROM v WHERE id IN ('２', '٣');
 SELECT JSON_EXTRACT('[1, 2]', '$[１]');
 SELECT x FROM JSON_TABLE('["１２"]', '$[*]' COLUMNS (x INT PATH '$')) j;
 SELECT CONVERT_TZ('2024-01-02 00:00:00', '+00:00', '+０１:00');
+SET time_zone = '+０１:00';
 -- each c: i | d | f | y
 INSERT INTO n (id, {c}) VALUES (1, '１２');
 -- end
