@@ -8,6 +8,7 @@ from sqlglot import exp
 
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
+from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.query.literal_variants import LiteralVariants
 from aurora_mysql.sql.query.locking import LockClause, lock_clause_of, reads_all_rows, rows_to_lock
@@ -175,7 +176,8 @@ def _with_literal_variants(
     """Wrap `first`, which was planned for the current literals, so that it serves any values of `literals`."""
     ast = plan_ctx.track_temporary(ast.copy())  # The caller may go on to change its tree.
 
-    def make(params: Sequence[Value]) -> SelectPlan:
+    def make(ctx: SessionContext, params: Sequence[Value]) -> SelectPlan:
+        # The session that planned `first` may have other settings by now; the running one has those of the cache key.
         tree = ast.copy()
         for node in tree.find_all(exp.Literal):
             if node.meta.get("param") is not None:  # a cached plan's tree has no literal values
@@ -183,7 +185,7 @@ def _with_literal_variants(
         context = PlanContext(
             plan_ctx.catalog,
             plan_ctx.database,
-            plan_ctx.ctx,
+            ctx,
             plan_ctx.engine,
             plan_ctx.services,
             plan_ctx.sql_text,
