@@ -460,6 +460,7 @@ class Executor(SessionOperations):
                 return await (self._run_within(ctx, limit_ms, work) if limit_ms else work)
         if statement.type == "PREPARE":
             name, sql = sql_prepare.parse_prepare(ctx, statement)
+            ctx.prepared_sql.pop(name, None)  # also if the new statement is invalid
             ctx.prepared_sql[name] = (await self.prepare(ctx, ctx.make_source(sql))).source
             if ctx.running is not None and ctx.running.type == "PREPARE":
                 ctx.running.privileges.clear()  # no table has been used yet

@@ -235,7 +235,9 @@ def _read_value(reader: Reader, code: int, codec: str) -> Value:
             value = Decimal(text)
         except InvalidOperation:
             return text
-        return value if value.is_finite() else text
+        if not value.is_finite():
+            return text
+        return value if value else value.copy_abs()  # DECIMAL has no negative zero
     if kind in _TEMPORAL:
         return _read_datetime(reader, date_only=kind in (constants.TYPE_DATE, constants.TYPE_NEWDATE))
     if kind == constants.TYPE_TIME:

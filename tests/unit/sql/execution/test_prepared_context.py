@@ -133,6 +133,14 @@ def test_failed_execution_restores_the_database(sessions):
     assert query(first, "SELECT DATABASE()") == [("b",)]
 
 
+@pytest.mark.parametrize("text", ["SELECT missing", "SELECT FROM", "UPDATE missing SET n = 1"])
+def test_failed_prepare_removes_the_earlier_statement_of_its_name(sessions, text):
+    first, _ = sessions
+    query(first, "PREPARE s FROM 'DELETE FROM t'")
+    assert observe(first, f"PREPARE s FROM '{text}'").error
+    assert observe(first, "EXECUTE s").error == 1243
+
+
 def test_statement_that_a_procedure_prepares_keeps_its_database(sessions):
     first, _ = sessions
     query(first, "CREATE PROCEDURE b.make() PREPARE s FROM 'UPDATE t SET n = n + 1'")
