@@ -20,7 +20,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.syntax.ast_cleanup import break_cycles, find_partial_trees
-from aurora_mysql.sql.syntax.column_names import ColumnNameTemplate
+from aurora_mysql.sql.syntax.column_names import ColumnNameTemplate, Spelling
 from aurora_mysql.sql.syntax.trees import list_nodes
 
 if TYPE_CHECKING:
@@ -50,6 +50,7 @@ class PlanContext:
         inlined_params: indexes of parameters that affect only the generated SQL text. They are pinned later unless
             a planner handles them. None pins them immediately.
         headings: result column names that depend on literals; the plan's columns have the names for `params`.
+        spelling: the part of the text that result column names depend on, apart from its literals.
         sized_params: indexes of integers for which the plan depends on the number of digits but not the value.
         repeatable_params: indexes of the last values of IN lists whose comparisons convert nothing and never warn.
         needs: the required privileges. Nested contexts share them; those of a run-time context are not checked.
@@ -74,6 +75,7 @@ class PlanContext:
     repeatable_params: set[int] = field(default_factory=set, kw_only=True)
     needs: RequiredPrivileges = field(kw_only=True)
     headings: dict[int, ColumnNameTemplate] = field(default_factory=dict)
+    spelling: Spelling | None = field(default=None, kw_only=True)
     inlined_params: set[int] | None = None
     inner_plans: Iterator[int] = field(default_factory=count)
     plan_bytes: int = 0

@@ -20,7 +20,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.registry import Function
-from aurora_mysql.sql.syntax.column_names import ColumnNameTemplates
+from aurora_mysql.sql.syntax.column_names import ColumnNameTemplates, Spelling
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -57,7 +57,8 @@ class CachedPlan:
     #: (user, host, active roles, catalog version) combinations that have passed the privilege check.
     allowed_for: set[tuple[str, str, tuple[tuple[str, str], ...], int]] = field(default_factory=set)
     headings: ColumnNameTemplates = field(default_factory=dict)
-    #: See :class:`aurora_mysql.sql.context.plan.PlanContext`.
+    #: See :class:`aurora_mysql.sql.context.plan.PlanContext` for these two.
+    spelling: Spelling | None = None
     repeatable_params: frozenset[int] = frozenset()
     #: The plan's size, and the budget generation that it was last charged to (:class:`CacheBudget`).
     size_bytes: int = 0

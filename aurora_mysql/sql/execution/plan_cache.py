@@ -9,6 +9,10 @@ from typing import Any
 from aurora_mysql.sql.execution.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.fingerprint import count_digits, literal_key
+from aurora_mysql.sql.syntax.statement import Statement
+
+#: The most plans that differ only in the spelling of their result columns' names.
+_MAX_SPELLINGS = 8
 
 
 @dataclass(slots=True)
@@ -20,7 +24,7 @@ class _Variants:
 
 class PlanCache:
     """Maps a key, which covers everything a plan depends on except literals, to the variants of the plan. A variant is
-    selected by the values of the pinned parameters and the digit counts of the sized ones."""
+    selected by the values of the pinned parameters, the digit counts of the sized ones, and the spelling of names."""
 
     def __init__(self, memory: CacheBudget, *, variants: int = 64) -> None:
         self._variants = variants
@@ -29,13 +33,18 @@ class PlanCache:
         )
         self.hits = self.misses = 0
 
-    def get(self, key: tuple[Any, ...], params: Sequence[Value]) -> CachedPlan | None:
+    def get(
+        self, key: tuple[Any, ...], params: Sequence[Value], statement: Statement | None = None
+    ) -> CachedPlan | None:
+        """Return the plan for `params`. One that depends on its spelling is found only with a matching `statement`."""
         entry = self._entries.get(key)
         if entry is not None:
-            cached = entry.plans.get(_variant_key(entry, params))
-            if cached is not None:
-                self.hits += 1
-                return cached
+            variant, slot = _variant_key(entry, params), 0
+            while (cached := entry.plans.get((variant, slot))) is not None:
+                if cached.spelling is None or (statement is not None and cached.spelling.matches(statement)):
+                    self.hits += 1
+                    return cached
+                slot += 1
         self.misses += 1
         return None
 
@@ -56,7 +65,10 @@ class PlanCache:
             entry.plans.clear()
         if len(entry.plans) >= self._variants:
             entry.plans.pop(next(iter(entry.plans)))
-        entry.plans[_variant_key(entry, params)] = plan
+        variant, slot = _variant_key(entry, params), 0
+        while slot < _MAX_SPELLINGS - 1 and entry.plans.get((variant, slot), plan).spelling != plan.spelling:
+            slot += 1
+        entry.plans[variant, slot] = plan
         self._entries.put(key, entry)
 
 

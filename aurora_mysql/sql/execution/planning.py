@@ -149,7 +149,7 @@ class Planning:
             return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx), None), plan_ctx.params
         shape = parameterize(statement)
         key = (shape.key, shape.rewrites_literals, levels, *self.environment(ctx))
-        cached = self._plans.get(key, shape.params)
+        cached = self._plans.get(key, shape.params, statement)
         if cached is None:
             plan_ctx = self.context(ctx, statement.text, shape.params)
             cached = self._cache_plan(plan_ctx, _build_plan(shape, statement, plan_ctx), key)
@@ -186,7 +186,7 @@ class Planning:
             environment, catalog = self.environment(ctx), self._engine.catalog
             if shape is not None:
                 key = (shape.key, shape.rewrites_literals, levels, *environment)
-                cached = self._plans.get(key, shape.params)
+                cached = self._plans.get(key, shape.params, statement)
                 if cached is not None:
                     return cached, shape.params
             # Any change to engine state that the thread reads also changes the environment.
@@ -209,8 +209,9 @@ class Planning:
         universal = not (plan_ctx.pinned_params or plan_ctx.sized_params or plan_ctx.rewrites_literals)
         cached = CachedPlan(plan, plan_ctx.needs.collect(), is_generic=universal, headings=headings)
         cached.repeatable_params = frozenset(plan_ctx.repeatable_params)
+        cached.spelling = None if plan.columns is None or plan_ctx.stores_values else plan_ctx.spelling
         if plan.cacheable:
-            cached.size_bytes = plan_ctx.plan_bytes
+            cached.size_bytes = plan_ctx.plan_bytes + (0 if cached.spelling is None else cached.spelling.size_bytes)
             self._plans.put(key, plan_ctx.params, plan_ctx.pinned_params, cached, plan_ctx.sized_params)
         return cached
 

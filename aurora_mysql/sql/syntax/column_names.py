@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
@@ -30,6 +31,27 @@ class ColumnNameTemplate:
             return "?" if texts[only] == "?" else str(values[only])[:MAX_COLUMN_NAME_LENGTH]
         parts = [part if isinstance(part, str) else texts[part] for part in self.parts]
         return "".join([part[:MAX_COLUMN_NAME_LENGTH] for part in parts])[:MAX_COLUMN_NAME_LENGTH]
+
+
+@dataclass(frozen=True, slots=True)
+class Spelling:
+    """The text from a query's first token to the last select item that is named by its text.
+
+    A plan's key has only tokens, but ``a+1`` and ``a + 1`` name their columns differently. `parts` are fixed strings
+    and the indexes of literals.
+    """
+
+    parts: tuple[str | int, ...]
+
+    @property
+    def size_bytes(self) -> int:
+        return sum(map(sys.getsizeof, self.parts))
+
+    def matches(self, statement: Statement) -> bool:
+        texts = literal_texts(statement)
+        if any([isinstance(part, int) and part >= len(texts) for part in self.parts]):
+            return False
+        return "".join([part if isinstance(part, str) else texts[part] for part in self.parts]) in statement.text
 
 
 #: Name templates by column position.

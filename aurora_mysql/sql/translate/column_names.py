@@ -11,7 +11,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.column_names import MAX_COLUMN_NAME_LENGTH, ColumnNameTemplate
+from aurora_mysql.sql.syntax.column_names import MAX_COLUMN_NAME_LENGTH, ColumnNameTemplate, Spelling
 from aurora_mysql.sql.syntax.keywords import BARE_FUNCTIONS
 from aurora_mysql.sql.syntax.lexer import Token, tokenize
 from aurora_mysql.sql.syntax.select_spans import item_spans
@@ -28,6 +28,7 @@ class ColumnNames:
         self._sql, self._params = sql_text, params
         #: Each SELECT and its number of items, recorded before the translator can change the tree.
         self._selects = [(id(select), len(select.expressions)) for select in _selects_in_text_order(root)]
+        self._spelled_end = 0
 
     @cached_property
     def _tokens(self) -> list[Token]:
@@ -90,18 +91,32 @@ class ColumnNames:
         spans = self._spans.get(id(select))
         if spans is None or self._literals is None:
             return None
-        start, end = self._item_span(spans[position], node)
+        parts = self._split_at_literals(*self._item_span(spans[position], node))
+        return ColumnNameTemplate(parts, uses_value=isinstance(node, exp.Literal) and bool(node.is_string))
+
+    def mark_spelled(self, select: exp.Expression, position: int) -> None:
+        """Record that the result depends on how an item is written."""
+        if (spans := self._spans.get(id(select))) is not None:
+            self._spelled_end = max(self._spelled_end, spans[position][1])
+
+    def make_spelling(self) -> Spelling | None:
+        """Return the text that another statement must have to share the marked items' names, or None if any may."""
+        if not self._spelled_end:
+            return None
+        return Spelling(self._split_at_literals(self._tokens[0].start if self._tokens else 0, self._spelled_end))
+
+    def _split_at_literals(self, start: int, end: int) -> tuple[str | int, ...]:
+        """Return the text between two offsets, with indexes in place of the literals if those are known."""
+        literals = self._literals or []
         parts: list[str | int] = []
-        first, last = (bisect_left(self._literals, at, key=attrgetter("start")) for at in (start, end))
+        first, last = (bisect_left(literals, at, key=attrgetter("start")) for at in (start, end))
         for index in range(first, last):
-            token = self._literals[index]
+            token = literals[index]
             # A character set introducer may precede a string.
             literal_start = token.start + (token.text.index(token.text[-1]) if token.kind == "string" else 0)
             parts += [self._sql[start:literal_start], index]
             start = token.end
-        return ColumnNameTemplate(
-            (*parts, self._sql[start:end]), uses_value=isinstance(node, exp.Literal) and bool(node.is_string)
-        )
+        return (*parts, self._sql[start:end])
 
     def _item_span(self, span: tuple[int, int], node: exp.Expression) -> tuple[int, int]:
         """Return the text offsets of `node`, which is the `named_part` of the item at `span`."""

@@ -347,6 +347,7 @@ class SelectTranslator:
                     or node.meta.get(NAMELESS)
                     or self.builder.plan_ctx.single_use
                 ):
+                    self.column_names.mark_spelled(node, position)
                     pattern = self.column_names.template_of(node, position, item) if node is self.top else None
                     if pattern is None:
                         self.builder.pin_literals(item)
@@ -509,6 +510,7 @@ def translate_select(
     if selects.builder.narrowed and selects.builder.has_set_operation:
         # The first branch of a set operation may give rows before the second one fails.
         return translate_select(ast, plan_ctx)
+    plan_ctx.spelling = plan_ctx.spelling or selects.column_names.make_spelling()
     return finish_translation(selects, query)
 
 

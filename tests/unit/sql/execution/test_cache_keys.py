@@ -11,6 +11,7 @@ from decimal import Decimal
 import pytest
 
 from aurora_mysql.sql.execution.native_statements import COMPILE_AFTER
+from tests.rig.observation import observe
 from tests.rig.ways.binary_protocol import execute, prepare
 from tests.support.local_server import query, run_local_server
 
@@ -83,12 +84,69 @@ def test_upsert_of_equal_values_does_not_fix_their_order(sessions, rows):
     assert query(first, "SELECT id, n FROM t ORDER BY id") == [(1, 77), *[(key, 0) for key in range(2, rows + 1)]]
 
 
-@pytest.mark.parametrize("expression", ["n > {}", "{} = n", "n BETWEEN 1 AND {}"])
-def test_column_names_show_each_spelling_of_a_decimal(sessions, expression):
+def read_name(session, sql):
+    return observe(session, sql).columns[0][0]
+
+
+@pytest.mark.parametrize("template", ["SELECT {} FROM t WHERE id = 1", "SELECT * FROM (SELECT {} FROM t) x"])
+@pytest.mark.parametrize(
+    "items", [("n+1", "n + 1", "n +2"), ("count(*)", "count( * )"), ("n+n", "n /* twice */ + n"), ("n>1.5", "n>1.50")]
+)
+def test_column_is_named_as_this_statement_spells_it(sessions, template, items):
+    first, second = sessions
+    query(first, "CREATE TABLE t (id INT PRIMARY KEY, n INT)")
+    for _ in range(3):
+        assert read_name(first, template.format(items[0])) == items[0]
+    assert tuple(read_name(second, template.format(item)) for item in items) == items
+
+
+def test_procedures_name_columns_by_their_own_variables(sessions):
     first, _ = sessions
-    query(first, "CREATE TABLE t (id INT PRIMARY KEY, n DECIMAL(5,2))")
-    query(first, "INSERT INTO t VALUES (1, 2)")
-    for text in ["1.5"] * 4 + ["1.50", "1.500"]:
-        with first.cursor() as cursor:
-            cursor.execute(f"SELECT {expression.format(text)} FROM t WHERE id = 1")
-            assert cursor.description[0][0] == expression.format(text)
+    for name in "vw":
+        query(first, f"DROP PROCEDURE IF EXISTS {name}")
+        query(first, f"CREATE PROCEDURE {name}({name} INT) SELECT {name}+1")
+    assert [read_name(first, f"CALL {name}(1)") for name in "vw"] == ["v+1", "w+1"]
+
+
+def test_each_spelling_keeps_one_plan_for_all_comments_and_literals(server, sessions):
+    first, _ = sessions
+    query(first, "CREATE TABLE t (id INT PRIMARY KEY, s VARCHAR(9))")
+    plans = []
+    for number in range(3):
+        sql = f'/* {number} */ SELECT COUNT(*), MAX(id + {number}) FROM t WHERE s = "{number}" /* {number} */'
+        for text in (sql, sql.replace(" + ", "+")):
+            plans.append(server.call(lambda text=text: find_plan(server, first, text)))
+    assert len(set(map(id, plans))) == 2
+
+
+def find_plan(server, session, sql):
+    planning, ctx = server.services.run_inner.planning, server.services.processes.get(session.thread_id())
+    return planning.plan(ctx, planning.split(ctx, sql)[0])[0]
+
+
+@pytest.mark.parametrize(
+    ("setting", "item", "expected"),
+    [
+        ("time_zone = '+05:00'", "CAST(ts AS CHAR)", "2024-01-01 00:00:00"),
+        ("div_precision_increment = 1", "CAST(id / 3 AS CHAR)", "259.3333"),
+        ("sql_mode = 'PAD_CHAR_TO_FULL_LENGTH'", "s", "x778"),
+    ],
+)
+def test_other_like_pattern_ignores_later_settings_of_the_first_session(sessions, setting, item, expected):
+    first, second = sessions
+    query(first, "CREATE TABLE t (id INT PRIMARY KEY, s CHAR(9), ts TIMESTAMP NULL)")
+    for session in sessions:
+        query(session, "SET time_zone = '+00:00'")
+    numbers = "WITH RECURSIVE r(i) AS (SELECT 1 UNION ALL SELECT 2 * i + b FROM r, (SELECT 0 b UNION SELECT 1) bits"
+    query(first, f"INSERT INTO t {numbers} WHERE i < 16384) SELECT i, CONCAT('x', i), '2024-01-01' FROM r")
+    query(first, f"SELECT {item} FROM t WHERE s LIKE 'x777'")
+    query(first, f"SET {setting}")
+    assert query(second, f"SELECT {item} FROM t WHERE s LIKE 'x778'") == [(expected,)]
+
+
+@pytest.mark.parametrize("zero", ["-0", "-0.00", "-0.0000000000000"])
+def test_decimal_parameter_has_no_negative_zero(sessions, zero):
+    first, _ = sessions
+    query(first, "CREATE TABLE t (s VARCHAR(20))")
+    execute(first, prepare(first, "INSERT INTO t VALUES (?)"), [Decimal(zero)])
+    assert query(first, "SELECT s FROM t") == [(zero[1:],)]

@@ -13,7 +13,7 @@ from aurora_mysql.catalog.collations import keys
 from aurora_mysql.catalog.values import conversion_errors
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.execution import executor, planning
+from aurora_mysql.sql.execution import planning, prepared_plans
 from aurora_mysql.sql.execution.executor import Executor
 from aurora_mysql.sql.syntax import lexer, list_rewrite, long_tokens, parser, statement
 from aurora_mysql.sql.syntax.fingerprint import parameterize
@@ -156,7 +156,7 @@ def test_large_parameters_are_bound_off_the_event_loop(tmp_path: Path, monkeypat
         return statement.bind(*args)
 
     monkeypatch.setattr(planning, "bind", bind)
-    monkeypatch.setattr(executor, "bind", bind)
+    monkeypatch.setattr(prepared_plans, "bind", bind)
 
     async def work(schema: SchemaSession) -> None:
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
