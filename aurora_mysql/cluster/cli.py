@@ -25,6 +25,7 @@ from aurora_mysql.cluster.commands.key import KeyCommands
 from aurora_mysql.cluster.commands.logs import LogCommands
 from aurora_mysql.cluster.commands.machines import FleetCommands, add_node_options, parse_node_options
 from aurora_mysql.cluster.commands.manager import ManagerCommands
+from aurora_mysql.cluster.commands.manager_state import ManagerStateCommands
 from aurora_mysql.cluster.commands.migrate import MigrateCommands, insert_default_action
 from aurora_mysql.cluster.commands.reload import reload_security_groups
 from aurora_mysql.cluster.commands.service import ServiceCommands, separate_client_arguments
@@ -140,6 +141,7 @@ def _build_parser() -> argparse.ArgumentParser:
     KeyCommands(_load_config).add_to(command)
     LogCommands(_load_config).add_to(command)
     ManagerCommands(_load_config).add_to(command)
+    ManagerStateCommands(_load_config).add_to(command)
     ServiceCommands(_load_config, _call_supervisor).add_to(command)
     add_help_commands(parser, commands)
     return parser

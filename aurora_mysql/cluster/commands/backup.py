@@ -33,6 +33,15 @@ from aurora_mysql.cluster.state.cluster_key import (
 )
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.guards import (
+    Guards,
+    get_exported_path,
+    get_imported_path,
+    load_guards,
+    read_guards,
+    save_guards,
+    write_guards,
+)
 from aurora_mysql.cluster.state.managed_overrides import BACKUP, apply_backup_windows
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from aurora_mysql.cluster.state.restored_dir import finish_restored_dir, read_initial_password
@@ -47,6 +56,8 @@ from aurora_mysql.util import path_checks
 CallSupervisor = Callable[..., Any]
 LoadConfig = Callable[[argparse.Namespace], ClusterConfig]
 AddCommand = Callable[..., argparse.ArgumentParser]
+
+_UNRECORDED = Guards(omitted=["security groups and parameters, which this export does not record"])
 
 
 class BackupCommands:
@@ -133,6 +144,7 @@ class BackupCommands:
         store, keyrings = history.store, open_keyrings(directory)
         root_id = store.snapshot(options.name).root
         freed_chunks = store.delete_snapshot(options.name)
+        save_guards(get_imported_path(directory, options.name), None)
         if root_id not in {directory.load().root_key_id, *(state.root for state in [*store.snapshots(), *store.all()])}:
             keyrings.remove(root_id)
         print(f"snapshot {options.name} deleted, {freed_chunks} chunk files freed")
@@ -147,8 +159,9 @@ class BackupCommands:
         if options.source is not None:
             snapshot, chunks = open_export(options.source)
             key, codec = _resolve_keys(options, Keyrings([options.source]), snapshot, target)
+            guards = _select_guards(options, load_guards(get_exported_path(options.source)) or _UNRECORDED)
             # An export has no source cluster to take the cluster name and password from.
-            return self._create_cluster("", "aurora", chunks.with_codec(codec), snapshot, target, key)
+            return self._create_cluster("", "aurora", chunks.with_codec(codec), snapshot, target, key, guards)
         directory, history = self._open_history(options, offline=True)
         snapshot = history.store.snapshot(options.name)
         key, codec = _resolve_keys(options, open_keyrings(directory), snapshot, target)
@@ -161,7 +174,8 @@ class BackupCommands:
                 # The snapshot's key is enough: the snapshot contains the accounts and their passwords.
                 print(f"the administrator's initial password was not copied: {error}", file=sys.stderr)
                 password = ""
-            return self._create_cluster(password, state.name, chunks, snapshot, target, key)
+            guards = _select_guards(options, self._find_snapshot_guards(options, directory))
+            return self._create_cluster(password, state.name, chunks, snapshot, target, key, guards)
 
     def copy(self, options: argparse.Namespace) -> int:
         directory, history = self._open_history(options, offline=True)
@@ -170,6 +184,7 @@ class BackupCommands:
         store.check_new_name(options.new_name)
         if options.source_key and not (snapshot.root and options.key):
             raise ConfigError("--source-key requires --key and an encrypted snapshot to re-encrypt")
+        imported = load_guards(get_imported_path(directory, options.name))
         progress = Progress("copy", len(set(snapshot.all_chunks)), unit="chunks")
         if not options.key and (snapshot.root or not options.encrypted):
             store.import_snapshot(snapshot, store.chunks, options.new_name, progress.add)
@@ -184,6 +199,7 @@ class BackupCommands:
                 keyrings.remove(root.id)
                 raise
         progress.finish()
+        save_guards(get_imported_path(directory, options.new_name), imported)
         encryption_note = f", encrypted with {options.key}" if options.key else ""
         print(f"snapshot {options.name} copied to {options.new_name}{encryption_note}")
         return 0
@@ -191,22 +207,27 @@ class BackupCommands:
     def export(self, options: argparse.Namespace) -> int:
         directory, history = self._open_history(options, offline=True)
         snapshot = history.store.snapshot(options.name)
+        guards = self._find_snapshot_guards(options, directory)
         prepare_directory(options.directory)
+        save_guards(get_exported_path(options.directory), guards)
         with history.store.pin(lambda _: snapshot):
             progress = Progress("export", len(set(snapshot.all_chunks)), unit="chunks")
             export_snapshot(history.store, snapshot, open_keyrings(directory), options.directory, progress.add)
             progress.finish()
         print(f"snapshot {options.name} exported to {options.directory}")
+        _warn_of_omitted(guards)
         return 0
 
     def import_(self, options: argparse.Namespace) -> int:
         directory, history = self._open_history(options, offline=True)
         expected, _ = open_export(options.directory)
+        guards = load_guards(get_exported_path(options.directory))
         progress = Progress("import", len(set(expected.all_chunks)), unit="chunks")
         snapshot = import_snapshot(
             history.store, open_keyrings(directory), options.directory, options.name, progress.add
         )
         progress.finish()
+        save_guards(get_imported_path(directory, snapshot.name), guards)
         print(f"snapshot {snapshot.name} imported")
         return 0
 
@@ -244,7 +265,7 @@ class BackupCommands:
         target = _resolve_target(options)
         directory, history = self._open_history(options)
         with history.at(None) as state:
-            return self._create_from_history(directory, history, state, target, share=True, new_key="")
+            return self._create_from_history(options, directory, history, state, target, share=True)
 
     def restore(self, options: argparse.Namespace) -> int:
         target = _resolve_target(options)
@@ -257,22 +278,24 @@ class BackupCommands:
         if until_us < begin_us:
             raise ConfigError(f"the earliest restorable time is {format_instant(begin_us)} (backup_retention_s)")
         with history.at(until_us) as state:
-            return self._create_from_history(directory, history, state, target, share=False, new_key=options.key or "")
+            return self._create_from_history(options, directory, history, state, target, new_key=options.key or "")
 
     def _create_from_history(
         self,
+        options: argparse.Namespace,
         directory: DataDir,
         history: BackupHistory,
         state: RestorePoint,
         target: Path,
         *,
-        share: bool,
-        new_key: str,
+        share: bool = False,
+        new_key: str = "",
     ) -> int:
         key = key_for_new_cluster(open_keyrings(directory), history.key, target, key=new_key)
         name, chunks = directory.load().name, history.store.chunks
         password = read_initial_password(directory, history.key)
-        return self._create_cluster(password, name, chunks, state.base, target, key, state=state, share=share)
+        guards = _select_guards(options, read_guards(directory, history.key))
+        return self._create_cluster(password, name, chunks, state.base, target, key, guards, state=state, share=share)
 
     def _create_cluster(
         self,
@@ -282,6 +305,7 @@ class BackupCommands:
         base: Checkpoint,
         target: Path,
         key: NewClusterKey,
+        guards: Guards,
         *,
         state: RestorePoint | None = None,
         share: bool = False,
@@ -300,12 +324,26 @@ class BackupCommands:
             root=key.root,
             reencrypt=key.reencrypt,
         )
+        write_guards(DataDir(target), key.root, guards)
         finish_restored_dir(DataDir(target), created.cluster_id, name, password, key)
         progress.finish()
+        _warn_of_omitted(guards)
+        for text in guards.describe_kept():
+            print(f"kept: {text}")
         _print_new_cluster(created, target, time.monotonic() - began_s, share_requested=share)
         return 0
 
     # -- helpers ------------------------------------------------------------------------------------------------
+
+    def _find_snapshot_guards(self, options: argparse.Namespace, directory: DataDir) -> Guards:
+        """Return the guards that an imported snapshot came with, or else the cluster's current ones."""
+        if (imported := load_guards(get_imported_path(directory, options.name))) is not None:
+            return imported
+        key = getattr(options, "source_key", None) or self._load_config(options).encryption_key
+        try:
+            return read_guards(directory, unlock_cluster(directory, directory.load(), key=key))
+        except KeyUnavailableError:  # a snapshot needs at most its own key
+            return Guards(omitted=["security groups and parameters, which can't be read without the cluster's key"])
 
     def _open_history(self, options: argparse.Namespace, *, offline: bool = False) -> tuple[DataDir, BackupHistory]:
         """Open the backup history. With `offline`, neither unlock the key nor ask the writer for its VDL."""
@@ -367,6 +405,17 @@ def _add_target_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--target-dir", dest="target_dir", type=Path, help="directory for the new cluster (alternative to the argument)"
     )
+    text = "don't give the new cluster the source's security groups and parameters"
+    parser.add_argument("--no-guards", action="store_true", help=text)
+
+
+def _select_guards(options: argparse.Namespace, guards: Guards) -> Guards:
+    return guards.drop_all() if options.no_guards else guards
+
+
+def _warn_of_omitted(guards: Guards) -> None:
+    for text in guards.omitted:
+        print(f"aurora-mysql: warning: not copied: {text}", file=sys.stderr)
 
 
 def _resolve_target(options: argparse.Namespace) -> Path:

@@ -36,6 +36,11 @@ EXAMPLES = {
     "url": ("url shop", "url --reader --sqlalchemy shop", "url --user app --host db.example.com shop"),
     "api": ("api", "api --data-dir ~/aurora --port 0"),
     "env": ("env", "env --data-dir ~/aurora"),
+    "manager": (
+        "manager export /mnt/backup/manager",
+        "manager import /mnt/backup/manager",
+        "manager move --from data.old",
+    ),
     "failover": ("failover", "failover --target instance-2"),
     "reader": ("reader add", "reader remove instance-3"),
     "upgrade": ("upgrade",),

@@ -130,8 +130,9 @@ async def _backtrack(cluster: ClusterAccess, form: Form) -> Done | Question:
     moment = parse_time(form.get("time", ""))
     if not form.get("confirmed"):
         text = f"Every commit after {format_time(moment)} UTC ({format_age(moment)}) is undone, in all databases."
-        return Question(f"Backtrack {cluster.name}?", f"{text} All connections are closed.", "Backtrack")
-    await cluster.user.call_rds("BacktrackDBCluster", DBClusterIdentifier=cluster.name, BacktrackTo=moment)
+        text += " All connections are closed. If the binary log is on, it is deleted, so its consumers need a new dump."
+        return Question(f"Backtrack {cluster.name}?", text, "Backtrack")
+    await cluster.user.call_rds("BacktrackDBCluster", DBClusterIdentifier=cluster.name, BacktrackTo=moment, Force=True)
     return Done(f"Backtracking {cluster.name} to {format_time(moment)} UTC.")
 
 

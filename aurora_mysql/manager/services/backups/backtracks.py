@@ -1,7 +1,7 @@
 """Backtrack a cluster, and list its backtracks.
 
 A cluster's record has `backtracks`, oldest first. Each has `attributes` with the members of DBClusterBacktrack,
-`until_us`, and once it may have reached a writer, that writer's `epoch`.
+`until_us`, `keeps_binlog` unless it is forced, and once it may have reached a writer, that writer's `epoch`.
 """
 
 from __future__ import annotations
@@ -33,6 +33,7 @@ MAX_LISTED_BACKTRACKS = 50
 _OPERATION, _INVALID_STATE = "backtrack", "InvalidDBClusterStateFault"
 _FILTERS = {"db-cluster-backtrack-id": "BacktrackIdentifier", "db-cluster-backtrack-status": "Status"}
 _POLL_S = 0.1
+_BINLOG_REFUSAL = "the binary log is on, and a backtrack deletes it. Set Force to backtrack anyway."
 #: The start of the window moves on while a request is queued.
 _EARLIEST_MARGIN_US = 2_000_000
 
@@ -49,9 +50,12 @@ async def backtrack_cluster(call: Call) -> Params:
     name = record["attributes"]["DBClusterIdentifier"]
     cluster = manager.clusters[name]
     until_us, now_us = await _choose_time(call, cluster)
+    keeps_binlog = not call.params.get("Force")
     try:
         await fetch_volume(cluster)
-    except NoResponseError:
+        if keeps_binlog and await _is_binlog_on(cluster):
+            raise ApiError(_INVALID_STATE, f"DBCluster {name} can't be backtracked: {_BINLOG_REFUSAL}")
+    except ControlError:
         raise ApiError(_INVALID_STATE, f"DBCluster {name} has no writer now.") from None
     attributes = {
         "DBClusterIdentifier": name,
@@ -66,10 +70,14 @@ async def backtrack_cluster(call: Call) -> Params:
         require_status(record, "available")
         if any(operation["kind"] == _OPERATION for operation in record["operations"]):
             raise ApiError(_INVALID_STATE, f"DBCluster {name} is already backtracking.")
-        entry = {"attributes": attributes, "until_us": until_us}
+        entry = {"attributes": attributes, "until_us": until_us, "keeps_binlog": keeps_binlog}
         record["backtracks"] = [*record.get("backtracks", ()), entry][-MAX_LISTED_BACKTRACKS:]
         queue_operation(record, _OPERATION, "backtracking")
     return attributes
+
+
+async def _is_binlog_on(cluster: ClusterRef) -> bool:
+    return bool(int((await cluster.query("SELECT @@GLOBAL.log_bin"))["rows"][0][0]))
 
 
 async def _choose_time(call: Call, cluster: ClusterRef) -> tuple[int, int]:
@@ -136,6 +144,8 @@ async def _advance(manager: Manager, cluster: ClusterRef) -> Params:
     epoch = (await fetch_volume(cluster))["epoch"]
     if entry.get("epoch", epoch) != epoch:
         return {"state": "failed", "error": "the writer changed, so check the data to see whether it took effect"}
+    if entry.get("keeps_binlog") and await _is_binlog_on(cluster):  # it was turned on while the request was queued
+        return {"state": "failed", "error": _BINLOG_REFUSAL}
     async with manager.store.change() as document:
         _get_newest(document, cluster)["epoch"] = epoch
         _get_newest(document, cluster)["attributes"]["Status"] = "applying"

@@ -23,6 +23,7 @@ from aurora_mysql.cluster.state.cluster_key import (
     unlock_root,
 )
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.guards import get_exported_path, load_guards, read_guards, save_guards
 from aurora_mysql.cluster.state.restored_dir import finish_restored_dir, read_initial_password
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.storage.checkpoints.store import reencode
@@ -70,6 +71,7 @@ def write_snapshot(source: SourceCluster, until_us: int, name: str, path: Path, 
     """Save the cluster's state at `until_us`, or its earliest state if that is later."""
     history = source.open_history()
     with _replace_directory(path), history.at(max(until_us, history.earliest()[0])) as point:
+        save_guards(get_exported_path(path), read_guards(source.directory, history.key))
         export_restore_point(history.store, point, name, open_keyrings(source.directory), path, progress)
 
 
@@ -77,6 +79,7 @@ def copy_snapshot(source: SourceSnapshot, new_key: str, name: str, path: Path, p
     """Copy a snapshot. With `new_key`, the copy is encrypted with a new root key."""
     snapshot, chunks = open_export(source.path)
     with _replace_directory(path):
+        save_guards(get_exported_path(path), load_guards(get_exported_path(source.path)))
         if new_key:
             root, keyring = make_key(path, new_key)
             readable = chunks.with_codec(codec_for(source.unlock(snapshot.root)))

@@ -6,11 +6,12 @@ import uuid
 from functools import partial
 
 from aurora_mysql.cluster.process.rpc import ControlError
-from aurora_mysql.manager.core.clusters import ClusterRef
+from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.backups import files
+from aurora_mysql.manager.services.backups.inherited_guards import choose_guards, collect_guards, find_snapshot_guards
 from aurora_mysql.manager.services.backups.records import ARN_KIND, find_available_snapshot, open_snapshot
 from aurora_mysql.manager.services.backups.sources import (
     READABLE_STATUSES,
@@ -22,7 +23,10 @@ from aurora_mysql.manager.services.backups.sources import (
 )
 from aurora_mysql.manager.services.backups.windows import fetch_windows, format_window
 from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.addresses import choose_endpoint
+from aurora_mysql.manager.services.rds.attributes import check_values
 from aurora_mysql.manager.services.rds.descriptions import describe_clusters
+from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE, find_resources
 from aurora_mysql.manager.services.rds.new_cluster import NEW_CLUSTER_PARAMETERS, add_cluster
 from aurora_mysql.manager.services.rds.records import find_cluster, require_status
@@ -51,8 +55,22 @@ async def restore_from_snapshot(call: Call) -> Params:
     }
     async with manager.store.change() as document:
         find_available_snapshot(manager, document, params["SnapshotIdentifier"])
-        record = _add_restored_cluster(call, document, inherited, source)
+        if "Port" not in params:
+            inherited = inherited | {"parameters": inherited["parameters"] | _inherit_port(document, snapshot)}
+        guards = find_snapshot_guards(manager, document, snapshot)
+        record = _add_restored_cluster(call, document, inherited, guards, source)
     return {"DBCluster": (await describe_clusters(manager, document, [record]))[0]}
+
+
+def _inherit_port(document: Document, snapshot: hooks.Record) -> Params:
+    """Return the snapshot's `Port`, or nothing if it is unusable: the home cluster may have it on all addresses."""
+    params = {"Port": snapshot["attributes"]["Port"]}
+    try:
+        check_values(params)
+        choose_endpoint({record["attributes"]["Endpoint"] for record in document[CLUSTERS].values()}, params["Port"])
+    except InvalidParameter:
+        return {}
+    return params
 
 
 @SERVICE.action(
@@ -80,9 +98,10 @@ async def restore_to_point_in_time(call: Call) -> Params:
         "new_key": await choose_new_key(manager, params, collect_inherited(original)),
     }
     async with manager.store.change() as document:
+        current = _find_source(call, document)
+        described, guards = current["attributes"], collect_guards(manager, current)
         # The operations that were pending before `until_us` are those that the restored data may lack.
-        record = _add_restored_cluster(call, document, collect_inherited(original), source)
-        described = _find_source(call, document)["attributes"]
+        record = _add_restored_cluster(call, document, collect_inherited(original), guards, source)
         if is_clone:
             record["attributes"]["CloneGroupId"] = described.setdefault("CloneGroupId", str(uuid.uuid4()))
     return {"DBCluster": (await describe_clusters(manager, document, [record]))[0]}
@@ -106,12 +125,17 @@ def _find_source(call: Call, document: Document) -> hooks.Record:
     return record
 
 
-def _add_restored_cluster(call: Call, document: Document, inherited: hooks.Record, source: Params) -> hooks.Record:
-    params = inherited["parameters"] | {name: value for name, value in call.params.items() if value != ""}
+def _add_restored_cluster(
+    call: Call, document: Document, inherited: hooks.Record, guards: hooks.Record | None, source: Params
+) -> hooks.Record:
+    groups, messages = choose_guards(document, guards, call.params)
+    params = inherited["parameters"] | {name: value for name, value in call.params.items() if value != ""} | groups
     if source["new_key"]:
         params["StorageEncrypted"] = True
     record = add_cluster(call, document, params, source)
     record["operations"][:0] = inherited["operations"]
+    for message in messages:
+        record_event(document, "db-cluster", record["attributes"]["DBClusterIdentifier"], ["notification"], message)
     return record
 
 

@@ -12,6 +12,7 @@ from aurora_mysql.manager.core.paging import paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.backups import files
+from aurora_mysql.manager.services.backups.inherited_guards import collect_guards
 from aurora_mysql.manager.services.backups.records import (
     ARN_KIND,
     DELETED_SNAPSHOTS,
@@ -86,7 +87,8 @@ def _add_cluster_snapshot(
     attributes = {name: described[name] for name in _CLUSTER_MEMBERS if name in described}
     attributes |= {"Status": "creating", "SnapshotCreateTime": time.time(), "LicenseModel": described["Engine"]}
     source = source | {"cluster": described["DBClusterIdentifier"]}
-    record = {"attributes": attributes, "inherits": collect_inherited(cluster), "source": source}
+    inherits = collect_inherited(cluster) | {"guards": collect_guards(call.manager, cluster)}
+    record = {"attributes": attributes, "inherits": inherits, "source": source}
     _add_record(call, document, member, record, described["DBClusterArn"] if described["CopyTagsToSnapshot"] else "")
     return record
 

@@ -71,6 +71,14 @@ def edit_group(document: Document, params: Params) -> Params:
     return group
 
 
+def add_group(document: Document, name: str, description: str, inbound: Iterable[Params]) -> str:
+    """Add a group inside a `store.change()`, and return its id."""
+    group_id = generate_id("sg")
+    rules = [_build_open_rule(generate_id("sgr"), is_egress=True, CidrIpv4="0.0.0.0/0"), *inbound]
+    document[_TABLE][group_id] = {"GroupId": group_id, "GroupName": name, "Description": description, "rules": rules}
+    return group_id
+
+
 def find_group_resource(call: Call) -> list[str]:
     group = try_find_group(call.manager.document, call.params) or call.params
     return [call.manager.format_arn("ec2", f"security-group/{group.get('GroupId', '*')}")]
@@ -103,19 +111,12 @@ async def create_security_group(call: Call) -> Params:
         raise InvalidParameter(
             f"GroupName and Description have up to {MAX_TEXT_CHARS} characters, and the name can't start with sg-."
         )
-    group_id = generate_id("sg")
     async with manager.store.change() as document:
         if try_find_group(document, {"GroupName": name}) is not None:
             raise ApiError("InvalidGroup.Duplicate", f"The security group {name!r} already exists.")
         if len(list_groups(document)) >= MAX_GROUPS:
             raise ApiError("SecurityGroupLimitExceeded", f"There may be at most {MAX_GROUPS} security groups.")
-        rules = [_build_open_rule(generate_id("sgr"), is_egress=True, CidrIpv4="0.0.0.0/0")]
-        document[_TABLE][group_id] = {
-            "GroupId": group_id,
-            "GroupName": name,
-            "Description": description,
-            "rules": rules,
-        }
+        group_id = add_group(document, name, description, ())
         add_initial_tags(call, document, group_id)
     arn = format_arn(manager, group_id)
     return {"GroupId": group_id, "SecurityGroupArn": arn, "Tags": list_tags(document, arn)}

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import math
 import time
 from typing import Any
 
+from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
 from aurora_mysql.cluster.state.data_dir import ClusterState
+from aurora_mysql.cluster.state.guards import Guards, read_guards
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.services.rds.adopted_guards import adopt_guards
 from aurora_mysql.manager.services.rds.attributes import build_cluster_defaults
 from aurora_mysql.manager.services.rds.classes import LOCAL
 from aurora_mysql.manager.services.rds.events import record_event
@@ -31,9 +35,10 @@ async def sync_home(manager: Manager) -> None:
     if not home.exists():
         return
     if _find_home(manager.document) is None:
+        guards = await asyncio.to_thread(_read_guards, manager)
         async with manager.store.change() as document:
             if _find_home(document) is None:
-                _add_cluster(manager, document, _read_config(manager), home.load())
+                adopt_guards(document, _add_cluster(manager, document, _read_config(manager), home.load()), guards)
     revision = manager.store.revision
     cluster = next(cluster for cluster in manager.clusters.values() if cluster.is_home)
     if (status := await manager.get_component(Observer).fetch(cluster)) is None:
@@ -58,7 +63,12 @@ def _read_config(manager: Manager) -> ClusterConfig:
         return manager.config
 
 
-def _add_cluster(manager: Manager, document: Document, config: ClusterConfig, state: ClusterState) -> None:
+def _read_guards(manager: Manager) -> Guards:
+    home = manager.directory.home
+    return read_guards(home, unlock_cluster(home, home.load(), key=manager.config.encryption_key))
+
+
+def _add_cluster(manager: Manager, document: Document, config: ClusterConfig, state: ClusterState) -> Record:
     name = state.name.lower()
     while name in document[CLUSTERS]:
         name += "-home"
@@ -69,10 +79,11 @@ def _add_cluster(manager: Manager, document: Document, config: ClusterConfig, st
         "Status": "available",
         "ClusterCreateTime": time.time(),
         "AvailabilityZones": list_zones(manager),
-        "StorageEncrypted": bool(state.root_key_id),
     }
-    record = document[CLUSTERS][name] = {"is_home": True, "attributes": attributes, "operations": []}
+    record: Record = {"is_home": True, "attributes": attributes, "operations": []}
+    document[CLUSTERS][name] = record
     _update_cluster(record, config, state)
+    return record
 
 
 def _update_cluster(record: Record, config: ClusterConfig, state: ClusterState) -> None:
@@ -82,6 +93,7 @@ def _update_cluster(record: Record, config: ClusterConfig, state: ClusterState) 
         "ReaderEndpoint": connect_address(config.reader_host),
         "Port": state.port,
         "MasterUsername": config.admin_user,
+        "StorageEncrypted": bool(state.root_key_id),  # a restored cluster may have replaced the first one
     }
     if config.encryption_key:
         attributes["KmsKeyId"] = config.encryption_key

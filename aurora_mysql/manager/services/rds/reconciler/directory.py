@@ -20,9 +20,9 @@ from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.volume.volume import create_volume
 
 #: The manager's clusters take these sections from the manager's own configuration.
-_INHERITED_SECTIONS = ("sessions", "volume", "engine", "failover")
-#: These would give all clusters the same files.
-_NOT_INHERITED = ("secure_file_dir",)
+_INHERITED_SECTIONS = ("sessions", "volume", "engine", "failover", "backup")
+#: The first would give all clusters the same files. The API sets the others for each cluster.
+_NOT_INHERITED = ("secure_file_dir", "backup_retention_s", "backtrack_window_s")
 
 
 def find_config_path(directory: DataDir) -> Path:
@@ -135,7 +135,8 @@ def _format_config(cluster: ClusterRef, inherited: ClusterConfig) -> str:
     for section in _INHERITED_SECTIONS:
         fields = SECTIONS[section].items()
         given = inherited.said.difference(_NOT_INHERITED)
-        sections[section] = {key: getattr(inherited, field) for key, field in fields if field in given}
+        values = {key: getattr(inherited, field) for key, field in fields if field in given}
+        sections[section] = sections.get(section, {}) | values
     lines = ["# The manager writes this file before each start. Change the cluster through the API."]
     for section, values in sections.items():
         if values:

@@ -1,0 +1,138 @@
+"""Carry a cluster's guards, which are its security group rules and parameters, to the copies of its data.
+
+The guards are managed settings, not data, so a checkpoint lacks them. A copy gets them as managed settings of its own,
+which apply from its first start. Its manager then turns them into groups (manager/services/rds/adopted_guards.py).
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.managed_settings import ManagedSettings
+from aurora_mysql.cluster.state.security_groups import API_RULES, FILE_RULES
+from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.errors import ConfigError
+from aurora_mysql.iam.login_tokens import SETTINGS_NAME as IAM_SETTINGS
+from aurora_mysql.network.firewall import Rule
+from aurora_mysql.util.durable_files import write_durably
+
+_PARAMETERS = "parameters"
+_EXPORTED_FILE = "guards.json"
+#: By field of ClusterConfig, the guard's place in the configuration file.
+_CONFIGURED = {
+    "require_secure_transport": "[tls] require_secure_transport",
+    "server_audit_logging": "[logs] server_audit_logging",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Guards:
+    """What a copy of a cluster inherits besides its data. The field names are stored.
+
+    Attributes:
+        rules: the rules of the API's security groups, or None if no group is attached.
+        parameters: the values of the cluster's parameter group.
+        forwards_writes: whether the cluster has local write forwarding enabled.
+        omitted: descriptions of the guards that a copy does not inherit.
+    """
+
+    rules: list[Rule] | None = None
+    parameters: dict[str, Any] = field(default_factory=dict)
+    forwards_writes: bool = False
+    omitted: list[str] = field(default_factory=list)
+
+    def describe_kept(self) -> list[str]:
+        """Return a description of each kind of guard that a copy inherits."""
+        kept = []
+        if self.rules is not None:
+            allowed = [
+                f"{network} to port {first}" if first == last else f"{network} to ports {first}-{last}"
+                for network, first, last in self.rules
+            ]
+            kept.append(f"the security groups, which allow {', '.join(allowed) or 'nobody'}")
+        if self.parameters:
+            kept.append(f"the parameters {', '.join(sorted(self.parameters))}")
+        if self.forwards_writes:
+            kept.append("local write forwarding")
+        return kept
+
+    def drop_all(self) -> Guards:
+        """Return guards that give a copy nothing, and that name everything as omitted."""
+        return Guards(omitted=[*self.describe_kept(), *self.omitted])
+
+
+def read_guards(directory: DataDir, root: RootKey | None) -> Guards:
+    """Return the current guards of a cluster. Raises ConfigError if they can't be read."""
+    managed = ManagedSettings(directory, root)
+    groups, parameters = managed.read(API_RULES), managed.read(_PARAMETERS) or {}
+    omitted = [f"{place} of the configuration file" for place in _list_configured_guards(directory)]
+    omitted += [f"the parameter group of the instance {name}" for name in parameters.get("instances", ())]
+    if managed.read(IAM_SETTINGS) is not None:
+        omitted.append("IAM authentication, so the copy refuses IAM logins")
+    return Guards(
+        None if groups is None else groups["rules"],
+        parameters.get("cluster", {}).get("values", {}),
+        parameters.get("forwards_writes", False),
+        omitted,
+    )
+
+
+def has_configured_rules(directory: DataDir) -> bool:
+    """Return True if the cluster's configuration file has security groups."""
+    return ManagedSettings(directory, None).read(FILE_RULES) is not None
+
+
+def _list_configured_guards(directory: DataDir) -> Iterator[str]:
+    """Yield the places of the guards that the configuration of the cluster's last start has."""
+    if has_configured_rules(directory):
+        yield "[[security_group]]"
+    try:
+        config = json.loads((directory.run / "config.json").read_text())
+    except FileNotFoundError:  # the cluster has never run
+        return
+    except ValueError:  # a supervisor is writing the file, or has crashed while it did, so any of them may be set
+        config = dict.fromkeys(_CONFIGURED, True)
+    yield from (place for name, place in _CONFIGURED.items() if config.get(name))
+
+
+def write_guards(directory: DataDir, root: RootKey | None, guards: Guards) -> None:
+    """Replace the security group rules and the parameters of a cluster that is not running."""
+    managed, cluster = ManagedSettings(directory, root), {"values": guards.parameters, "deferred": []}
+    managed.write(API_RULES, None if guards.rules is None else {"rules": guards.rules})
+    parameters = {"cluster": cluster, "instances": {}, "forwards_writes": guards.forwards_writes}
+    managed.write(_PARAMETERS, parameters if guards.parameters or guards.forwards_writes else None)
+
+
+def get_exported_path(export: Path) -> Path:
+    """Return the file with the guards in the directory of an export."""
+    return export / _EXPORTED_FILE
+
+
+def get_imported_path(directory: DataDir, snapshot: str) -> Path:
+    """Return the file with the guards that came with a snapshot that the cluster has imported."""
+    return directory.root / "imported-guards" / f"{snapshot}.json"
+
+
+def save_guards(path: Path, guards: Guards | None) -> None:
+    """Write the file, or remove it for None. Like the configuration, it is not encrypted."""
+    if guards is None:
+        path.unlink(missing_ok=True)
+    else:
+        write_durably(path, json.dumps(asdict(guards)).encode())
+
+
+def load_guards(path: Path) -> Guards | None:
+    """Return the guards in a file, or None if it doesn't exist. Raises ConfigError if it is damaged."""
+    try:
+        values = json.loads(path.read_text())
+        rules = None if values["rules"] is None else [(str(net), int(a), int(b)) for net, a, b in values["rules"]]
+        return Guards(rules, dict(values["parameters"]), bool(values["forwards_writes"]), list(values["omitted"]))
+    except FileNotFoundError:
+        return None
+    except (ValueError, KeyError, TypeError) as error:
+        raise ConfigError(f"{path} is damaged ({error!r}): remove it to restore without these guards") from None
