@@ -39,6 +39,11 @@ groups:
         for: 15m
       - alert: DiskOfACopyNearlyFull
         expr: aurora_mysql_copy_free_bytes < 10e9
+      - alert: RestoreWindowShortened # by the redo limit or a full disk: see docs/backups.md
+        expr: |
+          max by (job, cluster) (
+            aurora_mysql_instance_info and on (job, instance) aurora_mysql_restore_window_shortened == 1
+          )
       - alert: TlsCertificateExpires # within 30 days: see docs/security.md
         expr: aurora_mysql_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
       - alert: TableCrashed # error 1194: see docs/troubleshooting.md

@@ -15,7 +15,8 @@ from replicas.proof import verify_copy
 
 log = logging.getLogger(__name__)
 
-
+#: The copy of an instance's file, which exists while the instance takes a checkpoint.
+COPY_NAME = "checkpoint.copy"
 #: Verification may use this share of a core, which delays the next checkpoint. Short verifications are exempt.
 _VERIFY_CPU_SHARE = 0.1
 _SHORT_VERIFY_S = 5.0
@@ -38,7 +39,7 @@ class Checkpointer:
         """Publish a checkpoint at the visible LSN, unless one exists already or the rate limit forbids it.
 
         Returns:
-            The LSN of the oldest retained checkpoint, above which redo must be kept. 0 means the whole log.
+            The LSN of the oldest restore point, above which redo must be kept. 0 means the whole log.
 
         Raises:
             StorageError: if the file can't be copied, verified or stored. Earlier checkpoints are unaffected.
@@ -51,7 +52,7 @@ class Checkpointer:
 
     async def _publish(self) -> None:
         began_s = time.monotonic()
-        target: Path = self._engine.directory / "checkpoint.copy"
+        target: Path = self._engine.directory / COPY_NAME
         try:
             lsn, time_us = await self._engine.copy_file(target)
             verify_s = await verify_copy(target, lsn, time_us, self._root)

@@ -164,6 +164,7 @@ def backup_status(history: BackupHistory, retention_s: float, backtrack_window_s
     return {
         "earliest_restorable": format_instant(max(begin_us, now_us - round(retention_s * 1e6))),
         "retention_s": retention_s,
+        "shortened_by": history.store.shortening.find_cause(max(retention_s, backtrack_window_s)),
         "checkpoints": len(history.store.all()),
         "snapshots": [snapshot.name for snapshot in history.store.snapshots()],
         "backtrack": {

@@ -43,6 +43,9 @@ class WritableVolume(Protocol):
     @property
     def may_grow(self) -> bool: ...
 
+    @property
+    def spare_bytes(self) -> int | None: ...
+
     def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[int]: ...
 
     def has_quorum_advanced(self) -> bool: ...
@@ -189,14 +192,20 @@ class CommitLog:
                 message says which.
         """
         try:
+            spare_bytes = None
             if not self._volume.may_grow and not ignores_size_limit:
                 if _adds_rows(commit, self.binlog):
                     raise mysql_error(1114, "volume")
                 if self.binlog is None:  # row events need the deleted rows
                     _make_short(commit)
+                elif commit.schema is None and commit.changes:
+                    spare_bytes = self._volume.spare_bytes
             changes = None
-            if is_large(commit):
+            if is_large(commit) or spare_bytes is not None:
                 changes = await self._loop.run_in_executor(None, encode_changes, commit.changes, yield_gil)
+                # These rows would take the space of the checkpoints that can free the disk.
+                if spare_bytes is not None and len(changes) > spare_bytes:
+                    raise mysql_error(1114, "binary log")
             if not self._writable.is_set():
                 await self._wait_writable()
             if self._fenced is not None:

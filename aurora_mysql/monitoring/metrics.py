@@ -205,7 +205,7 @@ def _collect_copies(status: VolumeStatus) -> Sequence[Family]:
 class BackupStats:
     """Backup statistics: the earliest restorable point, the number of checkpoints, and the newest checkpoint.
 
-    Times are Unix seconds. `begin_s` is 0 if it is unknown.
+    Times are Unix seconds. `begin_s` is 0 if it is unknown. `is_shortened` marks a window that is incomplete.
     """
 
     begin_s: float
@@ -213,6 +213,7 @@ class BackupStats:
     checkpoints: int = 0
     newest_lsn: int = 0
     newest_s: float = 0.0
+    is_shortened: bool = False
 
 
 def collect_backups(stats: BackupStats, *, vdl: int, window_s: float, now_s: float) -> Sequence[Family]:
@@ -224,6 +225,8 @@ def collect_backups(stats: BackupStats, *, vdl: int, window_s: float, now_s: flo
         gauge("backtrack_change_records", max(vdl - stats.begin_lsn, 0),
               "BacktrackChangeRecordsStored: records that a backtrack can use."),
         gauge("earliest_restorable_timestamp_seconds", stats.begin_s, "Earliest restorable point in time."),
+        gauge("restore_window_shortened", int(stats.is_shortened),
+              "1 while the redo limit or a full disk has left the restore window shorter than configured."),
         gauge("checkpoints", stats.checkpoints, "Number of retained checkpoints."),
     ]  # fmt: skip
     if stats.checkpoints:

@@ -56,6 +56,7 @@ class MemoryVolume:
 
     epoch = 1
     may_grow = True
+    spare_bytes = None
 
     def __init__(self) -> None:
         self.vdl = 0

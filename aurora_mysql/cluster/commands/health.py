@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from aurora_mysql.storage.checkpoints.shortening import describe_cause
+
 #: A commit needs this many of the six storage copies.
 _WRITE_QUORUM = 4
 
@@ -53,6 +55,8 @@ def _find_faults(document: Mapping[str, Any]) -> Iterator[str]:
     encryption, volume = document["encryption"], document["volume"]
     if encryption["enabled"] and encryption["state"] == "available" and encryption["reason"]:
         yield "the last check of the encryption key failed"
+    if cause := (document.get("backup") or {}).get("shortened_by"):
+        yield describe_cause(cause)
     if volume is None:
         if any(item["role"] == "writer" for item in document["instances"]):
             yield "the writer did not report the state of its storage"

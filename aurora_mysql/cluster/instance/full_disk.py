@@ -1,8 +1,9 @@
 """Free space on the writer's full disk by shortening the restore window.
 
-Redo is retained from the oldest checkpoint on, and the newest two checkpoints always stay. While the disk is full, the
-oldest checkpoints and their redo are deleted, half of them at a time, so that no more of the window is lost than
-needed. When only two are left, new ones are taken until both come after the last change. Snapshots are never touched.
+Redo is retained from the oldest restore point on, and the newest two checkpoints always stay. While the disk is full,
+the oldest checkpoints and their redo are deleted, half of them at a time, so that no more of the window is lost than
+needed. When only two are left, new ones are taken until both come after the last change; checkpoint_reserve.py keeps
+the space for them. Snapshots are never touched.
 """
 
 from __future__ import annotations
@@ -17,9 +18,9 @@ from aurora_mysql.backup.times import format_instant
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.writer_role import WriterTerm
 from aurora_mysql.errors import AuroraError
-from aurora_mysql.network.roster import ZONES
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.checkpoints.retention import MIN_CHECKPOINTS
+from aurora_mysql.storage.checkpoints.shortening import FULL_DISK
 
 log = logging.getLogger(__name__)
 
@@ -38,10 +39,8 @@ class DiskSpaceReclaimer:
         self._instance, self._term = instance, term
         self.wants_checkpoint = False
         self._shortened_us = 0
-        #: The LSN of the oldest checkpoint at the previous step; None while the disk has free space.
-        self._oldest_lsn: int | None = None
-        #: The LSNs of the last real commit and of the last empty commit that this class made.
-        self._changed_lsn = self._empty_lsn = 0
+        #: The visible LSN when the disk was found full; None while it has free space.
+        self._full_lsn: int | None = None
         self._task = asyncio.create_task(self._run(), name="full-disk")
 
     def stop(self) -> None:
@@ -53,58 +52,56 @@ class DiskSpaceReclaimer:
         return {"is_full": not self._term.volume.has_free_space, "windows_shortened_at": shortened_at}
 
     async def _run(self) -> None:
-        was_full, last_error = False, ""
+        last_error = ""
         while self._instance.config.shorten_windows_when_full:
             await asyncio.sleep(_STEP_S)
-            is_full = not self._term.volume.has_free_space
-            try:
-                if self._oldest_lsn is not None:  # a checkpoint that was asked for may have moved the window
-                    await self._note_window()
-                self.wants_checkpoint = is_full and was_full and await self._reclaim_step()
-                last_error = ""
-            except (AuroraError, OSError) as error:
-                self.wants_checkpoint = False
-                if str(error) != last_error:
-                    log.warning("failed to free space on the full disk: %s", error)
-                last_error = str(error)
-            if not is_full:
-                self._oldest_lsn = None
-            was_full = is_full
+            if self._term.volume.has_free_space:
+                self._full_lsn, self.wants_checkpoint = None, False
+            elif self._full_lsn is None:
+                self._full_lsn = self._instance.engine.visible_lsn
+            else:
+                try:
+                    self.wants_checkpoint = await self._reclaim_step(max(self._full_lsn, self._term.changed_lsn))
+                    last_error = ""
+                except (AuroraError, OSError) as error:
+                    self.wants_checkpoint = False
+                    if str(error) != last_error:
+                        log.warning("failed to free space on the full disk: %s", error)
+                    last_error = str(error)
 
-    async def _reclaim_step(self) -> bool:
+    async def _reclaim_step(self, changed_lsn: int) -> bool:
         """Take one step, and return whether the next one needs a new checkpoint."""
-        instance, engine = self._instance, self._instance.engine
-        await self._note_window()
-        if await asyncio.to_thread(instance.checkpoints.drop_older_half):
-            await self._collect(await self._note_window())
+        store, engine = self._instance.checkpoints, self._instance.engine
+        # Redo that a reader or the binary log held back at an earlier step goes before more checkpoints do.
+        if await self._release_redo():
             return False
-        if engine.visible_lsn != self._empty_lsn:
-            self._changed_lsn = engine.visible_lsn
-        checkpoints = await asyncio.to_thread(instance.checkpoints.all)
-        if len(checkpoints) >= MIN_CHECKPOINTS and checkpoints[-1].lsn >= self._changed_lsn:
+        if await asyncio.to_thread(store.drop_older_half):
+            await self._release_redo()
+            return False
+        checkpoints = await asyncio.to_thread(store.all)
+        if len(checkpoints) >= MIN_CHECKPOINTS and checkpoints[-1].lsn >= changed_lsn:
             return False
         if checkpoints and checkpoints[0].lsn == engine.visible_lsn:
             # Checkpoints are named by their LSN, so the second one needs a commit after the first.
-            self._empty_lsn = await engine.commit_log.commit(Commit())
-        await engine.checkpoint()  # releases the blocks of dropped data
-        return await asyncio.to_thread(self._has_space_for_checkpoint, await instance.data_bytes())
+            await engine.commit_log.commit(Commit())
+        await self._term.reserve.measure()
+        return await asyncio.to_thread(self._has_space_for_checkpoint, self._term.reserve.estimate_new_chunks())
 
-    async def _collect(self, oldest_lsn: int) -> None:
+    async def _release_redo(self) -> bool:
+        """Delete the redo before the oldest checkpoint. Return True if that has shortened the window."""
+        store = self._instance.checkpoints
+        if not (oldest_lsn := await asyncio.to_thread(store.oldest_checkpoint_lsn)):
+            return False
         await self._term.collect(oldest_lsn + 1, await self._instance.data_bytes())
+        # The record needs some of the space that was just freed.
+        if not await asyncio.to_thread(store.record_shortening, FULL_DISK):
+            return False
+        self._shortened_us = time.time_ns() // 1000
+        text = "the disk is full, so the restore window was shortened: it begins at LSN %d now (%s)"
+        log.warning(text, oldest_lsn, "[backup] shorten_windows_when_full = false keeps it")
+        return True
 
-    async def _note_window(self) -> int:
-        """Log it if the window has become shorter, and return the LSN at which it begins."""
-        before_lsn, oldest_lsn = self._oldest_lsn, await asyncio.to_thread(self._instance.checkpoints.oldest_lsn)
-        if before_lsn is not None and oldest_lsn > before_lsn:
-            self._shortened_us = time.time_ns() // 1000
-            text = "the disk is full, so the restore window was shortened: it begins at LSN %d now (%s)"
-            log.warning(text, oldest_lsn, "[backup] shorten_windows_when_full = false keeps it")
-        self._oldest_lsn = oldest_lsn
-        return oldest_lsn
-
-    def _has_space_for_checkpoint(self, data_bytes: int) -> bool:
-        """Return whether the file's copy and its chunks fit. A checkpoint that fails halfway would use up the space
-        that DELETE and DROP need.
-        """
+    def _has_space_for_checkpoint(self, chunk_bytes: int) -> bool:
+        """Return whether the file's copy and its new chunks fit."""
         path = self._instance.engine.column_store.path
-        return shutil.disk_usage(path).free >= path.stat().st_blocks * 512 + len(ZONES) * data_bytes
+        return shutil.disk_usage(path).free >= path.stat().st_blocks * 512 + chunk_bytes

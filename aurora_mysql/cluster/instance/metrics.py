@@ -152,4 +152,5 @@ class InstanceMetrics:
         if not checkpoints:
             return BackupStats(begin_s, begin_lsn)
         newest = checkpoints[0]
-        return BackupStats(begin_s, begin_lsn, len(checkpoints), newest.lsn, newest.created_us / 1e6)
+        is_shortened = history.store.shortening.find_cause(instance.checkpoints.retention.window_s) is not None
+        return BackupStats(begin_s, begin_lsn, len(checkpoints), newest.lsn, newest.created_us / 1e6, is_shortened)

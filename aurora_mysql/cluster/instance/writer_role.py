@@ -13,6 +13,7 @@ from typing import Any
 from aurora_mysql.catalog.account_controls import with_login_restored
 from aurora_mysql.catalog.model import CatalogDelta, Grant, User
 from aurora_mysql.catalog.scram import with_password
+from aurora_mysql.cluster.instance.checkpoint_reserve import CheckpointReserve
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.placement import Placement
 from aurora_mysql.cluster.state.config import ClusterConfig
@@ -54,6 +55,7 @@ class WriterTerm:
     Attributes:
         stream_port: the port at which readers receive redo.
         lease: the lease that the writer needs to serve clients in a multi-machine cluster.
+        changed_lsn: the last commit that changed data while the disk was full.
     """
 
     def __init__(
@@ -69,7 +71,8 @@ class WriterTerm:
         self._placement_task: asyncio.Task[None] | None = None
         self._instance, self._ring, self._journal_threads = instance, ring, journal_threads
         self.volume = volume
-        self.stream_port = 0
+        self.stream_port = self.changed_lsn = 0
+        self.reserve = CheckpointReserve(instance, volume)
         self._disk_watch: asyncio.Task[None] | None = None
         self.stream = RedoStreamServer(
             instance.directory.token(),
@@ -201,6 +204,13 @@ class WriterTerm:
     def _publish(self, items: list[InFlight]) -> None:
         for item in items:
             self.stream.publish(item.commit.lsn, item.parts)
+        if not self.volume.has_free_space:
+            # The binary log commits its progress after every commit, even an empty one.
+            binlog = self._instance.engine.commit_log.binlog
+            progress_id = None if binlog is None else binlog.table_id
+            for commit in (item.commit for item in items):
+                if commit.schema is not None or any(change.table_id != progress_id for change in commit.changes):
+                    self.changed_lsn = commit.lsn
 
     async def reset_administrator(self) -> str:
         """Create or reset the administrator, with all privileges and the stored password. Return the user name."""
@@ -224,7 +234,7 @@ class WriterTerm:
         ballast = Ballast(self._instance.directory.root / "held-back")
         while True:
             try:
-                self.volume.has_free_space = await asyncio.to_thread(ballast.check)
+                self.volume.has_free_space = await asyncio.to_thread(ballast.check, await self.reserve.update())
             except OSError as error:
                 log.warning("failed to check free space in the data directory: %s", error)
             await asyncio.sleep(_DISK_CHECK_INTERVAL_S)
@@ -234,6 +244,7 @@ class WriterTerm:
         for task in (self._disk_watch, self._placement_task):
             if task is not None:
                 task.cancel()
+        self.reserve.stop()
         if self._started_lease is not None:
             self._started_lease.end()
         await asyncio.to_thread(self.volume.close)
@@ -255,6 +266,7 @@ class WriterTerm:
         tail_lsn = min(durable_lsn + 1, followed_lsn)
         await asyncio.to_thread(self.volume.collect, min(below_lsn, followed_lsn), tail_lsn)
         await self.record_data_size(data_bytes)
+        await self.reserve.note_checkpoints(data_bytes)
 
     async def record_data_size(self, data_bytes: int) -> None:
         """Record the size of the database at the newest checkpoint."""

@@ -1,7 +1,7 @@
 """Decide which checkpoints and how much redo to keep for point-in-time restore. No I/O.
 
 A restore replays redo on top of an earlier checkpoint. All redo after the oldest retained checkpoint is kept, so every
-instant since that checkpoint can be restored.
+instant since that checkpoint can be restored. The empty database counts as a checkpoint before the first one.
 """
 
 from __future__ import annotations
@@ -59,6 +59,11 @@ def choose_retained(points: Sequence[RestorePoint], now_us: int, window_us: int,
         kept.add(point.lsn)
         before = point
     return kept
+
+
+def needs_empty_database(points: Sequence[RestorePoint], now_us: int, window_us: int) -> bool:
+    """Return True if the window starts before every checkpoint, so that a restore may replay the log from its start."""
+    return all(point.time_us > now_us - window_us for point in points)
 
 
 def log_floor_lsn(segments: Sequence[tuple[int, int]], limit_bytes: int) -> int:

@@ -21,7 +21,14 @@ from aurora_mysql.errors import StorageError
 from aurora_mysql.network.roster import ZONE_QUORUM
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, Manifests, list_names, manifest_name
-from aurora_mysql.storage.checkpoints.retention import MIN_CHECKPOINTS, RestorePoint, Retention, choose_retained
+from aurora_mysql.storage.checkpoints.retention import (
+    MIN_CHECKPOINTS,
+    RestorePoint,
+    Retention,
+    choose_retained,
+    needs_empty_database,
+)
+from aurora_mysql.storage.checkpoints.shortening import REDO_LIMIT, SHORTENING_KEY, ShorteningRecord
 from aurora_mysql.storage.chunks.blob_store import log_level_for
 from aurora_mysql.storage.chunks.codec import ChunkCodec, codec_for
 from aurora_mysql.storage.chunks.database_file import ByteCounter, open_database, read_chunks, write_chunks
@@ -69,7 +76,7 @@ class CheckpointStore:
         self._stores = backend.blob_stores(volume_dir)
         self._quorum = min(ZONE_QUORUM, len(self._stores))
         self._directory, self._manifests = volume_dir, Manifests(self._stores)
-        self.retention = retention or Retention()
+        self.retention, self.shortening = retention or Retention(), ShorteningRecord(self._stores)
         self._log_floor = log_floor
         self._root = root
         self.cluster_id = cluster_id
@@ -88,7 +95,7 @@ class CheckpointStore:
         # Concurrent publishers could leave different manifests for one LSN, and the chunks of only one of them.
         with self._gc_lock().lock("publishing"):
             # A large file takes long to store, so a shared lock lets backtracks and clones pin checkpoints meanwhile.
-            with self._gc_lock().lock("beside_others") as check:
+            with self._collecting_on_failure(), self._gc_lock().lock("beside_others") as check:
                 file_chunks = ByteCounter(read_chunks(file, self._root, CHUNK_BYTES))
                 digests = tuple(self.chunks.put_all(file_chunks))
                 now_us = time.time_ns() // 1000
@@ -146,6 +153,13 @@ class CheckpointStore:
         return counts
 
     def oldest_lsn(self) -> int:
+        """Return the LSN above which redo is needed. It is 0 until the empty database has left the window."""
+        now_us, window_us = time.time_ns() // 1000, round(self.retention.window_s * 1e6)
+        if needs_empty_database(_to_points(self.all()), now_us, window_us) and self.shortening.read() is None:
+            return 0
+        return self.oldest_checkpoint_lsn()
+
+    def oldest_checkpoint_lsn(self) -> int:
         """Return the LSN above which a retained or pinned checkpoint needs redo.
 
         With fewer than two verified checkpoints there is no fallback, so the result is 0 and the whole log is kept.
@@ -155,6 +169,10 @@ class CheckpointStore:
         if sum(checkpoint.proved for checkpoint in kept) < MIN_CHECKPOINTS:
             return 0
         return min([kept[-1].lsn, *(checkpoint.lsn for checkpoint in pinned)])
+
+    def record_shortening(self, cause: str) -> bool:
+        """Give up the history before the oldest checkpoint. Return True if that is news, and shortens the window."""
+        return self.shortening.record(cause, self.all()[-1].time_us, self.retention.window_s)
 
     def restore(self, target: Path) -> Checkpoint | None:
         """Write the file of the newest intact checkpoint to `target` and return that checkpoint, or None.
@@ -258,6 +276,7 @@ class CheckpointStore:
         with self._lock_exclusive():
             kept, snapshots = self.all(), self.snapshots()
             if not after:
+                self.shortening.repair()
                 for checkpoint in kept:
                     self._manifests.write(CHECKPOINTS, f"{checkpoint.lsn:020d}", checkpoint)
                 for snapshot in snapshots:
@@ -430,10 +449,22 @@ class CheckpointStore:
 
     def _apply_retention(self, now_us: int) -> None:
         checkpoints = self._manifests.read_all(CHECKPOINTS, self.cluster_id, require_quorum=True).values()
-        points = [RestorePoint(checkpoint.lsn, checkpoint.time_us) for checkpoint in checkpoints]
-        kept = choose_retained(points, now_us, round(self.retention.window_s * 1e6), self._log_floor())
-        retained_keys = {f"{CHECKPOINTS}/{lsn:020d}.json" for lsn in kept}
+        points, floor_lsn = _to_points(checkpoints), self._log_floor()
+        kept = choose_retained(points, now_us, round(self.retention.window_s * 1e6), floor_lsn)
+        retained_keys = {SHORTENING_KEY, *(f"{CHECKPOINTS}/{lsn:020d}.json" for lsn in kept)}
         self._manifests.drop(CHECKPOINTS, lambda key: key not in retained_keys)
+        if floor_lsn and len(kept) >= MIN_CHECKPOINTS:
+            self.record_shortening(REDO_LIMIT)
+
+    @contextmanager
+    def _collecting_on_failure(self) -> Iterator[None]:
+        """Remove the chunks of a checkpoint that fails, because they may have filled the disk."""
+        try:
+            yield
+        except StorageError:
+            with self._lock_exclusive() as check:
+                self._collect_chunks(check)
+            raise
 
     def _collect_chunks(self, check: Callable[[], None]) -> int:
         """Remove unreferenced chunks. Remove none if a snapshot manifest is unreadable, as it may reference them."""
@@ -452,6 +483,10 @@ class CheckpointStore:
 
     def _lock_exclusive(self) -> AbstractContextManager[Callable[[], None]]:
         return self._gc_lock().lock("alone")
+
+
+def _to_points(checkpoints: Iterable[Checkpoint]) -> list[RestorePoint]:
+    return [RestorePoint(checkpoint.lsn, checkpoint.time_us) for checkpoint in checkpoints]
 
 
 def reencode(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress: Callable[[int], None]) -> Checkpoint:

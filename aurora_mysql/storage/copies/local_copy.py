@@ -27,6 +27,8 @@ from aurora_mysql.storage.quorum.layout import CopyLayout, Record, cached_path
 
 #: The segment size on a disk that is nearly full.
 _MIN_SEGMENT_BYTES = 1 << 20
+#: A segment takes at most this share of the free space. Six copies may allocate theirs on one disk at the same time.
+_FREE_SPACE_DIVISOR = 96
 
 
 class LocalCopy(CopyDirectory):
@@ -342,13 +344,21 @@ class LocalCopy(CopyDirectory):
         The size is `default_bytes`, or less on a full disk, and at least `min_bytes`.
         """
         previous = max((name.start_lsn for name in self.segments(history) if name.start_lsn < start_lsn), default=0)
-        size, fallback_size = max(default_bytes, min_bytes), max(_MIN_SEGMENT_BYTES, min_bytes)
+        size = max(self.choose_segment_size(default_bytes), min_bytes)
+        fallback_size = max(_MIN_SEGMENT_BYTES, min_bytes)
         try:
             return *self.new_segment(epoch, start_lsn, previous, size), size
         except OSError as error:
             if error.errno not in NO_SPACE or fallback_size >= size:
                 raise
             return *self.new_segment(epoch, start_lsn, previous, fallback_size), fallback_size
+
+    def choose_segment_size(self, default_bytes: int) -> int:
+        """Return `default_bytes`, halved until unused space in segments can't take the reserve of a filling disk."""
+        size, limit_bytes = default_bytes, self.disk.free_bytes(self.path) // _FREE_SPACE_DIVISOR
+        while size > limit_bytes and size >= 2 * _MIN_SEGMENT_BYTES:
+            size //= 2
+        return size
 
     def new_segment(self, writer_epoch: int, start_lsn: int, previous_start: int, size: int) -> tuple[File, int]:
         """Durably create a preallocated segment. Return the open file, which the caller closes, and its seed."""

@@ -38,9 +38,13 @@ class Ballast:
         self._bytes = min(_MAX_BYTES, disk.total // _DISK_DIVISOR, max(disk.free // 4, _MIN_BYTES))
         self._reported_full = False
 
-    def check(self) -> bool:
-        """Release or recreate the file. Return False while the disk is too full for rows. May raise OSError."""
-        free_bytes, allocated = shutil.disk_usage(self._path.parent).free, path_checks.exists(self._path)
+    def check(self, reserved_bytes: int = 0) -> bool:
+        """Release or recreate the file. Return False while the disk is too full for rows. May raise OSError.
+
+        `reserved_bytes` of the free space count as used.
+        """
+        free_bytes = shutil.disk_usage(self._path.parent).free - reserved_bytes
+        allocated = path_checks.exists(self._path)
         if allocated and free_bytes < self._bytes // 2:
             self._path.unlink()
             allocated = False

@@ -72,6 +72,8 @@ class Volume(GroupCommit):
         self._recovered_lsn = recovered.decision.vdl
         #: Set by the disk space monitor. While it is False, only commits that free space are allowed.
         self.has_free_space = True
+        #: Set by that monitor too: the size of a commit that the binary log could still store, or None if unknown.
+        self.spare_bytes: int | None = None
         self._usage_probe = BackgroundProbe[int, tuple[int, int | None]]("copy-size", _USAGE_TTL_S)
         self._disk_groups: dict[int, DiskGroup] = {}
         self._writers = {copy.id: self._create_writer(copy, recovered.scls.get(copy.id)) for copy in recovered.copies}

@@ -1,4 +1,4 @@
-"""How far back a cluster can be restored and backtracked."""
+"""How far back a cluster can be restored and backtracked, and the events about a window that is too short."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.services.backups.files import SourceCluster
 from aurora_mysql.manager.services.backups.sources import READABLE_STATUSES
 from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.home import DAY_S
+from aurora_mysql.manager.services.rds.observer import Observer
+from aurora_mysql.storage.checkpoints.shortening import describe_cause
 
 log = logging.getLogger(__name__)
 
@@ -107,6 +110,26 @@ async def _add_windows(manager: Manager, cluster: ClusterRef, description: Param
         description["EarliestBacktrackTime"] = -(-windows.backtrack_from_us // 1000) / 1e3
 
 
+async def _report_shortening(manager: Manager, cluster: ClusterRef) -> None:
+    """Record an event when the window becomes too short, and when it is complete again."""
+    backup = (manager.get_component(Observer).get_last(cluster.resource_id) or {}).get("backup")
+    if backup is None:
+        return
+    cause = backup.get("shortened_by")
+    if cause == manager.document[CLUSTERS][cluster.identifier].get("shortened_by"):
+        return
+    categories, message = ["backup"], "The restore window is complete again"
+    if cause:
+        categories.append("failure")
+        message = (
+            f"{describe_cause(cause).capitalize()}. The earliest restorable time is {backup['earliest_restorable']}"
+        )
+    async with manager.store.change() as document:
+        document[CLUSTERS][cluster.identifier]["shortened_by"] = cause
+        record_event(document, "db-cluster", cluster.identifier, categories, message)
+
+
+hooks.CLUSTER_STEPS.append(_report_shortening)
 hooks.CLUSTER_VIEWS.append(_add_windows)
 hooks.CLUSTER_CLEANUPS.append(
     lambda manager, _, record: manager.get_component(HistoryStarts).forget(record["attributes"]["DbClusterResourceId"])

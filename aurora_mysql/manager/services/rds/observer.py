@@ -41,6 +41,10 @@ class Observer:
         await asyncio.gather(*map(self.fetch, clusters))
         return [self._last.get(cluster.resource_id) for cluster in clusters]
 
+    def get_last(self, resource_id: str) -> Status | None:
+        """Return the status that was fetched last, without a request."""
+        return self._last.get(resource_id)
+
     def forget(self, resource_id: str) -> None:
         self._last.pop(resource_id, None)
 

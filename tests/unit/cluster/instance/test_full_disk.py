@@ -47,16 +47,41 @@ def test_window_shrinks_only_if_allowed_and_until_space_is_free(
     monkeypatch.setattr(full_disk, "_STEP_S", 0.001)
     config = ClusterConfig(shorten_windows_when_full=is_enabled)
     instance, term = Mock(config=config, checkpoints=store, data_bytes=AsyncMock()), Mock()
-    term.volume.has_free_space = False
-    term.collect = AsyncMock(side_effect=lambda *_: setattr(term.volume, "has_free_space", True))
+    term.volume.has_free_space, term.changed_lsn, instance.engine.visible_lsn = False, 0, 6
+    term.collect = AsyncMock(side_effect=lambda below_lsn, _: setattr(term.volume, "has_free_space", below_lsn > 3))
 
     async def main() -> dict[str, object]:
         relief = full_disk.DiskSpaceReclaimer(instance, term)
-        await until(lambda: term.volume.has_free_space or len(asyncio.all_tasks()) == 1)
+        await until(lambda: (relief._full_lsn is None and term.collect.called) or len(asyncio.all_tasks()) == 1)
         relief.stop()
         return relief.document()
 
     document = asyncio.run(main())
     assert kept_lsns(store)[0] == oldest_lsn
     assert (document["is_full"], bool(document["windows_shortened_at"])) == (not is_enabled, is_enabled)
-    assert [call.args[0] for call in term.collect.call_args_list] == [4] * is_enabled
+    # The redo before the first checkpoint goes first.
+    assert sorted({call.args[0] for call in term.collect.call_args_list}) == [2, 4] * is_enabled
+
+
+@pytest.mark.parametrize(("changed_lsn", "wants_checkpoint"), [(0, False), (5, False), (7, True)])
+def test_only_changes_to_the_data_need_new_checkpoints(
+    store: CheckpointStore, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, changed_lsn: int, wants_checkpoint: bool
+) -> None:
+    """The binary log has committed its progress since the checkpoints at 5 and 6, and later lets go of their redo."""
+    monkeypatch.setattr(full_disk, "_STEP_S", 0.001)
+    while store.drop_older_half():
+        store.record_shortening("full_disk")
+    instance = Mock(config=ClusterConfig(), checkpoints=store, data_bytes=AsyncMock(), engine=AsyncMock(visible_lsn=5))
+    instance.engine.column_store.path = tmp_path / "file"
+    term = Mock(changed_lsn=changed_lsn, collect=AsyncMock(), reserve=AsyncMock(estimate_new_chunks=lambda: 0))
+    term.volume.has_free_space = False
+
+    async def main() -> bool:
+        relief = full_disk.DiskSpaceReclaimer(instance, term)
+        await until(lambda: term.collect.called)
+        instance.engine.visible_lsn, calls = 8, term.collect.call_count
+        await until(lambda: term.collect.call_count > calls + 1)
+        relief.stop()
+        return relief.wants_checkpoint
+
+    assert asyncio.run(main()) == wants_checkpoint
