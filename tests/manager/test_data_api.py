@@ -219,3 +219,16 @@ def test_sessions_are_bounded_in_number_and_time(api, monkeypatch):
             await pool.run(login, transaction, lambda client: client.query("COMMIT"))
 
     asyncio.run(run())
+
+
+def test_read_only_and_offline_mode_apply(api):
+    api.execute("SELECT 1")
+    try:
+        query(api.cluster, "SET GLOBAL read_only = ON")
+        with refused("--read-only option"):
+            api.execute("INSERT INTO t (name) VALUES ('refused')")
+        query(api.cluster, "SET GLOBAL offline_mode = ON")
+        with refused("offline mode"):
+            api.execute("SELECT 1")
+    finally:
+        query(api.cluster, "SET GLOBAL read_only = OFF, offline_mode = OFF")

@@ -20,6 +20,7 @@ from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.protocol import server_packets
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
+from aurora_mysql.sql.access.server_modes import check_online
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 
@@ -85,6 +86,7 @@ async def resume(connection: Channel, payload: bytes, logged_in: Callable[[Comma
         raise mysql_error(1043)
     session = msgpack.unpackb(data, ext_hook=unpack_value, unicode_errors="surrogateescape")
     ctx = _restore_context(connection, session)
+    check_online(server.services, ctx)
     connection.peer_host, capabilities, collation_id, expired = session["client"]
     handler = CommandHandler(connection, ctx, capabilities, collation_id, password_expired=expired)
     handler.begin()

@@ -9,7 +9,6 @@ from __future__ import annotations
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.access.accounts import find_account
 from aurora_mysql.sql.access.privileges import INTERNAL_USER, accounts_of, expand_roles, has_privilege
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -54,7 +53,7 @@ class ServerModes:
 
 def check_online(services: InstanceServices, ctx: SessionContext) -> None:
     """Raise 3032 if offline_mode keeps a new session out."""
-    if services.variables.global_value("offline_mode") and not _may_stay_connected(services.engine.catalog, ctx):
+    if services.logins.is_offline and not _may_stay_connected(services.engine.catalog, ctx):
         raise mysql_error(3032)
 
 
@@ -62,9 +61,9 @@ def _may_stay_connected(catalog: Catalog, ctx: SessionContext) -> bool:
     """Return True if the client has CONNECTION_ADMIN, by itself or through an active or default role."""
     if ctx.user is INTERNAL_USER:
         return True
-    # While a stored program runs, the session has the account and the roles of its definer.
-    user = find_account(catalog, ctx.login_user, ctx.login_host) if ctx.programs else ctx.user
+    user = catalog.users.get(ctx.login_account)
     if user is None:
         return False
-    accounts = frozenset(((user.user, user.host),)) if ctx.programs else accounts_of(catalog, ctx)
+    # While a stored program runs, the active roles are those of its definer.
+    accounts = frozenset((ctx.login_account,)) if ctx.programs else accounts_of(catalog, ctx)
     return has_privilege(catalog, accounts | expand_roles(catalog, user.default_roles), "CONNECTION_ADMIN", "", "")

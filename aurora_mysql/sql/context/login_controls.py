@@ -36,6 +36,10 @@ class LoginControls:
         return float(self._get_global("connect_timeout"))
 
     @property
+    def is_offline(self) -> bool:
+        return bool(self._get_global("offline_mode"))
+
+    @property
     def init_sql(self) -> str:
         return str(self._get_global("init_connect") or "")
 

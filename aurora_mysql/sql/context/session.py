@@ -46,6 +46,7 @@ class SessionContext:
     Attributes:
         connection_id: the id that CONNECTION_ID() and the process list show.
         user: the authenticated account. `login_user` and `login_host` identify the client (USER()).
+        login_account: the authenticated account, also while `user` is the definer of a running stored program.
         database: the current database, or ''.
         roles: the active roles. `mandatory_roles` is only for older instances, which get it with a session's state.
         variables: the system variables that were inherited at login or set since, by lower-case name. The others have
@@ -89,6 +90,7 @@ class SessionContext:
 
     connection_id: int
     user: User
+    login_account: tuple[str, str] = field(init=False)
     login_user: str = ""
     login_host: str = ""
     database: str = ""
@@ -152,6 +154,7 @@ class SessionContext:
     _shadowed: tuple[Catalog, int, Catalog] | None = None
 
     def __post_init__(self) -> None:
+        self.login_account = (self.user.user, self.user.host)
         self.replace_variables(self.variables)
 
     def get_variable(self, name: str) -> Any:

@@ -254,3 +254,16 @@ def test_offline_mode_admits_only_administrators(server, admin):
         server.connect(user="app")
     query(admin, "SET GLOBAL offline_mode = OFF")
     server.connect(user="app").close()
+
+
+def test_offline_mode_spares_an_administrator_inside_a_procedure(server, admin):
+    query(admin, "CREATE USER local@'127.0.0.1'")
+    query(admin, "GRANT ALL ON *.* TO local@'127.0.0.1'")
+    query(admin, "CREATE DEFINER = app PROCEDURE wait_as_app() DO GET_LOCK('turn', 60)")
+    query(admin, "DO GET_LOCK('turn', 0)")
+    with server.connect(user="local") as local, ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(errno_of, local, "CALL wait_as_app()")
+        wait_for(lambda: server.call(lambda: server.services.processes.get(local.thread_id()).programs), 30, "the call")
+        query(admin, "SET GLOBAL offline_mode = ON")
+        query(admin, "DO RELEASE_LOCK('turn')")
+        assert waiting.result(30) == errno_of(local, "DO 1") == 0
