@@ -31,7 +31,7 @@ def paginate(
     params: dict[str, Any],
     member: str,
     items: Sequence[T],
-    key: Callable[[T], SortKey] | None = None,
+    key: Callable[[T], SortKey],
     *,
     is_descending: bool = False,
     token: str = "Marker",
@@ -39,7 +39,6 @@ def paginate(
 ) -> dict[str, Any]:
     """Return a result with one page of `items` in `member`, ordered by `key`, which must be unique.
 
-    Without `key`, the items keep their order, and the marker is an offset.
     `token` and `limit` are the action's parameter names. Raises InvalidParameter.
     """
     marker = params.get(token)
@@ -48,10 +47,6 @@ def paginate(
         # A listing that a manager of an older version began has an offset into the unsorted items.
         end = int(marker) + size
         return {member: list(items[int(marker) : end]), token: str(end) if end < len(items) else None}
-    if key is None:
-        if marker:
-            raise InvalidParameter(f"{token} is not a value that an earlier response returned.")
-        return paginate({**params, token: "0"}, member, items, token=token, limit=limit)
     remaining = sorted(items, key=key, reverse=is_descending)
     if marker:
         try:

@@ -11,8 +11,14 @@ from tests.support.local_api import NEW_CLUSTER, open_api
 
 #: By listing action: its member, the names of its marker and limit, and the member that names an item.
 LISTINGS = {
-    "rds:DescribeDBClusterParameterGroups": ("DBClusterParameterGroups", "Marker", "MaxRecords", "Description"),
+    "rds:DescribeDBClusterParameterGroups": (
+        "DBClusterParameterGroups",
+        "Marker",
+        "MaxRecords",
+        "DBClusterParameterGroupName",
+    ),
     "rds:DescribeDBClusters": ("DBClusters", "Marker", "MaxRecords", "DBClusterIdentifier"),
+    "rds:DescribeDBClusterSnapshots": ("DBClusterSnapshots", "Marker", "MaxRecords", "DBClusterSnapshotIdentifier"),
     "rds:DescribeEvents": ("Events", "Marker", "MaxRecords", "Message"),
     "iam:ListUsers": ("Users", "Marker", "MaxItems", "UserName"),
     "secretsmanager:ListSecrets": ("SecretList", "NextToken", "MaxResults", "Name"),
@@ -128,3 +134,22 @@ def test_a_client_that_does_not_page_gets_more_than_the_hundred_items_of_aws(api
     api.edit_state(add_events)
     for params, count in (({}, 150), ({"MaxRecords": 5000}, 150), ({"MaxRecords": 1}, 1)):
         assert len(api.call("rds:DescribeEvents", **params)["Events"]) == count
+
+
+def test_deleting_each_page_of_snapshots_skips_none(api):
+    def make_available(document):
+        for table in ("rds.clusters", "rds.snapshots"):
+            for record in document[table].values():
+                record["attributes"]["Status"] = "available"
+
+    api.call("rds:CreateDBCluster", DBClusterIdentifier="shop", **NEW_CLUSTER)
+    api.edit_state(make_available)
+    for name in "cabed":
+        api.call("rds:CreateDBClusterSnapshot", DBClusterIdentifier="shop", DBClusterSnapshotIdentifier=name)
+    api.edit_state(make_available)
+    seen = []
+    for page in list_pages(api, "rds:DescribeDBClusterSnapshots", 2):
+        for snapshot in page:
+            seen.append(snapshot["DBClusterSnapshotIdentifier"])
+            api.call("rds:DeleteDBClusterSnapshot", DBClusterSnapshotIdentifier=seen[-1])
+    assert seen == list("cabed")

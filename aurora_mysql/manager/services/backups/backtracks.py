@@ -16,7 +16,7 @@ from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.backups.sources import fetch_volume, to_microseconds
 from aurora_mysql.manager.services.backups.windows import fetch_windows, format_window
@@ -104,8 +104,9 @@ async def describe_backtracks(call: Call) -> Params:
         entries = [entry for entry in entries if entry["attributes"]["BacktrackIdentifier"] == wanted.lower()]
         if not entries:
             raise ApiError("DBClusterBacktrackNotFoundFault", f"Backtrack {wanted[:200]} not found.", status=404)
-    newest_first = apply_filters(params, entries, _FILTERS)[::-1]
-    return paginate(params, "DBClusterBacktracks", [entry["attributes"] for entry in newest_first])
+    newest_first = [entry["attributes"] for entry in apply_filters(params, entries, _FILTERS)[::-1]]
+    key = by_members("BacktrackRequestCreationTime", "BacktrackIdentifier")
+    return paginate(params, "DBClusterBacktracks", newest_first, key, is_descending=True)
 
 
 def _get_newest(document: Document, cluster: ClusterRef) -> hooks.Record:

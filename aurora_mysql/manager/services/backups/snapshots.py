@@ -8,7 +8,7 @@ import time
 from aurora_mysql.iam.identities import generate_id
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
-from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.backups import files
@@ -150,7 +150,7 @@ async def describe_snapshots(call: Call) -> Params:
         for record in apply_filters(params, found, _FILTERS)
         if all(record["attributes"][member] == value for member, value in wanted.items() if value)
     ]
-    return paginate(params, "DBClusterSnapshots", snapshots)
+    return paginate(params, "DBClusterSnapshots", snapshots, by_members("SnapshotCreateTime", _NAME))
 
 
 @SERVICE.action("DeleteDBClusterSnapshot", _NAME, _RESOURCE)
