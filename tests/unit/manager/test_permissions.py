@@ -67,6 +67,12 @@ def test_a_named_group_needs_permission(shop, action, params, resource):
     assert shop.try_call(f"rds:{action}", allowed, **params) is None
 
 
+@pytest.mark.parametrize(("target", "resource"), [("shop-1", "db:shop-1"), ("SHOP-1", "db:shop-1"), ("shop-1", "db:*")])
+def test_a_denied_instance_is_not_the_target_of_a_failover(shop, target, resource):
+    ann = shop.create_user("ann", ALLOW, deny(resource))
+    assert shop.try_call("rds:FailoverDBCluster", ann, **SHOP, TargetDBInstanceIdentifier=target) == "AccessDenied"
+
+
 def test_a_denied_default_group_is_not_attached_by_omitting_its_name(shop):
     ann = shop.create_user("ann", ALLOW, deny("cluster-pg:default.*"), deny("pg:default.*"))
     assert shop.try_call("rds:CreateDBCluster", ann, **CREATE_CLUSTER) == "AccessDenied"

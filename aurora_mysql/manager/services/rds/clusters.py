@@ -184,6 +184,8 @@ async def delete_db_cluster(call: Call) -> Params:
 @SERVICE.action("FailoverDBCluster", "DBClusterIdentifier TargetDBInstanceIdentifier", CLUSTER_RESOURCE)
 async def failover_db_cluster(call: Call) -> Params:
     manager = call.manager
+    if text := call.params.get("TargetDBInstanceIdentifier"):
+        call.refuse_if_denied(format_arn(manager, "db", resolve_name(manager, "db", text)))
     await sync_home(manager)
     name = _find(call, manager.document)["attributes"]["DBClusterIdentifier"]
     status = await manager.get_component(Observer).fetch(manager.clusters[name])
@@ -193,7 +195,7 @@ async def failover_db_cluster(call: Call) -> Params:
         records.require_status(record, "available")
         if writer is None or any(operation["kind"] == records.FAIL_OVER for operation in record["operations"]):
             raise ApiError(_INVALID_STATE, f"DBCluster {name} has no writer now, or is already failing over.")
-        if text := call.params.get("TargetDBInstanceIdentifier"):
+        if text:
             target = next((reader for reader in readers if reader.lower() == resolve_name(manager, "db", text)), None)
             if target is None:
                 raise ApiError("InvalidDBInstanceStateFault", f"{text[:200]} is not an available reader of {name}.")
