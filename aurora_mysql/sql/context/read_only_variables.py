@@ -37,7 +37,6 @@ _TABLE = """
     innodb_open_files 4000
     innodb_print_all_deadlocks OFF
     innodb_read_io_threads 4
-    innodb_stats_auto_recalc ON
     innodb_stats_persistent ON
     innodb_thread_concurrency 0
     innodb_write_io_threads 4

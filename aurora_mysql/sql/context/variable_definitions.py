@@ -178,6 +178,7 @@ VARIABLES: dict[str, Variable] = {
     "innodb_lock_wait_timeout": _number(APPLIED, 50, 1, 1073741824),
     "innodb_read_only": _fixed(False),
     "innodb_rollback_on_timeout": _fixed(False),
+    "innodb_stats_auto_recalc": Variable(HARMLESS, True, "global"),
     "innodb_stats_on_metadata": Variable(HARMLESS, False, "global"),
     "innodb_strict_mode": Variable(HARMLESS, True),
     "innodb_table_locks": Variable(HARMLESS, True),
