@@ -57,7 +57,7 @@ async def describe_db_engine_versions(call: Call) -> Params:
 )
 async def describe_orderable_db_instance_options(call: Call) -> Params:
     params = call.params
-    options = [
+    options: list[Params] = [
         {
             "Engine": ENGINE,
             "EngineVersion": version,

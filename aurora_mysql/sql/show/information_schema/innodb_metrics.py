@@ -40,9 +40,10 @@ def measure_history_length(services: InstanceServices) -> int:
 
 
 def _list_metrics(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
-    engine, status = services.engine, dict(status_rows("GLOBAL")(ctx, services))
+    engine = services.engine
+    status: dict[str, str] = dict(status_rows("GLOBAL")(ctx, services))
     commits = 0 if engine.log is None else engine.log.commits
-    metrics = [
+    metrics: list[tuple[Any, ...]] = [
         *[(*metric, int(status[source]), f"The status variable {source}") for *metric, source in _FROM_STATUS],
         ("lock_timeouts", "lock", "counter", engine.locks.timeouts, "Lock waits that timed out"),
         ("buffer_pool_size", "server", "value", engine.options.row_store_bytes, "The row store's memory in bytes"),
