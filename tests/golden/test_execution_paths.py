@@ -9,15 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.rig import golden, known_differences
+from tests.rig import golden
 from tests.rig.case_file import Statement
-from tests.rig.differences import differences
 from tests.rig.observation import Observation
 from tests.rig.ways.comparison import (
     differing_statements,
     differing_values,
     differing_views,
-    fold_strings,
+    list_wrong_answers,
     path_differences,
 )
 from tests.rig.ways.effects import is_constant
@@ -98,17 +97,7 @@ def test_case_matches_mysql_on_each_path(cluster: Cluster, name: str, path: Path
         answers = golden.answers(way, path, [case.statement for case in cases])
         way.reconnect()
         way.run(f"DROP DATABASE {golden.database_name(path)}")
-    wrong = []
-    for case, answer in zip(cases, answers, strict=True):
-        sql = case.statement.sql
-        assert answer is not None, f"the connection was lost: {sql}"
-        # Known differences hold digests of unfolded rows, so rows that differ only by folding are filtered afterwards.
-        alike = not any(
-            d.what == "rows" for d in differences(fold_strings(answer, sql), fold_strings(case.expected, sql), sql)
-        )
-        found = [d for d in golden.compare(case, answer) if not (alike and d.what == "rows")]
-        known = {aspect: entry for aspect, entry in case.known.items() if not (alike and aspect == "rows")}
-        wrong += [f"{sql}\n    {problem}" for problem in known_differences.problems(found, known)]
+    wrong = list_wrong_answers(cases, answers)
     assert not wrong, "\n".join(wrong)
 
 

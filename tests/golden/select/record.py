@@ -14,6 +14,16 @@ from tests.support.mysql_server import temporary_mysql
 HERE = Path(__file__).parent
 
 
+def create_tables(connection: pymysql.Connection) -> None:
+    """Create and fill the tables in the current database, and set the variables that the answers depend on."""
+    with connection.cursor() as cursor:
+        cursor.execute("SET time_zone = '+00:00', character_set_connection = utf8mb4")
+        for name, definition in TABLES.items():
+            cursor.execute(definition)
+            rows = ROWS[name]
+            cursor.executemany(f"INSERT INTO {name} VALUES ({', '.join(['%s'] * len(rows[0]))})", rows)
+
+
 def record(port: int) -> dict[str, Any]:
     connection = pymysql.connect(host="127.0.0.1", port=port, user="root", charset="utf8mb4", autocommit=True)
     answers: dict[str, Any] = {}
@@ -21,11 +31,7 @@ def record(port: int) -> dict[str, Any]:
         cursor.execute("DROP DATABASE IF EXISTS d")
         cursor.execute("CREATE DATABASE d")
         cursor.execute("USE d")
-        cursor.execute("SET time_zone = '+00:00', character_set_connection = utf8mb4")
-        for name, definition in TABLES.items():
-            cursor.execute(definition)
-            rows = ROWS[name]
-            cursor.executemany(f"INSERT INTO {name} VALUES ({', '.join(['%s'] * len(rows[0]))})", rows)
+    create_tables(connection)
     connection.decoders = {}
     for sql in (HERE / "statements.sql").read_text().splitlines():
         with connection.cursor() as cursor:

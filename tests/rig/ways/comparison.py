@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from tests.rig import golden, known_differences
 from tests.rig.differences import Difference, differences
 from tests.rig.generator import Generator
 from tests.rig.observation import Observation
@@ -30,6 +31,22 @@ def fold_strings(answer: Observation, sql: str) -> Observation:
     if not _PICKS_ANY_EQUAL.search(sql):
         return answer
     return replace(answer, rows=[[value and value.lower().rstrip() for value in row] for row in answer.rows])
+
+
+def list_wrong_answers(cases: Sequence[golden.Case], answers: Sequence[Observation | None]) -> list[str]:
+    """Describe the answers that differ from MySQL's recorded ones in other ways than the known differences."""
+    wrong = []
+    for case, answer in zip(cases, answers, strict=True):
+        sql = case.statement.sql
+        assert answer is not None, f"the connection was lost: {sql}"
+        # Known differences hold digests of unfolded rows, so rows that differ only by folding are filtered afterwards.
+        alike = not any(
+            d.what == "rows" for d in differences(fold_strings(answer, sql), fold_strings(case.expected, sql), sql)
+        )
+        found = [d for d in golden.compare(case, answer) if not (alike and d.what == "rows")]
+        known = {aspect: entry for aspect, entry in case.known.items() if not (alike and aspect == "rows")}
+        wrong += [f"{sql}\n    {problem}" for problem in known_differences.problems(found, known)]
+    return wrong
 
 
 def differing_statements(ways: Mapping[str, ExecutionPath], seed: int, count: int, *, focus: str = "") -> Iterator[str]:

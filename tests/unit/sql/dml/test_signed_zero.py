@@ -73,6 +73,9 @@ def test_sign_changes_on_every_path(server, session, commits, monkeypatch, sql, 
         (new,) = read_rows(session)
         assert ("-0.0" in old) != ("-0.0" in new)
         assert list_events(server, commits[-1]) == [(old, new)]
+    digests = "performance_schema.events_statements_summary_by_digest"
+    ((native,),) = query(session, f"SELECT COUNT_NATIVE FROM {digests} WHERE DIGEST = STATEMENT_DIGEST('{sql}')")
+    assert native or not ("f = -f" in sql and sql.endswith("id = 1"))
 
 
 @pytest.mark.parametrize("zero", ["0", "-0", "-0.0", "0.0 * -1", "-CAST(a - 1 AS DECIMAL)", "f"])

@@ -1,0 +1,131 @@
+"""Sessions that repeat each statement until the native core runs it, or until it is clear that the core won't.
+
+They need a server in this process, on which a statement is compiled at its second execution instead of its ninth.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import pymysql
+import pytest
+from pymysql.constants import COMMAND
+
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
+from aurora_mysql.sql.execution import native_statements
+from tests.rig.observation import Observation, record_warnings
+from tests.rig.servers import Session
+from tests.rig.ways.binary_protocol import Parameter, execute, prepare
+from tests.rig.ways.sessions import CachedPath, with_parameters
+from tests.support.local_server import LocalServer, run_local_server
+
+_MAX_REPEATS = 5
+#: Another execution may be native after one of these.
+_TRANSIENT_REASONS = frozenset(
+    (
+        PythonReason.WARM_UP,
+        PythonReason.NOT_IN_ROW_STORE,
+        PythonReason.JUST_LEFT_CORE,
+        PythonReason.TRANSACTION_IN_PYTHON,
+        PythonReason.INSTANCE_STATE,
+    )
+)
+
+
+class _Execution(NamedTuple):
+    answer: Observation
+    is_native: bool
+    reasons: set[PythonReason]
+
+
+@contextmanager
+def run_warm_server(path: Path) -> Iterator[LocalServer]:
+    with pytest.MonkeyPatch.context() as patch, run_local_server(path) as server:
+        patch.setattr(native_statements, "COMPILE_AFTER", 1)
+        yield server
+
+
+class WarmPath(CachedPath):
+    """Answers with a statement's warm execution. `sent` and `native` count the statements by their first keyword.
+
+    A write is first repeated in transactions that are rolled back, if that consumes no generated ids.
+    """
+
+    def __init__(self, server: LocalServer) -> None:
+        Session.__init__(self, f"127.0.0.1:{server.port}", "admin", "")
+        self._server = server
+        self.sent, self.native = Counter[str](), Counter[str]()
+        self._begin()
+
+    def _send(self, sql: str) -> Observation:
+        return self._send_warm(sql, partial(self._send_unchanged, sql))
+
+    def _send_warm(self, sql: str, send: Callable[[], Observation]) -> Observation:
+        if self._effects.only_reads(sql):
+            execution = self._repeat(partial(self._measure, send))
+        else:
+            if self._effects.only_writes_rows(sql) and self._commits_each and self._leaves_no_trace(sql):
+                self._repeat(partial(self._rehearse, send))
+            execution = self._measure(send)
+        keyword = sql.split(None, 1)[0].upper()
+        self.sent[keyword] += 1
+        self.native[keyword] += execution.is_native
+        return execution.answer
+
+    def _repeat(self, run: Callable[[], _Execution]) -> _Execution:
+        for _ in range(_MAX_REPEATS):
+            execution = run()
+            if PythonReason.LITERAL in execution.reasons:
+                # The core has this statement with an earlier case's literals, and compiles a statement only once.
+                self._server.call(self._server.services.run_inner._shortcuts.rotate)
+            elif execution.is_native or execution.reasons.isdisjoint(_TRANSIENT_REASONS):
+                break
+        return execution
+
+    def _rehearse(self, send: Callable[[], Observation]) -> _Execution:
+        self._send_unchanged("BEGIN")
+        execution = self._measure(send)
+        self._send_unchanged("ROLLBACK")
+        return execution
+
+    def _measure(self, send: Callable[[], Observation]) -> _Execution:
+        native_before, before = self._server.call(self._read_counts)
+        answer = send()
+        native_after, after = self._server.call(self._read_counts)
+        return _Execution(answer, native_after > native_before, {name for name in after if after[name] > before[name]})
+
+    def _read_counts(self) -> tuple[int, dict[PythonReason, int]]:
+        services = self._server.services
+        services.statements.flush()
+        return services.status["Aurora_native_statements"], dict(services.statements.python_counts)
+
+
+class WarmPreparedPath(WarmPath):
+    """Does the same over the binary protocol, with parameters in place of the literals."""
+
+    def _send(self, sql: str) -> Observation:
+        if not (self._effects.only_reads(sql) or self._effects.only_writes_rows(sql)):
+            return super()._send(sql)
+        text, values = with_parameters(sql)
+        try:
+            number = prepare(self.connection, text)
+        except pymysql.MySQLError as error:
+            return Observation(error=error.args[0])
+        try:
+            return self._send_warm(sql, partial(self._execute, number, values))
+        finally:
+            self.connection._execute_command(COMMAND.COM_STMT_CLOSE, number)
+
+    def _execute(self, number: bytes, values: Sequence[Parameter]) -> Observation:
+        try:
+            answer, has_warnings = execute(self.connection, number, values)
+        except pymysql.MySQLError as error:
+            return Observation(error=error.args[0])
+        if has_warnings:
+            record_warnings(self.connection, answer)
+        return answer
