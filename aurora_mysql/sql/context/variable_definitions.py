@@ -146,7 +146,7 @@ VARIABLES: dict[str, Variable] = {
     "block_encryption_mode": Variable(
         APPLIED,
         "aes-128-ecb",
-        choices=tuple(f"aes-{bits}-{mode}" for mode in ("ecb", "cbc") for bits in (128, 192, 256)),
+        choices=tuple(f"aes-{bits}-{mode}" for bits in (128, 192, 256) for mode in ("ecb", "cbc")),
     ),
     "bulk_insert_buffer_size": _number(HARMLESS, 8388608),
     "character_set_client": Variable(APPLIED, "utf8mb4"),

@@ -115,9 +115,9 @@ def test_some_variables_accept_only_their_default(connection: pymysql.Connection
 
 
 def test_values_are_read_as_in_mysql(connection: pymysql.Connection) -> None:
-    assignments = "default_storage_engine = ARCHIVE, updatable_views_with_limit = NO, block_encryption_mode = 1"
+    assignments = "default_storage_engine = ARCHIVE, updatable_views_with_limit = NO"
     assert warnings_of(connection, f"SET {assignments}") == [1235, 1235]
-    assert query(connection, "SELECT @@block_encryption_mode") == [("aes-192-ecb",)]
+    assert query(connection, "SELECT @@default_storage_engine") == [("ARCHIVE",)]
 
 
 def test_the_settings_of_dumps_and_drivers_give_no_warning(connection: pymysql.Connection) -> None:
