@@ -48,6 +48,10 @@ groups:
         expr: aurora_mysql_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
       - alert: TableCrashed # error 1194: see docs/troubleshooting.md
         expr: max by (job, cluster) (aurora_mysql_instance_info and on (job, instance) aurora_mysql_crashed_tables > 0)
+      - alert: ReplicationFailed # following an external source: SHOW REPLICA STATUS says why
+        expr: |
+          max by (job, cluster) (aurora_mysql_instance_info and on (job, instance) aurora_mysql_binlog_replica_error > 0)
+        for: 1m
       - alert: ReplicaLag
         expr: aurora_mysql_replica_lag_seconds > 1
         for: 1m

@@ -14,6 +14,7 @@ _MODULES = (
     "rds.instances",
     "rds.offerings",
     "rds.events",
+    "rds.replication_events",
     "rds.tags",
     "rds.subnet_groups",
     "rds.custom_endpoints",

@@ -139,6 +139,7 @@ def collect_replication(binlog: BinaryLog, replica: ReplicaControl) -> Sequence[
         gauge(
             "binlog_replica_lag_seconds", lag_s, "AuroraBinlogReplicaLag: lag behind the source; -1 if not connected."
         ),
+        gauge("binlog_replica_error", replica.failure.errno, "Error that keeps the source from being followed, or 0."),
     )
 
 

@@ -17,6 +17,7 @@ from unittest.mock import patch
 import pymysql
 import pytest
 
+from aurora_mysql.cluster.commands.health import assess_health
 from aurora_mysql.util.redaction import mask_passwords
 from tests.support.cluster import Cluster, wait_for
 from tests.support.follower import Follower
@@ -344,6 +345,24 @@ def test_a_missing_log_stops_replication(follower: Follower) -> None:
     assert follower.wait_until_stopped()["Last_IO_Errno"] == 13114
     follower.query("CALL mysql.rds_next_source_log(900)")
     assert follower.read_status()["Source_Log_File"] == "binlog.000901"
+
+
+def test_an_error_is_a_health_problem_until_it_is_cleared(follower: Follower) -> None:
+    def wait_for_problems(*endings: str) -> None:
+        expected = [f"replication from the source {ending} (see SHOW REPLICA STATUS)" for ending in endings]
+        wait_for(lambda: assess_health(follower.cluster.status())["problems"] == expected, 25, f"problems {expected}")
+
+    follower.write("SET sql_log_bin = 0; CREATE TABLE t (a INT); SET sql_log_bin = 1; INSERT INTO t VALUES (1)")
+    for options, ending in (
+        ("SOURCE_AUTO_POSITION = 1", "has stopped with error 1146"),
+        ("SOURCE_AUTO_POSITION = 0, SOURCE_LOG_FILE = 'binlog.000900'", "has stopped with error 13114"),
+        ("SOURCE_PASSWORD = 'wrong'", "is trying to reconnect after error 1045"),
+    ):
+        follower.change(options)
+        follower.query("START REPLICA")
+        wait_for_problems(ending)
+    follower.query("STOP REPLICA")
+    wait_for_problems()
 
 
 def test_statements_are_validated(follower: Follower) -> None:

@@ -52,6 +52,9 @@ def _find_faults(document: Mapping[str, Any]) -> Iterator[str]:
         if machines.get("held_up"):
             yield f"rebalancing is blocked: {machines['held_up']}"
     yield from (f"{item['id']} is {item['state']}" for item in document["instances"] if item["state"] != "available")
+    for error in filter(None, (item.get("replication_error") for item in document["instances"])):
+        outcome = "has stopped with" if error["is_stopped"] else "is trying to reconnect after"
+        yield f"replication from the source {outcome} error {error['number']} (see SHOW REPLICA STATUS)"
     encryption, volume = document["encryption"], document["volume"]
     if encryption["enabled"] and encryption["state"] == "available" and encryption["reason"]:
         yield "the last check of the encryption key failed"

@@ -183,11 +183,14 @@ class WriterTerm:
             )
 
     def report(self) -> dict[str, Any]:
-        """Return the heartbeat fields that the supervisor needs in a multi-machine cluster."""
+        """Return the writer's heartbeat fields. The supervisor needs most only in a multi-machine cluster."""
+        replication = self._instance.replication
+        fields = {"replication_error": None if replication is None else replication.replica.describe_error()}
         if self.lease is None:
-            return {}
+            return fields
         locations = [layout_to_json(copy) for copy in self.volume.membership.layouts(Path())]
         return {
+            **fields,
             "has_tenure": True,
             "is_full": not self.volume.has_free_space,
             "placed": self.placement.placed,

@@ -83,6 +83,16 @@ class ReplicaService:
         since_s = self.activity.pending_since_s
         return 0.0 if since_s is None else max(time.time() - since_s, 0.0)
 
+    @property
+    def failure(self) -> Failure:
+        return self.activity.failure if self.is_running else self._store.state.failure
+
+    def describe_error(self) -> dict[str, object] | None:
+        """Return `replication_error` of the status document. It omits the message, which may quote rows."""
+        if not (failure := self.failure).errno:
+            return None
+        return {"number": failure.errno, "is_stopped": failure is self._store.state.failure, "time_s": failure.time_s}
+
     def executed_gtids(self) -> str:
         return self._store.state.position.gtids
 

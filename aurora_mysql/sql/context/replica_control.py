@@ -143,6 +143,10 @@ class ReplicaControl(Protocol):
     def lag_s(self) -> float | None:
         """Return how far the applied data is behind the source, or None without a connection."""
 
+    @property
+    def failure(self) -> Failure:
+        """Return the error that has stopped replication, or after which the connection is being retried."""
+
     def executed_gtids(self) -> str:
         """Return the set of the source's MySQL GTIDs that are applied."""
 

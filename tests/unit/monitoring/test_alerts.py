@@ -49,6 +49,7 @@ def vanished(*instances: str) -> dict[tuple[str, str], str]:
         ({(f"b{number}", "supervised"): ZERO for number in "123"}, [("NobodyFailsOver", "b")]),
         ({("a1", 'copy_state copy="2",state="ok"'): ZERO}, [("CopiesMissing", "a")]),
         ({("b3", "crashed_tables"): ONE}, [("TableCrashed", "b")]),
+        ({("a1", "binlog_replica_error"): ONE}, [("ReplicationFailed", "a")]),
         ({("a1", "restore_window_shortened"): ONE}, [("RestoreWindowShortened", "a")]),
         ({("a3", "etcd_available"): ZERO}, [("EtcdUnavailable", "a")]),
         ({("b1", 'etcd_member_up machine="m2"'): ZERO}, [("EtcdMemberDown", "b")]),

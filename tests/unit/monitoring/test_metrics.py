@@ -71,7 +71,8 @@ async def collect_all_metrics(path: Path) -> list[Family]:
             *of_engine,
             *metrics.collect_reader(2.5, 3),
             *metrics.collect_replication(
-                SimpleNamespace(size_bytes=9, pending_transactions=0), SimpleNamespace(lag_s=None)
+                SimpleNamespace(size_bytes=9, pending_transactions=0),
+                SimpleNamespace(lag_s=None, failure=SimpleNamespace(errno=13114)),
             ),
             *metrics.collect_followers([1, 2]),
             *volume_metrics(),
@@ -107,6 +108,7 @@ def test_both_exposition_formats_parse(families: list[Family], accept: str, pars
     assert read["aurora_mysql_commit_duration_seconds_count",] == 2
     assert read["aurora_mysql_commit_duration_seconds_bucket", "+Inf"] == 2
     assert read["aurora_mysql_replica_lag_seconds",] == 0.0025
+    assert read["aurora_mysql_binlog_replica_error",] == 13114
     assert read["aurora_mysql_copy_state", "2", "az-a", "repairing"] == 1
     assert read["aurora_mysql_copy_state", "2", "az-a", "ok"] == 0
     assert read["aurora_mysql_copy_behind_records", "2", "az-a"] == 50
