@@ -316,7 +316,7 @@ def test_each_step_of_a_routed_login_has_the_whole_timeout(cluster):
 
 def test_the_writer_sees_a_readers_long_transaction(cluster):
     history = "SELECT count FROM information_schema.innodb_metrics WHERE name = 'trx_rseg_history_len'"
-    oldest = "SELECT server_id FROM mysql.ro_replica_status ORDER BY -oldest_read_view_lsn DESC LIMIT 1"
+    oldest = "SELECT server_id FROM mysql.ro_replica_status ORDER BY oldest_read_view_lsn LIMIT 1"
     with cluster.connect("reader") as reader, reader.cursor() as cursor:
         cursor.execute("SELECT @@aurora_server_id, COUNT(*) FROM shop.item")
         reader_id = cursor.fetchone()[0]

@@ -80,6 +80,7 @@ class WriterTerm:
             vdl=instance.engine.visible_lsn,
             topology=lambda: topology.to_wire(self.replica_host_status()),
         )
+        self.stream.get_own_view = lambda: {instance.spec.id: instance.engine.oldest_view_lsn}
         self.chunk_scrubber = ChunkScrubber(
             instance.checkpoints,
             interval_s=instance.config.scrub_interval_s,
