@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from aurora_mysql.sql.context.binary_log import BinaryLog
     from aurora_mysql.sql.context.process_list import ProcessList
     from aurora_mysql.sql.context.replica_control import ReplicaControl
+    from aurora_mysql.sql.context.statement_recorder import StatementRecorder
     from aurora_mysql.storage.volume.volume import Volume
 
 STATES = ("starting", "available", "promoting", "stopping")
@@ -86,6 +87,17 @@ def collect_statements(status: Mapping[str, int], times: StatementTimes) -> Sequ
                "SelectLatency, InsertLatency, ...: statement execution time. Short statements are sampled.",
                ("kind",), durations={(kind,): durations for kind, durations in times.by_kind.items()}),
         counter("offloaded_reads", status["Aurora_offloaded_reads"], "Reads that this writer offloaded to readers."),
+    )  # fmt: skip
+
+
+def collect_fallbacks(recorder: StatementRecorder) -> Sequence[Family]:
+    return (
+        Family("aurora_mysql_python_statements_total", "counter",
+               "Statements that ran in Python instead of the native core, by reason.", ("reason",),
+               {(reason.value,): count for reason, count in recorder.python_counts.items()}),
+        Family("aurora_mysql_duckdb_statements_total", "counter",
+               "Statements that ran a DuckDB query, by reason.", ("reason",),
+               {(reason.value,): count for reason, count in recorder.duckdb_counts.items()}),
     )  # fmt: skip
 
 

@@ -103,6 +103,7 @@ class InstanceMetrics:
                 services.processes, services.status, services.variables.max_connections
             )
             families += metrics.collect_statements(services.status, services.times)
+            families += metrics.collect_fallbacks(services.statements)
             if services.certificate is not None and services.certificate.validity is not None:
                 families += metrics.collect_certificate(services.certificate.validity[1].timestamp())
         if instance.query_logs is not None:

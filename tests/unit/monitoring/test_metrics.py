@@ -23,6 +23,7 @@ from aurora_mysql.monitoring.metrics import BackupStats
 from aurora_mysql.monitoring.metrics_server import MetricsServer
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import StatusCounters
+from aurora_mysql.sql.context.statement_recorder import StatementRecorder
 from aurora_mysql.sql.context.statement_stats import StatementTimes
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubStatus
 from aurora_mysql.storage.quorum.layout import CopyStatus, VolumeStatus
@@ -64,6 +65,7 @@ async def collect_all_metrics(path: Path) -> list[Family]:
             *metrics.collect_stalls(3, 0.25),
             *metrics.collect_sessions(ProcessList(), status, 1000),
             *metrics.collect_statements(status, times),
+            *metrics.collect_fallbacks(StatementRecorder()),
             *collect_query_logs(
                 {"audit": SimpleNamespace(written=4, dropped=1)},
                 {"audit": SimpleNamespace(sent=3, dropped=0, errors=2)},

@@ -12,6 +12,7 @@ import pymysql
 import pytest
 
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.monitoring.metrics import collect_fallbacks
 from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.execution.native_statements import COMPILE_AFTER
@@ -67,7 +68,7 @@ def warm(admin, session, *statements):
     query(admin, f"TRUNCATE {DIGESTS}")
 
 
-def test_first_executions_warm_up(admin, session):
+def test_first_executions_warm_up(server, admin, session):
     def read_status():
         return int(query(admin, "SHOW GLOBAL STATUS LIKE 'Aurora_python_reason_warm_up'")[0][1])
 
@@ -75,6 +76,8 @@ def test_first_executions_warm_up(admin, session):
     for _ in range(COMPILE_AFTER + 30):
         query(session, sql)
     assert read_status() == before + COMPILE_AFTER
+    python, _ = collect_fallbacks(server.services.statements)
+    assert python.samples["warm_up",] == before + COMPILE_AFTER
     assert read_digest(admin, sql) == (30, {"warm_up": COMPILE_AFTER}, None)
     shown = query(admin, "SELECT native_count, python_reasons FROM sys.statement_analysis WHERE native_count")
     assert shown == [(30, f'{{"warm_up": {COMPILE_AFTER}}}')]
