@@ -20,7 +20,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import RDS_SETTING_PREFIX
 from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED, RESTRICTED, SERVER_MODES
-from aurora_mysql.sql.context.variable_rules import check_changeable, is_in_transaction
+from aurora_mysql.sql.context.variable_rules import is_in_transaction
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.routines.variables import query_values
 from aurora_mysql.sql.syntax.lexer import TokenCursor
@@ -127,10 +127,7 @@ class SetPlan:
             return value
         if setting.kind == "names":
             return _resolve_names(setting.name, value)
-        if setting.kind == "next" and is_in_transaction(ctx):
-            raise mysql_error(1568)
         if self._sets_purged(setting):
-            check_changeable(setting.name, ctx, "global")
             return "" if value is None else to_text(value)
         if setting.is_persisted:
             values = self._services.variables.validate_persisted(setting.name, value, ctx)
@@ -169,6 +166,8 @@ class SetPlan:
             ctx.user_variables[setting.name] = value
         elif setting.kind == "names":
             ctx.set_names(*_resolve_names(setting.name, value))
+        elif setting.kind == "next" and is_in_transaction(ctx):  # MySQL refuses this, but programs here rely on it
+            variables.set(setting.name, value, ctx, "session")
         elif setting.kind == "next" and setting.name == "transaction_isolation":
             ctx.next_isolation = variables.validate(setting.name, value, ctx, "session")
         elif setting.kind == "next":

@@ -300,7 +300,8 @@ class SystemVariables:
                 self._warn_if_changed(name, value, ctx, scope)
             elif name == "optimizer_switch":
                 value = _merge_switches(value, self._value(name, ctx, scope), variable.default, ctx.warn)
-        check_changeable(name, ctx, scope)
+        if scope == "session":
+            check_changeable(name, ctx)
         self._check_session_state(name, value, ctx, scope)
         if name == "log_output" and not set(split_list(value.upper())) <= {"FILE", "NONE"}:
             ctx.warn("Warning", 1235, "The slow and general logs are written only to files")

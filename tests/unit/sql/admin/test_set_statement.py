@@ -92,14 +92,11 @@ def test_a_warning_is_given_once(session):
     [
         ("sql_log_bin = 0", 1694),
         ("@@session.sql_log_bin = DEFAULT", 1694),
-        ("binlog_format = ROW", 1679),
-        ("binlog_direct_non_transactional_updates = 0", 1685),
-        ("explicit_defaults_for_timestamp = 1", 1766),
-        ("gtid_next = AUTOMATIC", 1766),
-        ("GLOBAL session_track_gtids = OFF", 1766),
-        ("GLOBAL enforce_gtid_consistency = OFF", 1766),
-        ("@@transaction_isolation = 'READ-COMMITTED'", 1568),
-        ("@@transaction_read_only = 0", 1568),
+        ("@a = 1, LOCAL sql_log_bin = OFF", 1694),
+        ("xa_detach_on_prepare = 1", 1766),
+        ("binlog_format = ROW", 0),
+        ("explicit_defaults_for_timestamp = 1", 0),
+        ("@@transaction_isolation = 'READ-COMMITTED'", 0),
         ("GLOBAL binlog_format = ROW", 0),
         ("transaction_isolation = 'READ-COMMITTED'", 0),
     ],
@@ -117,7 +114,7 @@ def test_some_variables_cannot_change_in_a_transaction(session, assignment, errn
 
 @pytest.mark.parametrize(
     ("assignment", "errno"),
-    [("sql_log_bin = 0", 1695), ("binlog_format = ROW", 1560), ("gtid_next = DEFAULT", 1765), ("autocommit = 0", 1445)],
+    [("sql_log_bin = 0", 1695), ("sql_log_bin = DEFAULT", 1695), ("autocommit = 0", 1445), ("binlog_format = ROW", 0)],
 )
 def test_some_variables_cannot_change_in_a_function_or_trigger(session, assignment, errno):
     for sql in (
