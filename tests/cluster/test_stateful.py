@@ -30,6 +30,7 @@ RUNS = [
     ("sessions", "routing_prepared"),
     ("sessions", "forwarding"),
 ]
+WARM_RUNS = [("core", "text"), ("core", "prepared")]
 
 
 @pytest.fixture(scope="module")
@@ -46,18 +47,28 @@ def describe(difference: Difference | None) -> str:
 
 
 def test_every_profile_is_run() -> None:
-    assert {profile for profile, _ in RUNS} == set(PROFILES)
+    assert {profile for profile, _ in RUNS + WARM_RUNS} == set(PROFILES)
 
 
 @pytest.mark.parametrize(("seed", "profile", "path"), [(seed, *run) for seed, run in enumerate(RUNS)])
 def test_invariants_hold_and_paths_agree(cluster: Cluster, seed: int, profile: str, path: str) -> None:
-    script, difference = tester.Tester(cluster, database=f"seed{seed}").run_seed(seed, profile, path, 40)
+    cold = tester.Tester(cluster, database=f"seed{seed}", warms=False)
+    script, difference = cold.run_seed(seed, profile, path, 40)
     assert difference is None, describe(difference)
     assert len(script) > 40
 
 
+def test_warm_statements_run_in_the_core_and_agree_with_python(cluster: Cluster) -> None:
+    warm = tester.Tester(cluster, database="warm")
+    for seed, (profile, path) in enumerate(WARM_RUNS, 1):
+        assert not describe(warm.run_seed(seed, profile, path, 12)[1])
+    shares = {kind: warm.get_native_share(kind) for kind in ("reads", "writes")}
+    assert min(shares.values()) >= 2 * tester.MIN_NATIVE_SHARE, shares  # this profile favours the core
+
+
 def test_random_tables_survive_a_crash(cluster: Cluster) -> None:
-    assert not describe(tester.Tester(cluster, database="crash").run_seed(100, "schema", "text", 30)[1])
+    cold = tester.Tester(cluster, database="crash", warms=False)
+    assert not describe(cold.run_seed(100, "schema", "text", 30)[1])
     tables = cluster.query(
         "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE' "
         "AND (table_schema LIKE 'seed_' OR table_schema = 'crash')"
@@ -88,7 +99,7 @@ def test_comparison_with_mysql(cluster: Cluster, tmp_path: Path) -> None:
     differing = [*waiting, *parse_script("UPDATE t SET n = LENGTH(@@version_comment), id = 1;")]
     with closing(MySqlServer(tmp_path / "mysql")) as mysql:
         mysql.start()
-        comparison = tester.Tester(cluster, mysql.address)
+        comparison = tester.Tester(cluster, mysql.address, warms=False)
         assert not describe(comparison.replay(waiting))
         difference = comparison.replay(differing)
         assert difference is not None and difference.aspect is Aspect.CONTENTS

@@ -7,7 +7,7 @@ import re
 
 from tests.stateful.expressions import AUDIT_TABLE, JOINED_COLUMN_PREFIX, Expressions
 from tests.stateful.schema import Column, Table
-from tests.stateful.values import INTEGER_TYPES, KEY_TYPES, LITERALS, STRING_TYPES, TYPES, family_of
+from tests.stateful.values import CORE_TYPES, INTEGER_TYPES, KEY_TYPES, LITERALS, STRING_TYPES, TYPES, family_of
 
 _ACTIONS = ("", "", " ON DELETE CASCADE", " ON DELETE SET NULL", " ON UPDATE CASCADE")
 _ACTIONS += (" ON DELETE CASCADE ON UPDATE CASCADE", " ON DELETE SET NULL ON UPDATE SET NULL")
@@ -32,12 +32,14 @@ class Ddl:
     def create_table(self) -> str:
         x = self._x
         table = Table(self.new_name("t"))
-        table.columns["id"] = Column("id", x.pick(KEY_TYPES))
+        table.columns["id"] = Column("id", x.pick(INTEGER_TYPES if x.targets_core and x.chance(0.5) else KEY_TYPES))
         generated_ids = family_of(table.columns["id"]) == "integer" and x.chance(0.6)
         parts = [f"id {table.columns['id'].type} NOT NULL{' AUTO_INCREMENT' if generated_ids else ''}"]
         parts += [self._new_column(table) for _ in range(x.random.randint(1, 4))]
         second = x.pick([*table.columns.values()][1:])
         keys = {"PRIMARY KEY (id)": 8, "UNIQUE KEY id (id)": 0.5, "KEY id (id)": 0.7}
+        if x.targets_core:
+            keys = {"PRIMARY KEY (id)": 8}
         if family_of(second) in ("integer", "date") and not second.generated:
             keys[f"PRIMARY KEY (id, {second.name})"] = 2
         parts.append(x.pick_weighted(keys))
@@ -52,10 +54,10 @@ class Ddl:
         """Return the definition of a new column, and add the column to `table` for later clauses to use."""
         x = self._x
         name, sources = self.new_name("c"), self._integer_columns(table)
-        if sources and x.chance(0.12):
+        if sources and not x.targets_core and x.chance(0.12):
             table.columns[name] = Column(name, "INT", generated=True)
             return f"{name} INT AS ({x.pick(sources)} {x.pick(('+ 1', '% 3'))}) {x.pick(('STORED', 'VIRTUAL'))}"
-        column = Column(name, x.pick(TYPES))
+        column = Column(name, x.pick(CORE_TYPES if x.targets_core else TYPES))
         definition = f"{name} {self._definition(table, column)}"
         table.columns[name] = column
         return definition

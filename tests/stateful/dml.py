@@ -7,7 +7,10 @@ from __future__ import annotations
 
 from tests.stateful.expressions import JOINED_COLUMN_PREFIX, Expressions
 from tests.stateful.schema import Column, Table
-from tests.stateful.values import NUMERIC_FAMILIES, family_of
+from tests.stateful.values import LITERALS, NUMERIC_FAMILIES, family_of
+
+#: Conditions that are true by default, and false if they are parsed with PIPES_AS_CONCAT or HIGH_NOT_PRECEDENCE.
+_MODE_TESTS = ("(10 || 10) < 100", "NOT 10 BETWEEN 0 AND 0")
 
 
 class Dml:
@@ -16,12 +19,28 @@ class Dml:
 
     def write(self, table: Table) -> str:
         """Return a write of any form."""
+        if self._x.targets_core and table.primary_key and self._x.chance(0.6):
+            return self._write_one_row(table)
         forms = {self.insert: 8, self.update: 6, self.delete: 2.5}
         if any(name.startswith(JOINED_COLUMN_PREFIX) for name in table.columns):
             forms = {self.insert: 1, self._update_join_view: 2}
-        elif not table.is_view:
+        elif not table.is_view and not self._x.targets_core:
             forms |= {self._insert_if_absent: 2, self._insert_select: 1, self._joined_write: 1.5}
         return self._x.pick_weighted(forms)(table)
+
+    def _write_one_row(self, table: Table) -> str:
+        """Return a write of the forms that the core covers."""
+        x = self._x
+        pools = {column.name: LITERALS[family_of(column)].valid for column in table.writable}
+        row = {name: x.pick([one for one in pool if one[0] != "-" and one != "1e3"]) for name, pool in pools.items()}
+        insert = f"INSERT INTO {table.name} ({', '.join(row)}) VALUES ({', '.join(row.values())})"
+        where = f"WHERE {x.primary_key_condition(table)}"
+        forms: dict[str, float] = {insert: 3, f"DELETE FROM {table.name} {where}": 1.5}
+        if others := [column for column in table.writable if column.name not in table.primary_key]:
+            column = x.pick(others)
+            forms[f"UPDATE {table.name} SET {column.name} = {x.new_value(column)} {where}"] = 4
+            forms[f"{insert} AS new ON DUPLICATE KEY UPDATE {column.name} = new.{column.name}"] = 1.5
+        return x.pick_weighted(forms)
 
     def insert(self, table: Table, *, plain: bool = False) -> str:
         x = self._x
@@ -44,7 +63,7 @@ class Dml:
 
     def _conflict_clauses(self, table: Table) -> tuple[str, str]:
         x = self._x
-        verb = x.pick_weighted({"INSERT": 7, "REPLACE": 1.5, "INSERT IGNORE": 1.5})
+        verb = x.pick_weighted({"INSERT": 40 if x.targets_core else 7, "REPLACE": 1.5, "INSERT IGNORE": 1.5})
         if verb == "INSERT" and x.chance(0.25):
             column = x.pick(table.writable)
             value = f"VALUES({column.name})" if x.chance(0.4) else x.new_value(column, f"{table.name}.")
@@ -113,8 +132,9 @@ class Dml:
 
     def _row_selection(self, table: Table, *, ordered: bool) -> str:
         x = self._x
-        if table.primary_key and x.chance(0.35):
-            return f" WHERE {x.primary_key_condition(table)}"
+        if table.primary_key and x.chance(0.9 if x.targets_core else 0.35):
+            mode_test = f" AND {x.pick(_MODE_TESTS)}" if x.chance(0.15) else ""
+            return f" WHERE {x.primary_key_condition(table)}{mode_test}"
         where = f" WHERE {x.condition(table)}" if x.chance(0.9) else ""
         if x.chance(0.2):
             return f"{where}{x.total_order(table)} LIMIT {x.pick((1, 1, 2, 3))}"
@@ -139,6 +159,8 @@ class Dml:
         x = self._x
         lock = " " + x.pick_weighted({"FOR UPDATE": 2, "FOR SHARE": 1}) if locking else ""
         where = f" WHERE {x.condition(table, 'x.', subqueries=not locking)}" if x.chance(0.9) else ""
+        if x.targets_core and table.primary_key and x.chance(0.9 if locking else 0.3):
+            return f"SELECT * FROM {table.name} WHERE {x.primary_key_condition(table)}{lock}"
         column = x.pick_column(table)
         forms = {
             f"SELECT * FROM {table.name} x{where}": 4,

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import TypeVar
 
 from tests.stateful.schema import Column, Schema, Table
-from tests.stateful.values import LITERALS, NUMERIC_FAMILIES, family_of
+from tests.stateful.values import LITERALS, NUMERIC_FAMILIES, SIGNED_LITERALS, family_of
 
 #: Triggers and stored programs write to this table. It has no key, so the order of their writes doesn't matter.
 AUDIT_TABLE = "audit"
@@ -20,8 +20,10 @@ T = TypeVar("T")
 class Expressions:
     """Generate the parts of statements. The other generators share one instance, and with it the random state."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, *, targets_core: bool = False) -> None:
         self.random = random.Random(seed)
+        #: Prefer the tables and statements that the native core covers (see docs/native-statements.md).
+        self.targets_core = targets_core
         self.schema: Schema = {}
         #: Variables of the stored program that is being generated, by type family.
         self.variables: dict[str, Sequence[str]] = {}
@@ -65,6 +67,8 @@ class Expressions:
             return self.pick(("NULL", "NULL", "0"))
         if self.chance(0.1 if column.nullable else 0.01):
             return "NULL"
+        if family_of(column) in SIGNED_LITERALS and not column.auto_increment and self.chance(0.15):
+            return self.pick(SIGNED_LITERALS[family_of(column)])
         return self.pick(LITERALS[family_of(column)].unusual) if self.chance(0.05) else self.valid_literal(column)
 
     def new_value(self, column: Column, prefix: str = "") -> str:

@@ -1,8 +1,12 @@
-"""Generate a script from a seed, one step at a time, against the schema as it is at that step."""
+"""Generate a script from a seed, one step at a time, against the schema as it is at that step.
+
+Each read and write is repeated with other literals, between the next statements, so that it runs both cold and warm.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from itertools import chain
 from typing import Protocol
 
 from tests.stateful.ddl import Ddl
@@ -10,8 +14,9 @@ from tests.stateful.dml import Dml
 from tests.stateful.expressions import AUDIT_TABLE, Expressions
 from tests.stateful.partitions import Partitions
 from tests.stateful.programs import Programs
+from tests.stateful.repeats import vary_literals
 from tests.stateful.schema import Schema, Table
-from tests.stateful.script import MAX_SESSIONS, Step
+from tests.stateful.script import MAX_SESSIONS, USE_MAIN, USE_OTHER, Sending, Step
 
 #: The weights of the statement kinds in each profile.
 PROFILES: dict[str, dict[str, float]] = {
@@ -21,13 +26,22 @@ PROFILES: dict[str, dict[str, float]] = {
     "views": {"write": 14, "read": 4, "transaction": 1, "setting": 0.3, "alter": 0.5, "table": 0.3, "view": 2},
     "programs": {"write": 5, "call": 10, "transaction": 2, "setting": 0.3, "trigger": 0.3},
     "partitions": {"write": 10, "partition": 6, "transaction": 1, "alter": 0.5},
+    "core": {"write": 12, "read": 4, "locking_read": 1, "transaction": 2, "setting": 0.3},
 }
 #: Seeds take their profiles from this list in rotation.
 _ROTATION = ("writes", "schema", "sessions", "views", "schema", "sessions", "programs", "writes", "schema", "sessions")
-_ROTATION += ("partitions",)
+_ROTATION += ("partitions", "core", "core", "core")
+_REPEATED_VERBS = ("SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE")
+_SENDINGS = {Sending.TEXT: 6, Sending.PROTOCOL: 3, Sending.SQL: 1}
+#: Changes of the session that come between the executions of a prepared statement, and the statements that undo them.
+_DETOURS = (
+    (USE_OTHER, USE_MAIN),
+    ("SET sql_mode = CONCAT(@@sql_mode, ',PIPES_AS_CONCAT,HIGH_NOT_PRECEDENCE')", "SET sql_mode = DEFAULT"),
+)
 _SETTINGS = {
     "sql_mode = ''": 2,
     "sql_mode = DEFAULT": 3,
+    "sql_mode = 'STRICT_TRANS_TABLES,PIPES_AS_CONCAT,HIGH_NOT_PRECEDENCE'": 1,
     "sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO'": 1,
     "time_zone = '+13:00'": 1,
     "time_zone = '+00:00'": 1,
@@ -41,6 +55,8 @@ _TRANSACTION_CONTROL = {
     "BEGIN": 8, "COMMIT": 5, "ROLLBACK": 2, "SAVEPOINT s": 1, "ROLLBACK TO s": 1,
     "START TRANSACTION WITH CONSISTENT SNAPSHOT": 1,
 }  # fmt: skip
+#: Between repetitions. These are frequent enough to be compiled too, so that whole transactions run natively.
+_REPEATED_CONTROL = {"BEGIN": 2, "COMMIT": 3, "ROLLBACK": 1}
 
 
 class RunState(Protocol):
@@ -57,27 +73,71 @@ def profile_of(seed: int) -> str:
 
 
 class Generator:
-    def __init__(self, seed: int, profile: str) -> None:
-        self._profile = profile
-        self._x = x = Expressions(seed)
+    """Generate a script in which each read and write has `executions` executions. `prepares` allows prepared steps."""
+
+    def __init__(self, seed: int, profile: str, executions: int, *, prepares: bool) -> None:
+        self._profile, self._executions, self._prepares = profile, executions, prepares
+        self._x = x = Expressions(seed, targets_core=profile == "core")
         self._ddl, self._dml = Ddl(x), Dml(x)
         self._programs, self._partitions = Programs(x, self._dml), Partitions(x, self._ddl)
         self._session_count = x.random.randint(2, MAX_SESSIONS) if profile == "sessions" else 1
+        if profile == "core":
+            self._session_count = x.random.randint(1, 2)
         self._recent_writes: list[str] = []
+        #: One entry for each repetition that is still to come.
+        self._pending: list[Step] = []
+        #: For each session on a detour, the step that ends it.
+        self._returns: dict[int, Step] = {}
 
     def steps(self, state: RunState, count: int) -> Iterator[Step]:
-        """Yield the set-up and then `count` random steps. The caller runs each step before it asks for the next."""
-        x = self._x
-        for step in self._setup():
+        """Yield the set-up and `count` random statements. The caller runs each step before it asks for the next."""
+        for step in chain(self._setup(), self._draw_steps(state, count)):
             yield step
-            x.schema = state.schema
+            self._x.schema = state.schema
+
+    def _draw_steps(self, state: RunState, count: int) -> Iterator[Step]:
         for _ in range(count):
-            session = x.pick([number for number in range(self._session_count) if not state.is_blocked(number)])
-            step = Step(session, self._statement())
+            step = Step(0, self._statement())
+            if step.is_ddl or step.verb == "SET":  # both lead to other plans
+                yield from self._repeat(state, keep=0)
             if step.is_ddl:
                 self._recent_writes.clear()
-            yield step
-            x.schema = state.schema
+            if step.verb in _REPEATED_VERBS:
+                step = step._replace(sending=self._x.pick_weighted(_SENDINGS) if self._prepares else Sending.TEXT)
+                self._pending += [step] * (self._executions - 1)
+            yield from self._end_detours(state)
+            yield step._replace(session=self._pick_session(state))
+            yield from self._repeat(state, keep=2 * (self._executions - 1))
+        yield from self._repeat(state, keep=0)
+
+    def _pick_session(self, state: RunState) -> int:
+        return self._x.pick([number for number in range(self._session_count) if not state.is_blocked(number)])
+
+    def _repeat(self, state: RunState, keep: int) -> Iterator[Step]:
+        """Yield repetitions until only `keep` of them are pending."""
+        x = self._x
+        while len(self._pending) > keep:
+            yield from self._end_detours(state)
+            session = self._pick_session(state)
+            if "transaction" in PROFILES[self._profile] and x.chance(0.25):
+                yield Step(session, x.pick_weighted(_REPEATED_CONTROL))
+                continue
+            first = self._pending.pop(x.random.randrange(len(self._pending)))
+            yield self._vary(first, session)
+            if first.sending and x.chance(0.1) and not state.is_blocked(session):
+                leave, back = x.pick(_DETOURS)
+                self._returns[session] = Step(session, back)
+                yield Step(session, leave)
+                yield self._vary(first, session)
+
+    def _vary(self, step: Step, session: int) -> Step:
+        return Step(session, vary_literals(step.sql, self._x, is_prepared=bool(step.sending)), step.sending)
+
+    def _end_detours(self, state: RunState) -> Iterator[Step]:
+        """Yield the steps that end detours. That of a session which waits for a lock comes later."""
+        for session in list(self._returns):
+            if not state.is_blocked(session):
+                yield self._returns.pop(session)
 
     def _setup(self) -> Iterator[Step]:
         x = self._x

@@ -116,7 +116,10 @@ def _sets_generated_id_to_null(d: Difference) -> object:
 
 
 def _counts_unchanged_upsert(d: Difference) -> object:
-    return _is(Aspect.AFFECTED, r"NULL.*DUPLICATE KEY UPDATE.*VALUES\(")(d) and _has_run(d, " SET(")
+    """Match an upsert for which MySQL counts more rows. The rows themselves are still compared."""
+    is_higher = _is(Aspect.AFFECTED, "DUPLICATE KEY UPDATE")(d) and d.theirs.affected > d.ours.affected
+    assigns_null = re.search(r"NULL.*DUPLICATE KEY UPDATE.*VALUES\(", d.step.sql) and _has_run(d, " SET(")
+    return is_higher and (assigns_null or re.search(r"KEY UPDATE (\w+) = .*\.\1\b", d.step.sql))
 
 
 KNOWN = (
@@ -136,6 +139,9 @@ KNOWN = (
     ),
     Known(
         "default-supplied-by-trigger", lambda d: _accepted(1364, pattern="DEFAULT")(d) and _has_run(d, "BEFORE INSERT")
+    ),
+    Known(
+        "null-left-by-failed-insert", lambda d: _accepted(1048, pattern="^UPDATE")(d) and _has_run(d, "BEFORE INSERT")
     ),
     Known("other-error-numbers", _deserves_several_errors, diverges=False),
     Known("call-affected-rows", _is(Aspect.AFFECTED, "^CALL"), diverges=False),

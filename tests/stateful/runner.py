@@ -18,6 +18,8 @@ from tests.stateful.server import QueryError, Server
 _INTERNAL_ERRORS = (1105, 1815)
 _ISOLATION = re.compile(r"SET SESSION TRANSACTION ISOLATION LEVEL (.*)")
 _DEADLOCK = 1213
+#: The kinds of statements whose native executions are counted.
+_KINDS = {"SELECT": "reads", **dict.fromkeys(("INSERT", "REPLACE", "UPDATE", "DELETE"), "writes")}
 
 Answers = dict[int, Observation]
 
@@ -37,6 +39,9 @@ class Runner:
         self.schema: Schema = {}
         self._schema_before: Schema = {}
         self.known: Counter[str] = Counter()
+        #: The reads and writes that succeeded without waiting, and those of them that the native core ran.
+        self.succeeded: Counter[str] = Counter()
+        self.native: Counter[str] = Counter()
         #: The steps that the caller supplied.
         self.script: list[Step] = []
         self._transcript: list[Step] = []
@@ -49,7 +54,7 @@ class Runner:
         #: The session that read all tables last, and what it saw, until the next step.
         self._last_contents: tuple[int, Contents] | None = None
         #: The last locking read of each open transaction that has not written since, with its rows.
-        self._locking_reads: dict[int, tuple[str, list[list[str | None]]]] = {}
+        self._locking_reads: dict[int, tuple[Step, list[list[str | None]]]] = {}
         self._foreign_keys_enforced = True
 
     def is_blocked(self, session: int) -> bool:
@@ -84,6 +89,7 @@ class Runner:
     def _run_step(self, step: Step) -> None:
         if step.is_ddl:
             self._commit_all(keep=step.session)  # Waiting for metadata locks is not compared.
+            self._forget_prepared()
         if isolation := _ISOLATION.fullmatch(step.sql):
             self._isolation[step.session] = isolation[1]
         self._foreign_keys_enforced &= "foreign_key_checks = 0" not in step.sql
@@ -108,13 +114,22 @@ class Runner:
         self._current[step.session], self._waited_on[step.session] = step, set()
         self._locking_reads.pop(step.session, None)
         self._last_contents = None
+        kind = _KINDS.get(step.verb) if not self._ours.blocked else None
+        native_before = self._ours.count_native_statements() if kind and step.session in self._ours.sessions else None
         for server in (self._ours, self._theirs):
-            server.start(step.session, step.sql)
+            server.start(step.session, step.sql, step.sending)
         answers = self._ours.settle(), self._theirs.settle()
+        if kind and native_before is not None and step.session in answers[0] and not answers[0][step.session].error:
+            self.succeeded[kind] += 1
+            self.native[kind] += self._ours.count_native_statements() > native_before
         for name, server in (("ours", self._ours), ("theirs", self._theirs)):
             for session in server.blocked:
                 self._waited_on[session].add(name)
         return answers
+
+    def _forget_prepared(self) -> None:
+        self._ours.forget_prepared()
+        self._theirs.forget_prepared()
 
     def _commit_all(self, keep: int | None = None) -> None:
         """Commit every session but `keep`. A session that waits commits last, once the others have woken it."""
@@ -194,16 +209,16 @@ class Runner:
             self._stale |= set(self._ours.sessions) - {session}
         is_repeatable = self._isolation.get(session) != "READ COMMITTED"
         if in_transaction and is_repeatable and not answer.error and step.sql.endswith(("FOR UPDATE", "FOR SHARE")):
-            self._locking_reads[session] = step.sql, sorted(answer.rows, key=repr)
+            self._locking_reads[session] = step, sorted(answer.rows, key=repr)
 
     def _check_locking_reads(self, writer: int) -> None:
         """Repeat the other sessions' locking reads on our server: no write may have changed their rows."""
-        for session, (sql, rows) in self._locking_reads.items():
+        for session, (read, rows) in self._locking_reads.items():
             if session != writer and session not in self._ours.blocked:
-                self._ours.start(session, sql)
+                self._ours.start(session, read.sql, read.sending)
                 answer = self._ours.settle().get(session)
                 if answer is None or answer.error or sorted(answer.rows, key=repr) != rows:
-                    self._transcript.append(Step(session, sql))
+                    self._transcript.append(read)
                     self._report(
                         Aspect.INVARIANT, writer, f"the locking read of session {session + 1} is not repeatable"
                     )
@@ -213,7 +228,7 @@ class Runner:
         if self._isolation.get(session) == "SERIALIZABLE":
             return None
         return {
-            name: Counter(map(tuple, server.query(f"SELECT * FROM {name}", session)))
+            name: Counter(map(tuple, server.query(f"SELECT * FROM {server.database}.{name}", session)))
             for name, table in self.schema.items()
             if not table.is_view
         }
@@ -289,6 +304,7 @@ class Runner:
             if ours[name] != theirs[name]:
                 step = Step(0, f"ALTER TABLE {name} AUTO_INCREMENT = {max(ours[name], theirs[name])}")
                 self._transcript.append(step)
+                self._forget_prepared()
                 try:
                     (self._ours if ours[name] < theirs[name] else self._theirs).query(step.sql)
                 except QueryError:

@@ -4,12 +4,24 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from enum import StrEnum
 from typing import NamedTuple
 
 MAX_SESSIONS = 3
 
-_LINE = re.compile(r"(.*);(?:\s*-- session (\d))?")
+#: Scripts select the tested database, and an empty one, with these statements. Each server has its own names for them.
+USE_MAIN, USE_OTHER = "USE main", "USE other"
+
+_LINE = re.compile(r"(.*);(?:\s*-- session (\d))?(?:\s*-- (prepared|prepared in SQL))?")
 _DDL = re.compile(r"(CREATE|ALTER|DROP|RENAME|TRUNCATE)\b")
+
+
+class Sending(StrEnum):
+    """How both servers get a statement. See prepared.py."""
+
+    TEXT = ""
+    PROTOCOL = "prepared"
+    SQL = "prepared in SQL"
 
 
 class Step(NamedTuple):
@@ -17,6 +29,7 @@ class Step(NamedTuple):
 
     session: int
     sql: str
+    sending: Sending = Sending.TEXT
 
     @property
     def is_ddl(self) -> bool:
@@ -29,7 +42,10 @@ class Step(NamedTuple):
 
 def format_script(steps: Iterable[Step]) -> str:
     """Return one statement per line, in the form that :func:`parse_script` reads."""
-    return "\n".join(f"{sql};" + (f"  -- session {session + 1}" if session else "") for session, sql in steps)
+    return "\n".join(
+        f"{sql};" + (f"  -- session {session + 1}" if session else "") + (f"  -- {sending}" if sending else "")
+        for session, sql, sending in steps
+    )
 
 
 def parse_script(text: str) -> list[Step]:
@@ -40,5 +56,5 @@ def parse_script(text: str) -> list[Step]:
             match = _LINE.fullmatch(line)
             if match is None or not 1 <= int(match[2] or 1) <= MAX_SESSIONS:
                 raise ValueError(f"expected `statement;` or `statement;  -- session N`: {line}")
-            steps.append(Step(int(match[2] or 1) - 1, match[1]))
+            steps.append(Step(int(match[2] or 1) - 1, match[1], Sending(match[3] or "")))
     return steps

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Any
 
@@ -11,12 +11,22 @@ from pymysql.constants import SERVER_STATUS
 
 from tests.rig.observation import Observation, observe
 from tests.rig.servers import Session
+from tests.stateful.prepared import PreparedStatements
+from tests.stateful.script import USE_MAIN, USE_OTHER, Sending
 
 _POLL_INTERVAL_S = 0.01
 _STATEMENT_TIMEOUT_S = 60
 _LOCK_WAITS = (
     "SELECT requesting_thread_id, requesting_engine_transaction_id, blocking_engine_transaction_id, blocking_thread_id "
     "FROM performance_schema.data_lock_waits"
+)
+#: MySQL shows a row lock under the thread that last moved it, so a transaction's table lock must name its thread.
+_MYSQL_LOCK_WAITS = (
+    "WITH owners AS (SELECT DISTINCT engine_transaction_id AS id, thread_id FROM performance_schema.data_locks "
+    "WHERE lock_type = 'TABLE') "
+    "SELECT waiter.thread_id, waiter.id, holder.id, holder.thread_id FROM performance_schema.data_lock_waits "
+    "JOIN owners waiter ON waiter.id = requesting_engine_transaction_id "
+    "JOIN owners holder ON holder.id = blocking_engine_transaction_id"
 )
 
 Rows = list[list[Any]]
@@ -27,15 +37,31 @@ class QueryError(Exception):
 
 
 class Server:
-    """One side of a comparison: a database, up to three sessions, and a connection that monitors them."""
+    """One side of a comparison: a database, up to three sessions, and a connection that monitors them.
 
-    def __init__(self, database: str, monitor: Session, open_session: Callable[[], Session], *, is_mysql: bool) -> None:
-        self.database, self.is_mysql = database, is_mysql
+    Each session first runs the statements `setup`.
+    """
+
+    def __init__(
+        self,
+        database: str,
+        monitor: Session,
+        open_session: Callable[[], Session],
+        *,
+        is_mysql: bool,
+        setup: Sequence[str] = (),
+    ) -> None:
+        self.database, self.is_mysql, self._setup = database, is_mysql, setup
         self._monitor, self._open_session = monitor, open_session
         self._sessions: dict[int, Session] = {}
+        self._prepared: dict[int, PreparedStatements] = {}
+        #: The sessions whose last statement failed.
+        self._failed: set[int] = set()
+        self._translations = {USE_MAIN: f"USE {database}", USE_OTHER: f"USE {database}_other"}
         self._thread_ids: dict[int, str] = {}
         self._running: dict[int, Future[Observation]] = {}
         self._pool = ThreadPoolExecutor()
+        monitor.prepare(f"{database}_other")
         monitor.prepare(database)
         if is_mysql:
             self.query("SET information_schema_stats_expiry = 0")
@@ -44,6 +70,9 @@ class Server:
         if number not in self._sessions:
             session = self._sessions[number] = self._open_session()
             session.enter(self.database)
+            self._prepared[number] = PreparedStatements(session.connection)
+            for sql in self._setup:
+                self.query(sql, number)
             # A statement may wait for the rest of the script.
             self.query("SET innodb_lock_wait_timeout = 3600", number)
             # A locking read runs on the writer, where a session that forwards its writes has another id.
@@ -73,11 +102,28 @@ class Server:
 
     def is_in_transaction(self, number: int) -> bool:
         connection = self._session(number).connection
-        connection.ping(reconnect=False)  # An error packet carries no status.
+        # PyMySQL gets no status with an error or with rows. A needless ping would take the session out of the core.
+        if number in self._failed or not connection.get_autocommit():
+            connection.ping(reconnect=False)
+            self._failed.discard(number)
         return bool(connection.server_status & SERVER_STATUS.SERVER_STATUS_IN_TRANS)
 
-    def start(self, number: int, sql: str) -> None:
-        self._running[number] = self._pool.submit(self._session(number).run, sql)
+    def start(self, number: int, sql: str, sending: Sending = Sending.TEXT) -> None:
+        self._session(number)
+        self._running[number] = self._pool.submit(self._run, number, self._translations.get(sql, sql), sending)
+
+    def _run(self, number: int, sql: str, sending: Sending) -> Observation:
+        answer = self._prepared[number].run(sql, sending) if sending else self._sessions[number].run(sql)
+        if answer.error:
+            self._failed.add(number)
+        return answer
+
+    def forget_prepared(self) -> None:
+        for statements in self._prepared.values():
+            statements.forget()
+
+    def count_native_statements(self) -> int:
+        return int(self.query("SHOW GLOBAL STATUS LIKE 'Aurora_native_statements'")[0][1])
 
     def settle(self) -> dict[int, Observation]:
         """Wait until every statement has ended or waits for a lock. Return the answers of those that ended."""
@@ -89,7 +135,8 @@ class Server:
             # deadlock that the server is about to resolve.
             busy = {self._thread_ids[number] for number, future in self._running.items() if not future.done()}
             # If both sides are on one cluster, a schema change also waits briefly for that of the other side.
-            rows = [row for row in self.query(_LOCK_WAITS) if row[0] in busy and row[3] in self._thread_ids.values()]
+            rows = self.query(_MYSQL_LOCK_WAITS if self.is_mysql else _LOCK_WAITS)
+            rows = [row for row in rows if row[0] in busy and row[3] in self._thread_ids.values()]
             waits = {(waiter, holder) for _, waiter, holder, _ in rows}
             is_stable = {row[0] for row in rows} == busy and not any(pair[::-1] in waits for pair in waits)
             if is_stable and waits == previous_waits:

@@ -21,6 +21,14 @@ from tests.support.cluster import PASSWORD, Cluster
 
 #: These paths send statements of their own, which would take locks that the reference doesn't take.
 _SINGLE_SESSION_PATHS = ("known", "own_rows", "reader")
+#: The paths on which statements can reach the native core, and whose share of native executions is counted.
+_NATIVE_PATHS = ("text", "prepared", "known")
+#: A statement is compiled at its ninth execution, and some executions fail or run with other settings.
+WARM_EXECUTIONS = 24
+#: On the other paths, a statement has reached every cache by its third execution.
+_CACHED_EXECUTIONS = 5
+#: The least share of successful reads, and of writes, that must run natively. The others are cold or not covered.
+MIN_NATIVE_SHARE = 0.04
 
 
 def path_of(seed: int, profile: str) -> str:
@@ -33,7 +41,7 @@ def path_of(seed: int, profile: str) -> str:
 class Tester:
     """Test `cluster` against the MySQL server at `mysql_address`.
 
-    Without that address, the reference is a second database of the cluster that gets every statement as plain text.
+    Without that address, the reference is a second database of the cluster that runs every statement in Python.
     """
 
     cluster: Cluster
@@ -42,11 +50,26 @@ class Tester:
     #: Names of known differences to report as if they were unknown.
     reported: Iterable[str] = ()
     known: Counter[str] = field(default_factory=Counter)
+    #: False runs most statements only once.
+    warms: bool = True
     statement_count: int = 0
+    #: See the attributes of :class:`Runner`.
+    succeeded: Counter[str] = field(default_factory=Counter)
+    native: Counter[str] = field(default_factory=Counter)
+
+    def get_native_share(self, kind: str) -> float:
+        """Return the share of the successful "reads" or "writes" that ran natively, on the paths that allow it."""
+        return self.native[kind] / max(self.succeeded[kind], 1)
 
     def run_seed(self, seed: int, profile: str, path: str, length: int) -> tuple[list[Step], Difference | None]:
         """Return the seed's script, and its first unknown difference."""
-        runner, difference = self._run(lambda state: Generator(seed, profile).steps(state, length), path)
+        executions = 1 if not self.warms else WARM_EXECUTIONS if path in _NATIVE_PATHS else _CACHED_EXECUTIONS
+        # A prepared step would bypass the statements that these paths send themselves.
+        generator = Generator(seed, profile, executions, prepares=path not in _SINGLE_SESSION_PATHS)
+        runner, difference = self._run(lambda state: generator.steps(state, length), path)
+        if path in _NATIVE_PATHS:
+            self.succeeded += runner.succeeded
+            self.native += runner.native
         self.known += runner.known
         self.statement_count += len(runner.script)
         return runner.script, difference
@@ -82,7 +105,8 @@ class Tester:
 
     def _open_reference(self) -> Server:
         if (address := self.mysql_address) is None:
-            return Server(f"{self.database}_reference", self._connect(), self._connect, is_mysql=False)
+            setup = ["CREATE TEMPORARY TABLE keeps_python (id INT)"]  # the core serves no session that has one
+            return Server(f"{self.database}_reference", self._connect(), self._connect, is_mysql=False, setup=setup)
         return Server(self.database, Session(address, "root", ""), lambda: Session(address, "root", ""), is_mysql=True)
 
     def _compare_instances(self, script: list[Step]) -> Difference | None:

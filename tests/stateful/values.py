@@ -24,6 +24,8 @@ TYPES = (
     *("DECIMAL(5,2)", "DOUBLE", "DATE", "DATETIME", "DATETIME(3)", "TIMESTAMP", "TIME"),
     *("ENUM('a','b','c')", "SET('a','b','c')", "TEXT"),
 )
+#: The types that the native core can compare and store.
+CORE_TYPES = (*INTEGER_TYPES, *STRING_TYPES[:5], "DECIMAL(5,2)", "DECIMAL(5,2)", "DOUBLE", "DATE", "DATETIME")
 
 
 class Literals(NamedTuple):
@@ -56,6 +58,12 @@ LITERALS = {
     "time": Literals(("'10:00:00'", "'-01:30:00'", "'00:01:00'"), ("'900:00:00'", "100", "'10:00:00.6'")),
     "enum": Literals(("'a'", "'b'", "'c'"), ("'B'", "2", "'z'")),
     "set": Literals(("'a'", "'b'", "'a,c'", "''"), ("'c,a'", "3", "'z'")),
+}
+#: Negative numbers and signed zeros to store. An INSERT moves their signs from its text to its values.
+SIGNED_LITERALS = {
+    "integer": ("-0", "-1", "- 0", "- 2"),
+    "decimal": ("-0.00", "-2.5", "-0"),
+    "double": ("-0.0", "-2.5", "-0e0", "-1e0"),
 }
 _FAMILIES = {
     **dict.fromkeys(("tinyint", "smallint", "mediumint", "int", "bigint"), "integer"),

@@ -8,10 +8,13 @@ import pytest
 
 from tests.rig.observation import Observation
 from tests.stateful.difference import Aspect, Difference
+from tests.stateful.expressions import Expressions
 from tests.stateful.invariants import find_duplicate_keys, find_orphans, find_unexplained_changes
 from tests.stateful.known import find_known
+from tests.stateful.prepared import extract_parameters
+from tests.stateful.repeats import vary_literals
 from tests.stateful.schema import Column, ForeignKey, Index, Table
-from tests.stateful.script import Step, format_script, parse_script
+from tests.stateful.script import Sending, Step, format_script, parse_script
 from tests.stateful.shrink import shrink
 
 
@@ -85,6 +88,19 @@ def test_shrinking_removes_statements_clauses_and_columns():
         "INSERT INTO t (id) VALUES (7);  -- session 2",
         "ALTER TABLE t DROP id;",
     ]
+
+
+def test_script_keeps_how_each_step_is_sent():
+    steps = [Step(session, "SELECT 1", sending) for session in (0, 2) for sending in Sending]
+    assert parse_script(format_script(steps)) == steps
+
+
+def test_repetitions_share_a_prepared_text_and_send_zeros_negative_numbers_and_nulls():
+    sql, x = "INSERT INTO t (a, b, c, d) VALUES (-2.5, - 2, 'a', LENGTH('ab'))", Expressions(1)
+    texts, values = zip(*[extract_parameters(vary_literals(sql, x, is_prepared=True)) for _ in range(200)], strict=True)
+    assert set(texts) == {"INSERT INTO t (a, b, c, d) VALUES (?, - ?, ?, LENGTH('ab'))"}
+    assert {"-0.00", "-2.5", "NULL"} <= {row[0] for row in values}
+    assert {"0", "2"} <= {row[1] for row in values}
 
 
 @pytest.mark.parametrize("line", ["SELECT 1", "SELECT 1;  -- session 4"])
