@@ -123,6 +123,16 @@ def test_the_reader_endpoint_leads_only_to_readers_after(temporary: TemporaryClu
     assert {item["role"]: item["listens_on"] for item in instances} == {"writer": ["cluster"], "reader": ["reader"]}
 
 
+def test_the_status_names_the_modes_that_are_on(temporary: TemporaryCluster) -> None:
+    def list_modes() -> list[str]:
+        return re.findall(r"(?m)^modes +(.*)$", temporary.run("status"))
+
+    query(temporary.writer, "SET GLOBAL super_read_only = ON, offline_mode = ON")
+    wait_for(lambda: list_modes() == ["read_only, super_read_only, offline_mode"], 30, "the modes to be shown")
+    temporary.reset()
+    wait_for(lambda: not list_modes(), 30, "the modes to disappear")
+
+
 def test_a_failed_command_raises_its_message(temporary: TemporaryCluster) -> None:
     with pytest.raises(ClusterError, match=r"exited with code 1: .*instance-9"):
         temporary.run("failover", "--target", "instance-9")

@@ -85,6 +85,8 @@ def format_status(document: Mapping[str, Any]) -> str:
     if postgresql := endpoints.get("postgresql"):
         lines.append(_format_field("postgresql", f"{postgresql} (readers: {endpoints['postgresql_reader']})"))
     lines.append(_format_field("cluster id", document["cluster_id"]))
+    if modes := [mode for item in document["instances"] for mode in item.get("modes", ())]:
+        lines.append(_format_field("modes", ", ".join(modes)))
     if encryption["enabled"]:
         reason = f": {encryption['reason']}" if encryption["reason"] else ""
         lines.append(_format_field("encryption", f"{encryption['key']}  {encryption['state']}{reason}"))

@@ -185,8 +185,11 @@ class WriterTerm:
 
     def report(self) -> dict[str, Any]:
         """Return the writer's heartbeat fields. The supervisor needs most only in a multi-machine cluster."""
-        replication = self._instance.replication
-        fields = {"replication_error": None if replication is None else replication.replica.describe_error()}
+        replication, services = self._instance.replication, self._instance.services
+        fields = {
+            "replication_error": None if replication is None else replication.replica.describe_error(),
+            "modes": () if services is None else services.active_modes,
+        }
         if self.lease is None:
             return fields
         locations = [layout_to_json(copy) for copy in self.volume.membership.layouts(Path())]

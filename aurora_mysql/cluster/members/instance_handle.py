@@ -202,6 +202,7 @@ class InstanceHandle:
             "applied_lsn": self.heartbeat.get("applied_lsn", 0),
             "lag_ms": 0.0 if self.is_writer else self.heartbeat.get("lag_ms"),
             "replication_error": self.heartbeat.get("replication_error") if self.is_writer else None,
+            "modes": self.heartbeat.get("modes", []) if self.is_writer else [],
             "tier": self.spec.tier,
             "resources": self.heartbeat.get("resources"),
             "endpoint": format_endpoint(self.spec.host, self.spec.port),

@@ -29,6 +29,7 @@ class ServerModes:
 
     def _follow_variables(self) -> None:
         services, get = self._services, self._services.variables.global_value
+        services.active_modes = tuple(filter(get, ("read_only", "super_read_only", "offline_mode")))
         self._stops_administrators = bool(get("super_read_only"))
         services.engine.set_write_guard(self._check_write if get("read_only") or self._stops_administrators else None)
         was_offline, self._is_offline = self._is_offline, bool(get("offline_mode"))

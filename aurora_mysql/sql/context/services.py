@@ -174,6 +174,8 @@ class InstanceServices:
     analyses: dict[int, TableAnalysis] = field(default_factory=dict)
     #: The column store's row counts by storage name, after the applied and checkpointed LSN at which they were read.
     stored_rows: tuple[tuple[int, int], dict[str, int]] | None = None
+    #: The names of read_only and the other modes that are on. Unlike the variables, any thread may read it.
+    active_modes: tuple[str, ...] = ()
     certificate: Certificate | None = None
     connection_events: ConnectionEvents = field(default_factory=ConnectionEvents)
     query_logs: LogControl | None = None
