@@ -175,25 +175,18 @@ def _with_literal_variants(
 ) -> LiteralVariants:
     """Wrap `first`, which was planned for the current literals, so that it serves any values of `literals`."""
     ast = plan_ctx.track_temporary(ast.copy())  # The caller may go on to change its tree.
+    # Don't keep `plan_ctx`: its session may change its settings, while the running one has those of the cache key.
+    catalog, database, services, sql_text = plan_ctx.catalog, plan_ctx.database, plan_ctx.services, plan_ctx.sql_text
 
     def make(ctx: SessionContext, params: Sequence[Value]) -> SelectPlan:
-        # The session that planned `first` may have other settings by now; the running one has those of the cache key.
         tree = ast.copy()
         for node in tree.find_all(exp.Literal):
             if node.meta.get("param") is not None:  # a cached plan's tree has no literal values
                 node.set("this", literal_text(params[node.meta["param"]]))
-        context = PlanContext(
-            plan_ctx.catalog,
-            plan_ctx.database,
-            ctx,
-            plan_ctx.engine,
-            plan_ctx.services,
-            plan_ctx.sql_text,
-            params,
-            needs=RequiredPrivileges(),
-        )
+        needs = RequiredPrivileges()
+        context = PlanContext(catalog, database, ctx, services.engine, services, sql_text, params, needs=needs)
         select, exact = _translate_with_fallback(tree, context)
-        other = None if exact is None else SelectPlan(plan_ctx.services, exact, first.columns)
-        return SelectPlan(plan_ctx.services, select, first.columns, exact=other)
+        other = None if exact is None else SelectPlan(services, exact, first.columns)
+        return SelectPlan(services, select, first.columns, exact=other)
 
     return LiteralVariants(first, literals, plan_ctx.params, make)
