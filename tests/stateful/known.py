@@ -66,8 +66,9 @@ def _changes_default_of_generated_id(d: Difference) -> object:
 
 
 def _keeps_index_prefix(d: Difference) -> object:
-    replaces_column = _is(Aspect.SCHEMA, r"(DROP|ADD) COLUMN (\w+)\b.*(DROP|ADD) COLUMN \2\b")
-    return replaces_column(d) and d.detail.startswith("indexes")
+    replaces_column = r"(DROP|ADD) COLUMN (\w+)\b.*(DROP|ADD) COLUMN \2\b"
+    has_other_index = _is(Aspect.SCHEMA, replaces_column)(d) and d.detail.startswith("indexes")
+    return has_other_index or _refused(1170, pattern=replaces_column)(d)  # a whole TEXT column can't be indexed
 
 
 def _is_deadlock(d: Difference) -> bool:
