@@ -54,7 +54,7 @@ async def run_shortcut(executor: Executor, ctx: SessionContext, found: Cut) -> R
         return None
     begun(shortcut, ctx, status)
     ok, error = await completion if ok is LATER else (ok, None)
-    error = ended(ctx, ok, error)
+    ended(ctx, ok, error)
     if error is not None:
         raise error
     return ok
