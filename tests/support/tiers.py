@@ -13,25 +13,37 @@ import pytest
 #: The paths of the system tier, each with the feature that it tests. The longest matching path applies.
 SYSTEM = {
     "tests/clients": "drivers, ORMs and MySQL's client tools",
-    "tests/cluster": "further cluster features: encryption, object stores, logs, metrics, security groups, events",
+    "tests/cluster": "restores, routing, encryption, object stores, logs, metrics and security groups on real clusters",
     "tests/cluster/test_external_etcd.py": "several machines, regions and etcd",
     "tests/cluster/test_pages.py": "the manual's commands",
     "tests/cluster/test_service.py": "the systemd service",
     "tests/cluster/test_upgrade.py": "rolling upgrades",
     "tests/cluster/test_upgrade_from_release.py": "rolling upgrades",
     "tests/faults": "killed and paused processes, damaged copies, power loss and full disks",
+    "tests/golden/test_execution_paths.py": "the recorded cases on readers, the routing endpoint and other paths",
     "tests/machines": "several machines, regions and etcd",
     "tests/manager": "the API and the web console with real clusters and a browser",
     "tests/migration": "migration and replication with real MySQL and MariaDB servers",
     "tests/postgresql": "the PostgreSQL endpoint",
     "tests/replication": "migration and replication with real MySQL and MariaDB servers",
+    **dict.fromkeys(
+        (
+            "tests/golden/mutations",
+            "tests/unit/sql/execution/test_plan_cycles.py",
+            "tests/unit/sql/native/test_random_statements.py",
+            "tests/unit/sql/query/memory/test_key_access.py",
+            "tests/unit/sql/query/memory/test_key_range.py",
+            "tests/unit/sql/query/memory/test_ordered_scans.py",
+            "tests/unit/sql/syntax/test_mixed_lists.py",
+            "tests/unit/sql/syntax/test_nested_calls.py",
+        ),
+        "the slowest tests of generated and very large statements",
+    ),
 }
 #: Files below those paths that belong to the default tier, so that it also tests real clusters.
 SMOKE = (
-    "tests/cluster/test_backtrack.py",
     "tests/cluster/test_basic_usage.py",
     "tests/cluster/test_released_data.py",
-    "tests/cluster/test_restore.py",
     "tests/cluster/test_stateful.py",
     "tests/cluster/test_temporary_cluster.py",
 )
@@ -126,7 +138,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
         lines.append("`scripts/test --system` tests these features:")
         lines += [f"  {feature}" for feature in (*dict.fromkeys(SYSTEM.values()), MACHINE_DEPENDENT)]
     if tier in ("quick", "system"):
-        lines.append("`scripts/test` runs all unit tests, recorded cases and storage simulations.")
+        lines.append("`scripts/test` runs the unit tests, recorded cases and storage simulations.")
     skipped_files = defaultdict(set)
     for report in terminalreporter.stats.get("skipped", ()):
         skipped_files[report.longrepr[2].removeprefix("Skipped: ")].add(report.nodeid.partition("::")[0])
