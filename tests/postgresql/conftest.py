@@ -6,7 +6,7 @@ from tests.support.postgresql import run_endpoint, run_reference
 from tests.support.skips import require_postgresql
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def programs():
     return require_postgresql()
 
