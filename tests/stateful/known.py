@@ -90,11 +90,12 @@ def _skips_uncommitted_row(d: Difference) -> bool:
 
 
 def _numbers_unordered_rows(d: Difference) -> bool:
-    """Match an ALTER TABLE that numbers the rows of a table whose scan order is not that of a primary key."""
+    """Match an ALTER TABLE that numbers the rows of a table whose scan order is not that of a numeric primary key."""
     if not _is(Aspect.CONTENTS, r"^ALTER.* AUTO_INCREMENT(,|$)")(d):
         return False
     table = d.schema[d.step.sql.split()[2]]
-    return bool(table.partitions) or not table.primary_key
+    has_text_key = any(table.columns[name].collation for name in table.primary_key)
+    return bool(table.partitions) or not table.primary_key or has_text_key
 
 
 def _deserves_several_errors(d: Difference) -> bool:

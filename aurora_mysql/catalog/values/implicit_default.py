@@ -27,3 +27,8 @@ def implicit_default(column: Column) -> Any:
     if kind in BINARY_TYPES:
         return b"\0" * (column.type.length or 1) if kind == "binary" else b""
     return converter(column, strict=True, dates=ANY_DATE)(_ZERO_DATES.get(kind, 0), 1, lambda *_: None)
+
+
+def replace_null(column: Column) -> Any:
+    """Return the storage value that replaces NULL in a NOT NULL column. For an ENUM it is '', not the first member."""
+    return "" if column.type.name == "enum" else implicit_default(column)

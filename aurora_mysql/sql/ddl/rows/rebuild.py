@@ -23,7 +23,7 @@ from aurora_mysql.catalog.duckdb_schema import (
 from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, HIDDEN_KEY, Column, Index, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.catalog.values.converters import converter, render_key
-from aurora_mysql.catalog.values.implicit_default import implicit_default
+from aurora_mysql.catalog.values.implicit_default import implicit_default, replace_null
 from aurora_mysql.catalog.values.wide_decimal import to_bignum
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate, encode_zero_date
 from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT, max_auto_increment
@@ -372,7 +372,7 @@ class Rebuild:
         item = self.build_value_sql(column)
         is_computed = column.generated is not None or column.auto_increment
         if source is not None and source.nullable and not column.nullable and not is_computed:
-            value = self._current_timestamp(column) if self._turns_null_to_now(column) else implicit_default(column)
+            value = self._current_timestamp(column) if self._turns_null_to_now(column) else replace_null(column)
             item = f"coalesce({item}, {format_literal(value, duckdb_type(column.type))})"
         return item
 

@@ -418,12 +418,12 @@ class _Loader:
                 continue
             self._report(mysql_error(1261, self.lines_read))
             empty = field.nullable and field.default is None
-            full.append(None if empty or field.auto_increment else get_implicit_value(field))
+            full.append(None if empty or field.auto_increment else get_implicit_value(field, for_null=True))
         return full
 
     def _replace_null(self, column: Column) -> Value:
         self._report(mysql_error(1263, column.name, self.lines_read))
-        return get_implicit_value(column)
+        return get_implicit_value(column, for_null=True)
 
     def _report(self, error: MySQLError) -> None:
         if self.strict:

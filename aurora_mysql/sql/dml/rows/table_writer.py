@@ -11,7 +11,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Index, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.catalog.values.converters import Converter, converter, render_key
-from aurora_mysql.catalog.values.implicit_default import implicit_default
+from aurora_mysql.catalog.values.implicit_default import implicit_default, replace_null
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
@@ -314,7 +314,7 @@ class TableWriter:
         if column.type.name in GEOMETRY_TYPES:
             raise mysql_error(3673, column.name)
         ctx.warn("Warning", 1048, error.message)
-        return get_implicit_value(column)
+        return get_implicit_value(column, for_null=True)
 
     def apply_on_update(self, old: Row, new: Row, assigned: set[int], ctx: SessionContext) -> Row:
         """Return `new` with its ON UPDATE CURRENT_TIMESTAMP columns set, if it differs from `old`."""
@@ -347,11 +347,11 @@ def build_generated_error(column: Column, table: Table) -> MySQLError:
     return mysql_error(3105, column.name, table.name)
 
 
-def get_implicit_value(column: Column) -> Value:
+def get_implicit_value(column: Column, *, for_null: bool = False) -> Value:
     """Return MySQL's implicit default for a NOT NULL column. Raises 1364 for geometries, which have none."""
     if column.type.name in GEOMETRY_TYPES:
         raise mysql_error(1364, column.name)
-    value: Value = implicit_default(column)
+    value: Value = replace_null(column) if for_null else implicit_default(column)
     return value
 
 
