@@ -161,6 +161,7 @@ KNOWN = (
     Known("zero-dates-survive-alter", lambda d: _accepted(1292, pattern="^ALTER")(d) and _has_run(d, "IGNORE")),
     Known("null-timestamp-in-new-key", lambda d: _refused(1138, pattern="PRIMARY KEY")(d) and _has_run(d, "TIMESTAMP")),
     Known("unchanged-upsert-count", _counts_unchanged_upsert, diverges=False),
+    Known("unchanged-upsert-id", _is(Aspect.INSERT_ID, r"\), \(.*DUPLICATE KEY UPDATE"), diverges=False),
     Known("reorganize-keeps-rows", _refused(1526, pattern="REORGANIZE")),
 )
 
