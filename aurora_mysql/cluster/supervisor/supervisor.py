@@ -366,7 +366,7 @@ class Supervisor(InstanceGroup):
         return all_applied
 
     async def _await_while_responsive(self, member: InstanceHandle, call: Coroutine[Any, Any, Any]) -> bool:
-        """Await `call`, but return False if the member's event loop stalls, because hang detection pauses meanwhile.
+        """Await `call`, but return False if the member's event loop stalls, so that the next tick can kill it.
 
         Raises:
             ControlError: see ControlClient.call.
@@ -374,6 +374,8 @@ class Supervisor(InstanceGroup):
         request = asyncio.create_task(call)
         while not request.done():
             await asyncio.wait((request,), timeout=TICK_S)
+            # A gap between checks restarts the hang detector, and the member would count as responsive again.
+            member.check_health(time.monotonic())
             if not request.done() and not member.is_responsive:
                 request.cancel()
                 return False
