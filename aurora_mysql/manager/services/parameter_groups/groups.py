@@ -13,6 +13,7 @@ from typing import Any
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.hooks import DEFAULT_PARAMETER_GROUP, Record
 
 FAMILY = "aurora-mysql8.0"
@@ -71,3 +72,13 @@ CLUSTER_GROUPS = GroupKind(
     lambda cluster: cluster["DBClusterParameterGroup"],
 )
 INSTANCE_GROUPS = GroupKind("DB", "pg", "rds.parameter_groups", INSTANCES, _get_instance_group)
+
+
+def _add_cluster_group(document: Document, name: str, description: str, values: Mapping[str, Any]) -> None:
+    group = document[CLUSTER_GROUPS.table][name] = build_record(description)
+    for variable, value in values.items():
+        text = str(int(value) if isinstance(value, bool) else value)
+        group["parameters"][variable] = {"text": text, "value": value, "method": "immediate"}
+
+
+hooks.GROUP_BUILDERS["cluster-pg"] = _add_cluster_group

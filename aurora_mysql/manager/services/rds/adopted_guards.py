@@ -11,7 +11,7 @@ from aurora_mysql.manager.services.ec2.groups import add_group
 from aurora_mysql.manager.services.ec2.resources import generate_id
 from aurora_mysql.manager.services.ec2.rule_actions import MAX_RULES_PER_GROUP
 from aurora_mysql.manager.services.ec2.rules import parse_rule
-from aurora_mysql.manager.services.parameter_groups.groups import CLUSTER_GROUPS, build_record
+from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.network.firewall import Rule
 
@@ -29,10 +29,7 @@ def adopt_guards(document: Document, cluster: Record, guards: Guards) -> None:
             group_id = add_group(document, f"{name}-{number}", _DESCRIPTION, rules)
             attributes["VpcSecurityGroups"].append({"VpcSecurityGroupId": group_id, "Status": "active"})
     if guards.parameters:
-        group = document[CLUSTER_GROUPS.table][name] = build_record(_DESCRIPTION)
-        for variable, value in guards.parameters.items():
-            text = str(int(value) if isinstance(value, bool) else value)
-            group["parameters"][variable] = {"text": text, "value": value, "method": "immediate"}
+        hooks.GROUP_BUILDERS["cluster-pg"](document, name, _DESCRIPTION, guards.parameters)
         attributes["DBClusterParameterGroup"] = name
     if guards.forwards_writes:
         attributes["LocalWriteForwardingStatus"] = "enabled"

@@ -17,7 +17,7 @@ ManageMasterUserPassword, RotateMasterUserPassword and MasterUserSecretKmsKeyId 
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -96,6 +96,9 @@ OPERATIONS: dict[str, Callable[[Manager, ClusterRef, dict[str, Any]], Awaitable[
 #: By `source["kind"]` of `new_cluster.add_cluster`, the functions that create a cluster's data directory, with its
 #: cluster.json, from `source`. The directory is absent at each attempt. The reconciler sets name, ports and instances.
 SOURCES: dict[str, Callable[[Manager, ClusterRef, dict[str, Any]], Awaitable[None]]] = {}
+
+#: By the kind in its ARN, the function that adds a parameter group with a name, a description and values.
+GROUP_BUILDERS: dict[str, Callable[[Document, str, str, Mapping[str, Any]], None]] = {}
 
 #: Add members to the description of a cluster, or of one of its instances. They must not modify nested values in place.
 CLUSTER_VIEWS: list[Callable[[Manager, ClusterRef, Params], Awaitable[None]]] = []
