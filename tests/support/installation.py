@@ -83,6 +83,9 @@ def _build_last_release(scratch: Path) -> Path:
     # gets a copy of the compiled dependencies, and sources that are newer than that copy.
     shutil.copytree(CARGO_TARGET_DIR / "release", target / "release")
     subprocess.run(["tar", "-x", "--touch", "-C", source], input=archive.stdout, check=True)
+    # Optimizing the crate would take minutes, and no test measures the release's speed.
+    (source / ".cargo").mkdir()
+    (source / ".cargo/config.toml").write_text("[profile.release.package.aurora-core]\nopt-level = 0\n")
     return _build(source, scratch / "site", CARGO_TARGET_DIR=str(target), CARGO_NET_OFFLINE="false")
 
 
