@@ -71,7 +71,7 @@ CREATE TABLE computed (
   e INT AS (IF(a > 2 OR a IS NULL, JSON_VALUE(js, '$.a'), NULL)) VIRTUAL,
   f VARCHAR(9) AS (CASE WHEN a BETWEEN 1 AND 5 THEN 'low' ELSE UPPER(LEFT(c, 3)) END) STORED,
   g INT DEFAULT (a + 1), u CHAR(36) DEFAULT (UUID()),
-  KEY (b), UNIQUE KEY (c), CONSTRAINT named CHECK (a <> 9), CHECK (n <> a OR n IS NULL)
+  KEY (b), UNIQUE KEY (c), CHECK (n <> a OR n IS NULL), CONSTRAINT named CHECK (a <> 9)
 );
 INSERT INTO computed (id, js, jn, lt, a) VALUES
  (1, '{"b":1,  "a":[1,2,{"x":null}],"a":3}', '[]', '"x"', 1), (2, NULL, '{"a":"é\\\\n"}', NULL, 2),
