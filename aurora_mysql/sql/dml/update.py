@@ -30,6 +30,7 @@ from aurora_mysql.sql.dml.rows.row_template import substitute_literals
 from aurora_mysql.sql.dml.rows.some_rows import SomeRowsUpdate
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter, is_ignorable, is_strict
 from aurora_mysql.sql.dml.target_check import is_write_source
+from aurora_mysql.sql.dml.view_checks import substitute_new_values
 from aurora_mysql.sql.evaluator.column_resolver import ColumnResolver
 from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB, RowFunction, compile_row_expression
 from aurora_mysql.sql.functions.column_coercion import for_column
@@ -396,7 +397,7 @@ def plan_update(
         plan.statement = plan.fallback_statement or plan_ctx.track_temporary(ast.copy())
     for view, condition in ast.meta.get("view_checks", ()):
         plan.view_checks.append((view, len(extras)))
-        extras.append(condition.transform(partial(_substitute_assigned, earlier=earlier)))
+        extras.append(substitute_new_values(condition, earlier, tables))
     plan_ctx.stores_values = True
     where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
     if joins and (order is not None or limit is not None):
@@ -485,15 +486,6 @@ def _strip_qualifier(node: exp.Expression, alias: str) -> exp.Expression:
         return inner
 
     return node.transform(strip)
-
-
-def _substitute_assigned(node: exp.Expression, earlier: dict[tuple[str, str], exp.Expression]) -> exp.Expression:
-    """Replace a column reference with the expression assigned to that column, if any."""
-    if isinstance(node, exp.Column):
-        value = earlier.get((node.table.lower(), node.name.lower()))
-        if value is not None:
-            return exp.Paren(this=value.copy())
-    return node
 
 
 def _substitute_earlier(
