@@ -14,6 +14,7 @@ import pytest
 from aurora_mysql.session.client_hello import requests_small_records
 from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.session.tls import TlsChannel, TlsContext, server_context
+from tests.support.skips import needs_programs
 
 VERSIONS = [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3]
 
@@ -96,12 +97,14 @@ def test_session_transfers_resumes_and_closes(context: TlsContext, version: ssl.
         ("rsa-pss", False),
     ],
 )
+@needs_programs("openssl")
 def test_key_types(tmp_path: Path, key: str, is_native: bool) -> None:
     run_openssl(tmp_path, f"req -x509 -newkey {key} -nodes -subj /CN=server -keyout key -out cert")
     context = load(ServerOptions(tmp_path, tls_cert=tmp_path / "cert", tls_key=tmp_path / "key"))
     assert (Link(context, create_client()).connect().channel.native is not None) == is_native
 
 
+@needs_programs("openssl")
 def test_version_1_certificates(tmp_path: Path) -> None:
     run_openssl(tmp_path, "req -newkey ed25519 -nodes -subj /CN=old -keyout key -out request")
     run_openssl(tmp_path, "x509 -req -in request -signkey key -out cert")
@@ -126,6 +129,7 @@ def test_openssl_serves_a_client_with_another_curve(context: TlsContext) -> None
 
 
 @pytest.mark.parametrize("groups", ["X25519:P-256:P-384", "P-256:P-384:X25519", "P-384:X25519:P-256"])
+@needs_programs("openssl")
 def test_native_session_uses_the_key_share_that_the_client_sent(context: TlsContext, groups: str) -> None:
     channel = TlsChannel(context)
     with socket.create_server(("127.0.0.1", 0)) as listener:
