@@ -130,7 +130,7 @@ def move_state(old_home: DataDir, home: DataDir, cluster_key: str) -> list[str]:
 def _find_manager(home: DataDir) -> ManagerDir:
     manager = ManagerDir(home)
     if not manager.state_path.exists():
-        raise ConfigError(f"there is no manager's state in {home.root}")
+        raise ConfigError(f"{home.root} has no manager state")
     return manager
 
 

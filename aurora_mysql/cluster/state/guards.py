@@ -32,7 +32,7 @@ _CONFIGURED = {
 
 @dataclass(frozen=True, slots=True)
 class Guards:
-    """What a copy of a cluster inherits besides its data. The field names are stored.
+    """A copy of a cluster inherits these settings besides its data. The field names are stored.
 
     Attributes:
         rules: the rules of the API's security groups, or None if no group is attached.
