@@ -75,13 +75,13 @@ def profile_of(seed: int) -> str:
 class Generator:
     """Generate a script in which each read and write has `executions` executions. `prepares` allows prepared steps."""
 
-    def __init__(self, seed: int, profile: str, executions: int, *, prepares: bool) -> None:
-        self._profile, self._executions, self._prepares = profile, executions, prepares
+    def __init__(self, seed: int, profile: str, executions: int, *, is_path_plain: bool) -> None:
+        self._profile, self._executions, self._prepares = profile, executions, is_path_plain
         self._x = x = Expressions(seed, targets_core=profile == "core")
         self._ddl, self._dml = Ddl(x), Dml(x)
         self._programs, self._partitions = Programs(x, self._dml), Partitions(x, self._ddl)
         self._session_count = x.random.randint(2, MAX_SESSIONS) if profile == "sessions" else 1
-        if profile == "core":
+        if profile == "core" and is_path_plain:
             self._session_count = x.random.randint(1, 2)
         self._recent_writes: list[str] = []
         #: One entry for each repetition that is still to come.

@@ -64,8 +64,8 @@ class Tester:
     def run_seed(self, seed: int, profile: str, path: str, length: int) -> tuple[list[Step], Difference | None]:
         """Return the seed's script, and its first unknown difference."""
         executions = 1 if not self.warms else WARM_EXECUTIONS if path in _NATIVE_PATHS else _CACHED_EXECUTIONS
-        # A prepared step would bypass the statements that these paths send themselves.
-        generator = Generator(seed, profile, executions, prepares=path not in _SINGLE_SESSION_PATHS)
+        # A prepared step would bypass the statements that these paths send, and a second session would notice them.
+        generator = Generator(seed, profile, executions, is_path_plain=path not in _SINGLE_SESSION_PATHS)
         runner, difference = self._run(lambda state: generator.steps(state, length), path)
         if path in _NATIVE_PATHS:
             self.succeeded += runner.succeeded
