@@ -261,11 +261,16 @@ def stored_names(table: Table) -> dict[str, str]:
 
 
 def view_statement(table: Table) -> str:
-    """Return the CREATE VIEW for a table that was altered in place. The view also exposes DuckDB's rowid."""
+    """Return the CREATE VIEW for a table that was altered in place."""
+    return f"CREATE VIEW vol.main.{table.physical_name} AS {view_query(table)}"
+
+
+def view_query(table: Table) -> str:
+    """Return the query for the rows of a table that was altered in place. It also exposes DuckDB's rowid."""
     items = [f"{quote(stored)} AS {quote(name)}" for name, stored in stored_names(table).items()]
     if "rowid" not in table.position:
         items.append("rowid")
-    return f"CREATE VIEW vol.main.{table.physical_name} AS SELECT {', '.join(items)} FROM vol.main.{table.storage_name}"
+    return f"SELECT {', '.join(items)} FROM vol.main.{table.storage_name}"
 
 
 def index_statement(table: Table, number: int, columns: tuple[str, ...]) -> str:

@@ -1,11 +1,25 @@
 from collections.abc import Callable, Iterable, Sequence
-from typing import IO, Any, TypeAlias, final, overload
+from typing import IO, Any, Literal, TypeAlias, final, overload
 
 _Row: TypeAlias = tuple[Any, ...]
-#: The positions and values of an index's leading integer columns. Empty means unbounded.
-_Bound: TypeAlias = Sequence[tuple[int, int]]
+_Mode: TypeAlias = Literal["IS", "IX", "KS", "S", "U", "X"]
+#: The id of an owner of locks, and that of its session.
+_Owner: TypeAlias = tuple[int, int]
+#: A point in a transaction's write set, and in the list of its locks.
+_Mark: TypeAlias = tuple[int, int]
+#: A normalized key, the committed row, the new or the deleted row, and whether it is deleted.
+_Change: TypeAlias = tuple[_Row, _Row | None, _Row, bool]
+#: The new rows, their old values in the format of `RowsBefore.upserts`, and the deleted rows.
+_NetChanges: TypeAlias = tuple[list[_Row], list[_Row | None], list[_Row]]
+#: None for the text itself; a weight table, whether it pads and has plain ASCII; `TableCollation.describe`; or the
+#: replacement of each character.
+_Rules: TypeAlias = tuple[WeightTable, bool, bool] | _Row | dict[str, str] | None
 #: A row count, and each column's Arrow buffers: validity, fixed-width values or offsets, and string data.
 _Batch: TypeAlias = tuple[int, list[tuple[bytes, bytes, bytes]]]
+
+FIRST_TEMPORARY_TABLE_ID: int
+#: An ordered index has this much of each sort key.
+MAX_SORT_KEY_BYTES: int
 
 class StoreError(Exception):
     """The store's file is full, damaged or unreadable. The whole store must be replaced."""
@@ -78,30 +92,27 @@ class Core:
     def __init__(self, counters: Counters, threads: int) -> None: ...
     def fileno(self) -> int:
         """Return a descriptor that becomes readable when there are commits, records or sessions to take."""
-    def poll(self) -> list[int]:
-        """Reset the descriptor, and return the sessions that Python must recall."""
+    def poll(self) -> tuple[list[int], list[int], list[int]]:
+        """Reset the descriptor. Return the sessions to take back, the owners whose waits have ended, and the
+        transactions whose watched read views have ended."""
     def stop(self) -> None: ...
-    def publish(self, visible_lsn: int, allows_views: bool, is_writer: bool) -> None: ...
+    def publish(self, visible_lsn: int, allows_views: bool, is_writer: bool, is_write_guarded: bool) -> None: ...
     def publish_table(self, id: int, table: Table | None) -> None:
         """Make a table readable or unreadable. A readable table must have every visible commit."""
     def set_deadline(self, monotonic_s: float) -> None:
         """Decline all statements after this time."""
     def get_horizon_lsn(self) -> int: ...
-    def find_views_before(self, lsn: int) -> list[int]: ...
-    def find_writers(self, table: int) -> list[int]: ...
-    def find_inserters(self, table: int, low: _Bound, high: _Bound) -> list[int]:
-        """Return the sessions whose uncommitted rows may have entered an inclusive range of an index."""
-    def add_gap(self, table: int, owner: int, low: _Bound, high: _Bound) -> list[int]:
-        """Decline writes into a range until :meth:`remove_gaps`, and return the sessions that have made one."""
-    def remove_gaps(self, owner: int) -> None: ...
-    def claim(self, resources: Iterable[object]) -> list[int]:
-        """Stop granting the lock manager's `resources`, and return the sessions that hold them."""
-    def unclaim(self, resources: Sequence[object]) -> None: ...
-    def is_key_locked(self, resource: object) -> bool: ...
-    def take_commits(self) -> tuple[list[int], float, list[_Row]]:
+    def list_views_before(self, lsn: int) -> list[tuple[int, int]]:
+        """Return the transaction id and the LSN of each older read view."""
+    def watch_view(self, transaction: int, lsn: int) -> bool:
+        """Have :meth:`poll` report the end of a read view in the core. Return False if the view has ended already."""
+    def list_transactions(self) -> list[Transaction]: ...
+    def list_writers(self, table: int) -> list[Transaction]:
+        """Return the transactions that may have uncommitted rows in a table."""
+    def take_commits(self) -> tuple[list[int], float, list[tuple[int, _NetChanges]]]:
         """Return the next group's sessions, total queue time and changes. Later, finish it or take another one."""
     def clear_commits(self) -> list[int]:
-        """Empty the commit queue, and return its sessions, which Python must recall."""
+        """Empty the commit queue, and return its sessions, which Python must take back."""
     def finish_commits(self, sessions: Sequence[int], lsn: int) -> list[tuple[int, bytes]]:
         """Release a visible group's locks and respond. Return the responses for sockets that the core doesn't have."""
     def take_records(self) -> list[_Row]: ...
@@ -109,6 +120,108 @@ class Core:
         """Return the slowest execution and the totals of each statement that has run without a record."""
     def take_hits(self) -> dict[int, int]: ...
     def take_counts(self) -> list[int]: ...
+
+@final
+class Locks:
+    """The lock manager. `engine/locks/manager.py` describes the resources, and `core/types.py` names the tuples."""
+
+    def __init__(self, core: Core) -> None: ...
+    def allocate_owner_id(self) -> int: ...
+    def set_deadlock_detection(self, is_on: bool) -> None: ...
+    def try_acquire(self, owner: _Owner, resource: _Row, mode: _Mode) -> bool: ...
+    def try_acquire_all(self, owner: _Owner, resources: Sequence[_Row], mode: _Mode) -> bool: ...
+    def acquire(self, owner: _Owner, resource: _Row, mode: _Mode, written_rows: int) -> bool:
+        """Take a lock and return True, or queue the request. The caller must then call :meth:`end_wait`."""
+    def is_waiting(self, owner: _Owner) -> bool: ...
+    def end_wait(self, owner: _Owner, is_abandoned: bool) -> Literal["granted", "deadlock", "timeout"]:
+        """Leave the queue. With `is_abandoned`, also give the lock back if it was granted."""
+    def is_free(self, resource: _Row, mode: _Mode) -> bool: ...
+    def get_mode(self, owner: _Owner, resource: _Row) -> _Mode | None: ...
+    def release(self, owner: _Owner, resource: _Row, mark: int) -> None: ...
+    def release_all(self, owner: _Owner) -> None: ...
+    def add_gap(self, owner: _Owner, table: int, index: OrderedIndex, start: bytes, end: bytes) -> None: ...
+    def has_gaps(self, owner: _Owner, table: int) -> bool: ...
+    def may_insert(self, owner: _Owner, table: int, row: _Row, before: _Row | None) -> bool: ...
+    def request_insertion(self, owner: _Owner, table: int, row: _Row, before: _Row | None, written_rows: int) -> bool:
+        """Return :meth:`may_insert`. After False, the owner waits as after :meth:`acquire`."""
+    def count_resources(self) -> int: ...
+    def count_held(self, owner: int) -> _Row: ...
+    def list_holders(self, resource: _Row) -> list[tuple[int, _Mode]]:
+        """Return the session id and the mode of each holder."""
+    def list_owners(self) -> list[int]: ...
+    def list_held(self, owner: int, start: int) -> tuple[list[_Row], int | None]:
+        """Return a slice of an owner's locks from the mark `start` on, and the start of the next slice."""
+    def list_gap_locks(self) -> list[_Row]: ...
+    def list_waits(self) -> list[tuple[_Row, list[_Row]]]: ...
+    def get_statistics(self) -> _Row: ...
+    def get_latest_deadlock(self) -> tuple[float, list[_Row], int] | None: ...
+
+@final
+class Transaction:
+    """A handle on a transaction. Its id is also that of the owner of its locks."""
+
+    id: int
+    is_active: bool
+    is_read_only: bool
+    #: 0 without a read view.
+    view_lsn: int
+    has_writes: bool
+    rows_written: int
+
+    def __init__(self, core: Core, session: int, isolation: str, is_read_only: bool, is_autocommit: bool) -> None: ...
+    def describe(self) -> tuple[int, str, bool, bool, float]:
+        """Return the arguments of the constructor after `core`, and the transaction's age in seconds."""
+    def change_session(self, session: int) -> None: ...
+    def uses_table(self, table: int) -> bool: ...
+    def add_table(self, table: int) -> None: ...
+    def list_tables(self) -> list[int]: ...
+    def open_view(self) -> int: ...
+    def end_view(self) -> None: ...
+    def list_written_tables(self) -> list[int]:
+        """Return the tables in the order of their first writes, including those whose changes were undone."""
+    def open_writes(self, table: int) -> TableWrites: ...
+    def find_incoming(
+        self, table: int, index: OrderedIndex, ranges: Sequence[tuple[bytes, bytes]]
+    ) -> list[_Row] | None:
+        """Return the first rows that the transaction has put into ranges. After None, expand batches and call again."""
+    def lock_own_row(self, resource: _Row) -> None:
+        """Give the transaction the lock on a row that it has inserted without one, unless it has ended."""
+    def mark(self) -> _Mark: ...
+    def roll_back(self, mark: _Mark) -> tuple[bool, list[tuple[int, _Row]]]:
+        """Undo a slice of the changes after `mark`. Return whether all are undone, and the inserted rows that went."""
+    def add_savepoint(self, name: str) -> None: ...
+    def find_savepoint(self, name: str) -> tuple[int, _Mark, list[str]] | None:
+        """Return a savepoint's position and mark, and the names up to it if it is at the transaction's start."""
+    def keep_savepoints(self, count: int) -> None: ...
+    def deactivate(self) -> None:
+        """End the read view. The locks and rows stay."""
+    def end(self) -> bool:
+        """Release a slice of the locks and rows, and return True if none remains."""
+
+@final
+class TableWrites:
+    """A transaction's uncommitted rows of one table. `engine/rows/own_rows.py` describes their use."""
+
+    row_count: int
+    batch_row_count: int
+    #: Grows with every change.
+    version: int
+
+    def contains(self, key: _Row) -> bool: ...
+    def find(self, key: _Row) -> tuple[bool, _Row | None]: ...
+    def write(self, change: _Change) -> bool:
+        """Record a change. Return False, without one, while the table has batches that are not expanded."""
+    def search(self, index: str | None, low: _Row, high: _Row, limit: int | None) -> list[_Row]:
+        """Return the rows between inclusive bounds of the primary key, or of an index that is up to date."""
+    def update_index(self, index: str, compute_key: Callable[[_Row], _Row | None]) -> bool:
+        """Add a slice of the rows that an index lacks, and return True if it is now up to date."""
+    def list_rows(self, start: int, count: int) -> list[tuple[_Row, bool]]:
+        """Return rows in the order of their first writes, each with whether it is deleted."""
+    def list_net_changes(self, start: int, count: int) -> _NetChanges: ...
+    def list_batches(self) -> list[Any]: ...
+    def add_batch(self, batch: object, row_count: int) -> None: ...
+    def expand_batch(self, changes: Sequence[_Change], rest: tuple[object, int] | None) -> None:
+        """Replace the first batch with `changes`, and with a batch of its other rows and their number."""
 
 @final
 class Statement:
@@ -142,18 +255,24 @@ class Session:
     id: int
 
     def __init__(self, core: Core, id: int, options: _Row) -> None: ...
+    def enter(self, transaction: Transaction) -> None:
+        """Run the next commands in an open transaction."""
     def bind_prepared(self, id: int, statement: Statement, types: bytes) -> None: ...
     def unbind_prepared(self, id: int) -> None: ...
     def execute(self, command: bytes) -> bytes | None:
         """Return the response, which is empty if the command waits. Return None if Python must run the command."""
-    def is_waiting_for_lock(self) -> bool:
-        """Return whether the command waits for a lock, not a commit. It continues only with a lent socket."""
+    def try_keep_waiting(self) -> bool:
+        """Decline all new commands because the catalog has changed. Return True if a command waits for a lock."""
+    def get_waiting_owner(self) -> int | None:
+        """Return the id of the transaction if the command waits for a lock, and None if it waits for its commit."""
+    def resume(self) -> bytes | None:
+        """Continue a command that waits for a lock, and return as :meth:`execute` does."""
     def lend_socket(self, socket: Any, tls: TlsSession | None) -> None:
         """Serve the socket on a worker thread until :meth:`leave`. Raises OSError without a thread or descriptor."""
     def get_activity(self) -> tuple[float, _Row | None]:
         """Return the age of the last command, and its record if it is waiting."""
     def leave(self, is_killed: bool) -> _Row:
-        """Return the session's state. A waiting command is undone, and returned as unread unless `is_killed`."""
+        """Return the session's state. A waiting command is undone, and returned as unread unless it has failed."""
 
 @final
 class Store:
@@ -165,7 +284,9 @@ class Store:
     pages_read: int
 
     def __init__(self, file: IO[bytes], cache_bytes: int, limit_bytes: int) -> None: ...
-    def create_table(self, kinds: Sequence[str], width: int, indexes: Sequence[Sequence[int]]) -> Table:
+    def create_table(
+        self, kinds: Sequence[str], width: int, indexes: Sequence[Sequence[tuple[int, Collation | None]]]
+    ) -> Table:
         """Add a table. Values after the first `width` occur only in `indexes`, of which the first is the key."""
     def flush(self, horizon_lsn: int) -> int:
         """Move the row versions up to `horizon_lsn` to the file, and return the number of bytes freed."""
@@ -208,12 +329,28 @@ class RowEncoder:
     def encode_all(self, rows: Sequence[_Row]) -> list[bytes]: ...
 
 @final
+class WeightTable:
+    """Holds a table of `catalog/collations/unicode/tables.py`, from the values of its `describe`."""
+
+    def __init__(self, base: WeightTable | None, *description: Any) -> None: ...
+
+@final
 class Collation:
-    """Holds each code point's key and weights, or None if it isn't covered. Binary collations have neither."""
+    """Holds the rules of each kind of key, with a translation table for ASCII strings if one applies."""
 
     def __init__(
-        self, pads: bool, max_byte: int, keys: Sequence[bytes | None] | None, levels: Sequence[Sequence[bytes | None]]
+        self, pads: bool, max_byte: int, equality: tuple[_Rules, bytes | None], order: tuple[_Rules, bytes | None]
     ) -> None: ...
+    def compute_equality_key(self, text: str) -> str: ...
+    def compute_sort_key(self, text: str) -> bytes: ...
+
+@final
+class OrderedIndex:
+    """Encodes keys in MySQL's order. A column is its position, kind and collation, and whether it is the hidden key."""
+
+    def __init__(self, columns: Sequence[tuple[int, str, Collation | None, bool]]) -> None: ...
+    def encode_prefix(self, values: _Row) -> tuple[bytes, bool]:
+        """Return the key of the first columns, and False if it ends before a value of another type."""
 
 @final
 class Plan:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
-from aurora_mysql.core._native import StatementCache
+from aurora_mysql.core._native import StatementCache, Transaction
 
 _Row = tuple[Any, ...]
+
+#: IS and IX precede locks on a table's rows. On a row, KS conflicts only with X, which deletions and changes of unique
+#: or referenced values take. U is for other changes of a row.
+LockMode = Literal["IS", "IX", "KS", "S", "U", "X"]
 
 
 class SessionOptions(NamedTuple):
@@ -24,7 +28,10 @@ class SessionOptions(NamedTuple):
     counts_found_rows: bool
     checks_foreign_keys: bool
     uses_real_time: bool
-    is_repeatable_read: bool
+    isolation: str
+    is_read_only: bool
+    #: None if a statement must wait for locks in Python, which enforces max_execution_time.
+    lock_timeout_s: float | None
 
 
 class NativeRecord(NamedTuple):
@@ -59,19 +66,36 @@ class NativeCounts(NamedTuple):
     sent_bytes: int
     parallel_statements: int
     latch_wait_ns: int
-    lock_waits: int
-    lock_wait_us: int
-    max_lock_wait_us: int
 
 
-class NativeTransaction(NamedTuple):
-    """An open transaction that continues in Python. Its row locks are already claimed."""
+class LockEntry(NamedTuple):
+    """A lock that is held, or a request that has waited for `waited_s`. `mode` may also be G (gap) or I (insertion)."""
 
-    age_s: float
-    view_lsn: int | None
-    locks: list[tuple[_Row, str]]
-    #: The table id, the committed row and the new row of each change.
-    rows: list[tuple[int, _Row | None, _Row | None]]
+    resource: _Row
+    owner_id: int
+    session_id: int
+    mode: str
+    waited_s: float | None
+
+
+class LockCounts(NamedTuple):
+    """The numbers of an owner's locks. `all` counts the gap locks of a table as one."""
+
+    all: int
+    rows: int
+    tables: int
+    gaps: int
+
+
+class LockStatistics(NamedTuple):
+    """The owners that wait now, and totals since the start. The durations are those of the waits that have ended."""
+
+    waiting: int
+    waits: int
+    timeouts: int
+    deadlocks: int
+    total_wait_s: float
+    max_wait_s: float
 
 
 class Departure(NamedTuple):
@@ -82,11 +106,11 @@ class Departure(NamedTuple):
     found_rows: int | None
     last_insert_id: int | None
     commit_lsn: int
-    transaction: _Row | None
+    transaction: Transaction | None
     #: The response and the record of a statement whose commit is in flight.
     commit: tuple[bytes, _Row] | None
-    #: The record of a statement that KILL has ended. It has no response yet.
-    killed: _Row | None
+    #: The error number and the record of a statement whose lock wait has failed. It has no response yet.
+    failed: tuple[int, _Row] | None
     #: Decrypted packets whose commands have had no effect.
     unread: bytes
     #: Bytes that the socket has not taken.

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
+from aurora_mysql.catalog.model import User
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
-from aurora_mysql.engine.locks.manager import Interruptible
+from aurora_mysql.engine.locks.manager import LockingSession, next_session_id
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
 from aurora_mysql.redo.record import TableChange
 
 
-class ClientSession(Interruptible, Protocol):
+class ClientSession(LockingSession, Protocol):
     """The session attributes that the engine uses. `SessionContext` implements and documents them."""
 
     autocommit: bool
@@ -22,6 +24,27 @@ class ClientSession(Interruptible, Protocol):
     table_locks: dict[tuple[str, str], str]
     temporary: TemporaryTables
     schema_changes: Sequence[TableChange]
+
+
+@dataclass(eq=False)
+class NoSession:
+    """Stands in for the session of a transaction that has none. The status tables show it as connection 0."""
+
+    session_id: int = field(default_factory=next_session_id)
+    connection_id: int = 0
+    user: User = field(default_factory=lambda: User(""))
+    shown_info: str | None = None
+    kill_query: bool = False
+    on_kill: list[Callable[[], None]] = field(default_factory=list)
+    lock_wait_s: float = 0.0
+    autocommit: bool = True
+    variables: Mapping[str, Any] = field(default_factory=dict)
+    seen_lsn: int = 0
+    used_duckdb: bool = False
+    duckdb_reason: DuckDbReason | None = None
+    table_locks: dict[tuple[str, str], str] = field(default_factory=dict)
+    temporary: TemporaryTables = field(default_factory=TemporaryTables)
+    schema_changes: Sequence[TableChange] = ()
 
 
 def note_duckdb_reason(session: ClientSession, reason: DuckDbReason) -> None:

@@ -45,10 +45,10 @@ class DdlLock:
             await self._lock_more_tables(self._owner, ctx, tables, timeout_s)
             yield
             return
-        owner = self._engine.new_owner(ctx)
+        owner = self._engine.locks.create_owner(ctx)
         try:
             if not ignores_read_lock:
-                await self._engine.global_read_lock.acquire_write_intent(owner, ctx, timeout_s)
+                await self._engine.global_read_lock.acquire_write_intent(owner, timeout_s)
             if is_guarded:
                 self._engine.check_write(ctx)
             await self._lock_tables(owner, ctx, tables, timeout_s)

@@ -17,6 +17,8 @@ from aurora_mysql.catalog.model import HIDDEN_KEY, Index, IndexPart, Table
 from aurora_mysql.catalog.values.text_format import render_key
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys
 
 #: Maximum number of rows reported per unique key.
 MAX_ROWS = 100
@@ -37,14 +39,14 @@ async def describe_duplicates(engine: Engine, ctx: ClientSession, table: Table) 
     tx = engine.begin(ctx, isolation="REPEATABLE-READ")
     try:
         for index in indexes:
-            for row in (await tx.query(_duplicates_query(table, index), tables=[table])).rows:
+            for row in (await run_query(tx, _duplicates_query(table, index), tables=[table])).rows:
                 entry = render_key(
                     index.truncate_to_prefixes([row[table.position[name.lower()]] for name in index.columns])
                 )
                 values = ", ".join(render_key([row[position]]) for position in positions)
                 messages.append(f"Duplicate entry '{entry}' for key '{table.name}.{index.name}' in row ({values})")
         if messages:
-            await tx.find_duplicated_keys(table, any_size=True)  # so that writes leave these rows alone
+            await find_duplicated_keys(tx, table, any_size=True)  # so that writes leave these rows alone
     finally:
         await tx.rollback()
     return messages

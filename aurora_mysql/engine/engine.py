@@ -19,7 +19,8 @@ import duckdb
 
 from aurora_mysql.catalog.duckdb_schema import create_table_statements
 from aurora_mysql.catalog.model import CatalogDelta, Table
-from aurora_mysql.engine.client_session import ClientSession
+from aurora_mysql.core import _native
+from aurora_mysql.engine.client_session import ClientSession, NoSession
 from aurora_mysql.engine.columnstore.database import Bootstrap
 from aurora_mysql.engine.commit_log import CommitLog, InFlight, WritableVolume
 from aurora_mysql.engine.ddl_lock import DdlLock
@@ -33,11 +34,6 @@ from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
 from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
 
 log = logging.getLogger(__name__)
-
-
-def metadata_timeout_s(ctx: ClientSession, options: EngineOptions) -> float:
-    """Return the session's timeout for metadata and table locks (lock_wait_timeout)."""
-    return float(ctx.variables.get("lock_wait_timeout", options.metadata_wait_timeout_s))
 
 
 class Engine(EngineState):
@@ -94,11 +90,9 @@ class Engine(EngineState):
         autocommit: bool = False,
     ) -> Transaction:
         """Start a transaction without I/O. An `autocommit` transaction lasts one statement and keeps no snapshot."""
-        transaction = Transaction(
-            self, ctx, next(self._transaction_ids), isolation=isolation, read_only=read_only, autocommit=autocommit
+        return Transaction(
+            self, ctx, _native.Transaction(self.native.core, ctx.session_id, isolation, read_only, autocommit)
         )
-        self.transactions[transaction.id] = transaction
-        return transaction
 
     async def create_internal_table(
         self, ctx: ClientSession, key: tuple[str, str], define: Callable[[int], Table]
@@ -180,7 +174,7 @@ class Engine(EngineState):
     def become_reader(self) -> None:
         """Refuse writes from now on (the volume was closed or fenced)."""
         if self._log is not None:
-            self.native.recall_all()
+            self.native.take_back_all()
             self._log.fenced()
             self._log = None
             self._publish()
@@ -213,7 +207,7 @@ class Engine(EngineState):
         """
         if not self.is_writer:
             raise mysql_error(1836)
-        return self._ddl_lock.hold(ctx, tables, metadata_timeout_s(ctx, self.options))
+        return self._ddl_lock.hold(ctx, tables, self.get_metadata_timeout_s(ctx))
 
     def with_internal_change(
         self, ctx: ClientSession, *, ignores_read_lock: bool = False
@@ -222,7 +216,7 @@ class Engine(EngineState):
         which the write guard doesn't apply."""
         if not self.is_writer:
             raise mysql_error(1836)
-        timeout_s = metadata_timeout_s(ctx, self.options)
+        timeout_s = self.get_metadata_timeout_s(ctx)
         return self._ddl_lock.hold(ctx, (), timeout_s, is_guarded=False, ignores_read_lock=ignores_read_lock)
 
     async def commit_schema(
@@ -289,7 +283,12 @@ class Engine(EngineState):
             return commit.lsn
 
     def _swap_catalog(self, delta: CatalogDelta, lsn: int) -> None:
-        self.native.recall_all()  # their plans and privileges may change
+        # Plans and privileges may change. A waiting statement's metadata locks keep its plan valid, except for the
+        # foreign keys that reference its table.
+        if any(table is not None and table.foreign_keys for table in delta.tables.values()):
+            self.native.take_back_all()
+        else:
+            self.native.take_back_unless_waiting()
         before = self.catalog
         self.catalog = before.apply(delta)
         self.row_store.schema_changed(lsn)
@@ -361,10 +360,11 @@ class Engine(EngineState):
 
     async def close(self) -> None:
         """Roll back open transactions, stop the applier and close DuckDB."""
-        self.native.recall_all()
+        self.native.take_back_all()
         self.native_commits.close()
-        for transaction in list(self.transactions.values()):
-            await transaction.rollback()
+        for handle in self.transactions:
+            await Transaction(self, NoSession(), handle).rollback()
+        self.read_views.release_all()
         self.become_reader()
         if self.hydration is not None:
             await self.hydration.stop()

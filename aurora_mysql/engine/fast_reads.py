@@ -10,10 +10,10 @@ from typing import Protocol
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.client_session import ClientSession
-from aurora_mysql.engine.rows.own_rows import NO_ROWS
 from aurora_mysql.engine.rowstore.lookup import TableView
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.state import EngineState
+from aurora_mysql.engine.transaction.read_view import view_at_once
 from aurora_mysql.engine.transaction.transaction import Transaction
 
 #: The isolation levels that may use the fast path: their plain reads see committed rows and lock none.
@@ -30,10 +30,11 @@ def try_open_table(engine: EngineState, ctx: _Session, table: Table) -> TableVie
     if stored is None or stored.readable is None:
         return None
     if transaction is not None:
-        lsn = transaction.view_at_once(table)
-        return None if lsn is None else TableView(stored, lsn, transaction.own_images(table))
+        lsn = view_at_once(transaction, table)
+        own = transaction.own_rows(table) if transaction.has_writes else None
+        return None if lsn is None else TableView(stored, lsn, own)
     if not ctx.autocommit or ctx.table_locks or table.id in engine.crashed:
         return None
     if engine.is_writer and not engine.locks.is_free(("m", table.id), "S"):
         return None
-    return TableView(stored, NEWEST, NO_ROWS)
+    return TableView(stored, NEWEST, None)

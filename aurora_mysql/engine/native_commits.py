@@ -1,4 +1,4 @@
-"""Logs the transactions that the native core has queued, as one redo record per group."""
+"""Logs the transactions that the native core has queued, as one redo record per group, and passes on its notices."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from aurora_mysql.engine.commit_log import CommitLog, Done, InFlight
+from aurora_mysql.engine.rows.changes import build_change
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
+from aurora_mysql.redo.record import Commit
 
 #: The next group doesn't wait for a slower one, so that the commit timeout applies to every commit.
 _MAX_WAIT_S = 0.1
@@ -21,13 +22,13 @@ _MAX_WAIT_S = 0.1
 class _Group:
     sessions: list[int]
     commit: Commit
-    #: The transactions and callbacks of the sessions that were recalled while the group was in flight.
-    recalled: list[tuple[Transaction, Done]] = field(default_factory=list)
+    #: The transactions and callbacks of the sessions that Python took back while the group was in flight.
+    taken_back: list[tuple[Transaction, Done]] = field(default_factory=list)
     is_decided: bool = False
 
     def release_locks(self) -> None:
         self.is_decided = True
-        for transaction, _ in self.recalled:
+        for transaction, _ in self.taken_back:
             transaction.discard()
 
 
@@ -53,7 +54,7 @@ class NativeCommits:
             return
         engine, log = self._engine, self._engine.log
         if log is None or not engine.can_commit_now:
-            self._sessions.recall(self._core.clear_commits())  # Python repeats their commands, and waits or fails
+            self._sessions.take_back(self._core.clear_commits())  # Python repeats their commands, and waits or fails
             return
         try:
             self._log_group(log)
@@ -67,9 +68,8 @@ class NativeCommits:
         if not sessions:
             return
         changes = []
-        for table_id, rows, old_values, deleted in tables:
-            keys = deleted and list(map(engine.keys_of(engine.catalog.tables_by_id[table_id]).key_values, deleted))
-            changes.append(TableChange(table_id, rows, keys, RowsBefore(old_values, deleted)))
+        for table_id, rows in tables:
+            changes.append(build_change(engine.keys_of(engine.catalog.tables_by_id[table_id]), *rows))
         commit = Commit(changes=changes, counters=engine.auto_increment.unlogged_counters([t[0] for t in tables]))
         group = self._group = _Group(sessions, commit)
         if self._timer is None:
@@ -78,37 +78,39 @@ class NativeCommits:
         log.enqueue(InFlight(commit, [], group.release_locks, partial(self._finish, group), begun_s, len(sessions)))
 
     def follow(self, transaction: Transaction, done: Done) -> None:
-        """Keep the locks of a recalled member of the group in flight until the group is decided, and call `done`."""
+        """Keep the locks of a session that has left the group in flight until the group is decided, and call `done`."""
         assert self._group is not None
-        transaction.deactivate()
-        self._group.recalled.append((transaction, done))
+        transaction.handle.deactivate()
+        self._group.taken_back.append((transaction, done))
 
     def _poll(self) -> None:
-        if returned := self._core.poll():
-            self._sessions.recall(returned)
+        returned, woken, ended_views = self._core.poll()
+        self._sessions.take_back(returned)
+        self._engine.locks.wake(woken)
+        self._engine.read_views.release_ended(ended_views)
         self.submit()
         self.on_records()
 
     def _finish(self, group: _Group, error: Exception | None) -> None:
         if group is self._group and error is not None:
-            self._recall_group(group)
+            self._take_back_group(group)
         elif group is self._group:
             self._group = None
             for session_id, response in self._core.finish_commits(group.sessions, group.commit.lsn):
                 self._sessions.clients[session_id].send_commit_response(response)
         if group.is_decided:
             group.release_locks()
-        for _, done in group.recalled:
+        for _, done in group.taken_back:
             done(error)
 
     def _check_progress(self, earlier: _Group) -> None:
         self._timer = None
         if self._group is earlier:
-            self._recall_group(earlier)
+            self._take_back_group(earlier)
         elif self._group is not None:
             self._timer = self._loop.call_later(_MAX_WAIT_S, self._check_progress, self._group)
 
-    def _recall_group(self, group: _Group) -> None:
-        self._sessions.recall(group.sessions)
+    def _take_back_group(self, group: _Group) -> None:
+        self._sessions.take_back(group.sessions)
         self._group = None
         self._loop.call_soon(self.submit)

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
-import itertools
 import logging
 import os
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.core._native import Core
 from aurora_mysql.core._native import Table as NativeTable
+from aurora_mysql.core._native import Transaction as NativeTransaction
 from aurora_mysql.engine.auto_increment import AutoIncrement
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
@@ -24,17 +23,17 @@ from aurora_mysql.engine.columnstore.database import Bootstrap, ColumnStore
 from aurora_mysql.engine.columnstore.hydration import Hydration
 from aurora_mysql.engine.columnstore.table_sizes import TableSizes
 from aurora_mysql.engine.commit_log import CommitLog, InFlight
-from aurora_mysql.engine.keys import Key, TableKeys
-from aurora_mysql.engine.locks.gaps import KeyRange
+from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.locks.global_read_lock import GlobalReadLock
-from aurora_mysql.engine.locks.manager import LockManager, LockOwner
+from aurora_mysql.engine.locks.manager import LockManager
 from aurora_mysql.engine.native_sessions import NativeSessions
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.read_views import ReadViews
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.redo.record import Commit, Row
+from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
 from aurora_mysql.util.threads import ThreadPool
 
@@ -44,35 +43,6 @@ _MAX_THREADS = 256
 _MAX_CORE_THREADS = 8
 
 log = logging.getLogger(__name__)
-
-
-class OpenTransaction(Protocol):
-    """The parts of a `Transaction` or `RowWrite` that other transactions and the status tables use."""
-
-    id: int
-    started_s: float
-    isolation: str
-    read_only: bool
-
-    @property
-    def owner(self) -> LockOwner: ...
-    @property
-    def rows_written(self) -> int: ...
-    def writes_to(self, table: Table) -> bool: ...
-    def own_row(self, table: Table, key: Key) -> tuple[bool, Row | None]: ...
-    def own_rows(self, table: Table) -> Iterator[tuple[Key, Row | None]]: ...
-    def coming_into(self, table: Table, ranges: Iterable[KeyRange]) -> list[Key]: ...
-    async def rollback(self) -> None: ...
-
-
-class ReadView(Protocol):
-    """A transaction's snapshot, which must be pinned in DuckDB before the applier passes it."""
-
-    snapshot_lsn: int
-
-    @property
-    def is_pinned(self) -> bool: ...
-    async def pin(self) -> None: ...
 
 
 class EngineState:
@@ -119,11 +89,8 @@ class EngineState:
         # One CPU is left for the event loop, which every commit needs.
         threads = options.core_threads or min(max(len(os.sched_getaffinity(0)) - 1, 1), _MAX_CORE_THREADS)
         self.native = NativeSessions(Core(self.auto_increment.counters, threads), self._handle_failure)
-        self.locks = LockManager(self.native)
+        self.locks = LockManager(self.native.core)
         self.global_read_lock = GlobalReadLock(self.locks)
-        #: The open transactions, without those in the native core.
-        self.transactions: dict[int, OpenTransaction] = {}
-        self._transaction_ids = itertools.count(1)
         self._keys: dict[int, TableKeys] = {}
         self._layouts: dict[int, ArrowLayout] = {}
         self._log: CommitLog | None = None
@@ -142,7 +109,7 @@ class EngineState:
             self._applier,
             options,
             counters=self.auto_increment.encode_if_changed,
-            before_apply=self._pin_views,
+            before_apply=lambda lsn: self.read_views.pin_before(lsn),
             on_applied=self._handle_applied,
             on_failure=self._handle_failure,
         )
@@ -154,15 +121,22 @@ class EngineState:
             self.apply_queue,
             self.executor,
             keys_of=self._keys_of_id,
-            get_horizon_lsn=lambda: self.oldest_view_lsn,
+            get_horizon_lsn=self.native.core.get_horizon_lsn,
             on_readable=self._publish_table,
             take_native_hits=self.native.core.take_hits,
         )
         #: The last ingested schema changes, each with the LSN that was visible before it. Two suffice: a read view
         #: that begins during one change is pinned before the next one is applied.
         self._schema_changes: deque[tuple[int, Commit]] = deque(maxlen=2)
-        #: Transactions with a read view, by id.
-        self.read_views: dict[int, ReadView] = {}
+        self.read_views: ReadViews = ReadViews(
+            self.native.core,
+            self.column_store,
+            self.apply_queue,
+            self.executor,
+            self.abandoned_queries,
+            lambda: self.catalog,
+            self.tables_changed_between,
+        )
         self._publish()
 
     @property
@@ -203,8 +177,8 @@ class EngineState:
 
     def _publish(self) -> None:
         """Show the visible state to the core's threads."""
-        may_write = self._log is not None and self.write_guard is None
-        self.native.core.publish(self.visible_lsn, self.row_store.bulk_lsn <= self.applied_lsn, may_write)
+        allows_views = self.row_store.bulk_lsn <= self.applied_lsn
+        self.native.core.publish(self.visible_lsn, allows_views, self._log is not None, self.write_guard is not None)
 
     def _publish_table(self, table_id: int, table: NativeTable | None) -> None:
         self.native.core.publish_table(table_id, None if table_id in self.crashed else table)
@@ -238,25 +212,23 @@ class EngineState:
         """Return True if `table` is the current definition and has not crashed."""
         return self.catalog.tables_by_id.get(table.id) is table and table.id not in self.crashed
 
-    def next_transaction_id(self) -> int:
-        return next(self._transaction_ids)
+    @property
+    def transactions(self) -> list[NativeTransaction]:
+        """The open transactions, except those that have so far run only in the core and used no table there."""
+        return self.native.core.list_transactions()
 
     @property
     def oldest_view_lsn(self) -> int:
-        """The LSN of the oldest open snapshot, or of the next one if none is open."""
-        return min([self.native.core.get_horizon_lsn(), *[view.snapshot_lsn for view in self.read_views.values()]])
+        """The LSN of the oldest open read view, or of the next one if none is open."""
+        return self.native.core.get_horizon_lsn()
 
-    async def _pin_views(self, lsn: int) -> None:
-        """Open DuckDB snapshots for read views older than `lsn` that have only used the row store so far."""
-        await self.native.wait_for_views(lsn, lambda: self.apply_queue.is_awaited)
-        self.native.recall(self.native.core.find_views_before(lsn))
-        older = [view for view in self.read_views.values() if view.snapshot_lsn < lsn and not view.is_pinned]
-        if older:
-            await asyncio.gather(*(view.pin() for view in older))
+    def get_lock_timeout_s(self, ctx: ClientSession) -> float:
+        """Return the session's timeout for row locks (innodb_lock_wait_timeout)."""
+        return float(ctx.variables.get("innodb_lock_wait_timeout", self.options.lock_wait_timeout_s))
 
-    def new_owner(self, ctx: ClientSession) -> LockOwner:
-        """Return an owner for locks that outlive transactions (LOCK TABLES, GET_LOCK)."""
-        return LockOwner(next(self._transaction_ids), ctx)
+    def get_metadata_timeout_s(self, ctx: ClientSession) -> float:
+        """Return the session's timeout for metadata and table locks (lock_wait_timeout)."""
+        return float(ctx.variables.get("lock_wait_timeout", self.options.metadata_wait_timeout_s))
 
     def tables_changed_between(self, lsn: int, base_lsn: int) -> frozenset[int]:
         """Return the ids of the tables that changed between `lsn` and DuckDB's position `base_lsn`.

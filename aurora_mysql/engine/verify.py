@@ -12,6 +12,8 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.queries import query_stream
+from aurora_mysql.engine.transaction.row_reads import get_from_duckdb
 
 _MAX_REPORTED = 100
 _BATCH_ROWS = 64
@@ -32,7 +34,7 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
     counts: Counter[int] = Counter()
     try:
         names = ", ".join(quote(column.name) for column in table.columns)
-        stream = await tx.query_stream(f"SELECT {names} FROM {table.physical_name}", tables=[table])
+        stream = await query_stream(tx, f"SELECT {names} FROM {table.physical_name}", tables=[table])
         try:
             async for rows in stream:
                 for row in rows:
@@ -50,7 +52,7 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
         if min(counts.values(), default=0) < 0:
             async for key in _scan_keys(stored, tx.snapshot_lsn, time_slice):
                 is_suspect = counts[hash(key) % _BUCKETS] < 0 and len(mismatches) < _MAX_REPORTED
-                if is_suspect and await tx.get_from_duckdb(table, key) is None:
+                if is_suspect and await get_from_duckdb(tx, table, key) is None:
                     mismatches.append(key)
         return mismatches
     finally:

@@ -103,7 +103,7 @@ def collect_fallbacks(recorder: StatementRecorder) -> Sequence[Family]:
 
 def collect_engine(engine: Engine) -> Sequence[Family]:
     """Return the metrics for commits, locks, the row store and DuckDB's applied LSN."""
-    rows, locks = engine.row_store, engine.locks
+    rows, locks = engine.row_store, engine.locks.statistics
     families = [
         gauge("visible_lsn", engine.visible_lsn, "LSN of the newest commit that queries see here."),
         gauge("applied_lsn", engine.applied_lsn, "LSN of the newest commit applied to the DuckDB file."),

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import threading
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Executor, ThreadPoolExecutor
+from typing import TypeVar
+
+_T = TypeVar("_T")
 
 log = logging.getLogger(__name__)
 
@@ -23,6 +27,21 @@ def start_thread(work: Callable[[], object], name: str) -> threading.Thread:
         _warn_thread_limit(name)
         raise NoThreadError(f"no thread for {name}") from error
     return thread
+
+
+async def create_on_thread(executor: Executor, create: Callable[[], _T], close: Callable[[_T], None]) -> _T:
+    """Return the result of `create`, which runs on `executor`. If the caller is cancelled, `close` gets that result."""
+    future = asyncio.get_running_loop().run_in_executor(executor, create)
+    try:
+        return await asyncio.shield(future)
+    except asyncio.CancelledError:
+
+        def close_unused(done: asyncio.Future[_T]) -> None:
+            if not done.cancelled() and done.exception() is None:
+                executor.submit(close, done.result())
+
+        future.add_done_callback(close_unused)
+        raise
 
 
 class ThreadPool(ThreadPoolExecutor):

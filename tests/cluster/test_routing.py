@@ -13,6 +13,7 @@ import pymysql
 import pytest
 from pymysql.constants import CLIENT
 
+from aurora_mysql.sql.execution.native_statements import COMPILE_AFTER
 from tests.rig.ways.binary_protocol import execute, prepare
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 from tests.support.raw_client import RawClient, login_packet
@@ -22,10 +23,15 @@ pytestmark = pytest.mark.cluster
 SCHEMA = (
     "CREATE DATABASE shop",
     "CREATE TABLE shop.item (id INT PRIMARY KEY AUTO_INCREMENT, name VARCHAR(20), body LONGBLOB)",
+    "CREATE TABLE shop.counter (id INT PRIMARY KEY, n INT)",
     "CREATE FUNCTION shop.add_item() RETURNS INT BEGIN INSERT INTO item (name) VALUES ('f'); RETURN 1; END",
     "CREATE FUNCTION shop.twice(n INT) RETURNS INT RETURN 2 * n",
+    "CREATE PROCEDURE shop.refill_temporary() BEGIN DELETE FROM s; INSERT s VALUES (7, 7); UPDATE s SET n = 8; END",
+    "CREATE PROCEDURE shop.clear_counters() DELETE FROM counter",
     "CREATE VIEW shop.adding AS SELECT shop.add_item() AS added",
 )
+READ_COUNTER = "SELECT n FROM counter WHERE id = 1"
+INCREMENT = "UPDATE counter SET n = n + 1 WHERE id = 1"
 
 
 @pytest.fixture(scope="module")
@@ -258,6 +264,124 @@ def test_kill_reaches_the_statement_wherever_it_runs(cluster, connect, endpoint,
     assert session.value("SELECT 1") == 1
     killer.run(f"KILL {number}")
     assert session.fail("SELECT 1") in (2006, 2013)
+
+
+def count_native(cluster, instances):
+    return sum(int(cluster.query("SHOW GLOBAL STATUS LIKE 'Aurora_native_statements'", at)[0][1]) for at in instances)
+
+
+def repeat_until_native(cluster, instances, session, *statements):
+    """Repeat `statements` until the cores of `instances` run them all, and return the results of that round."""
+
+    def run_round():
+        before = count_native(cluster, instances)
+        results = [session.run(sql) for sql in statements]
+        return count_native(cluster, instances) == before + len(statements) and results
+
+    for sql in statements * COMPILE_AFTER:
+        session.run(sql)
+    return wait_for(run_round, 20, f"{statements} to run natively on {instances}")
+
+
+def test_warm_statements_are_native_on_the_writer_and_on_readers(cluster, connect, endpoint):
+    session, other, readers = connect(endpoint), connect("cluster"), list_readers(cluster)
+    other.run("REPLACE INTO counter VALUES (1, 0)")
+    results = repeat_until_native(cluster, ["cluster"], session, "BEGIN", INCREMENT, READ_COUNTER, "ROLLBACK")
+    assert results[2] == [(1,)]
+    repeat_until_native(cluster, ["cluster"], session, INCREMENT)
+    assert session.value("SELECT ROW_COUNT()") == 1
+    assert repeat_until_native(cluster, readers, session, READ_COUNTER) == [other.run(READ_COUNTER)]
+    session.run("SET aurora_replica_read_consistency = 'SESSION'")
+    first = session.value(READ_COUNTER)
+    for number in range(1, 30):
+        session.run(INCREMENT)
+        assert session.value(READ_COUNTER) == first + number
+
+
+@pytest.mark.parametrize("in_transaction", [False, True], ids=["autocommit", "transaction"])
+@pytest.mark.parametrize("event", ["nothing", "kill", "ddl"])
+def test_a_native_statement_waits_for_a_lock(cluster, connect, endpoint, event, in_transaction):
+    address = "routing" if endpoint == "routing" else min(list_readers(cluster))
+    session, other, holder = connect(address), connect(address), connect("cluster")
+    holder.run("REPLACE INTO counter VALUES (1, 0), (2, 0)")
+    repeat_until_native(cluster, ["cluster"], session, "BEGIN", INCREMENT, "ROLLBACK")
+    if in_transaction:
+        session.run("BEGIN")
+        session.run("UPDATE counter SET n = n + 1 WHERE id = 2")
+    holder.run("BEGIN")
+    holder.run(INCREMENT)
+    before = count_native(cluster, ["cluster"])
+    with ThreadPoolExecutor(1) as pool, holder.connection:  # closing the connection releases the lock
+        running = pool.submit(session.run, INCREMENT)
+        waiting = "SELECT waiting_query FROM sys.innodb_lock_waits"
+        assert wait_for(lambda: cluster.query(waiting), 10, "the lock wait") == [(INCREMENT,)]
+        if event == "kill":
+            other.run(f"KILL QUERY {session.connection.thread_id()}")
+            assert running.exception(10).args[0] == 1317
+        elif event == "ddl":
+            other.run("CREATE TABLE unrelated (id INT)")
+            other.run("DROP TABLE unrelated")
+            assert not running.done()
+    if event != "kill":
+        assert running.result() == [] and session.cursor.rowcount == 1
+    if event != "ddl":  # a schema change discards the compiled statements
+        assert count_native(cluster, ["cluster"]) == before + 1
+    session.run("COMMIT")
+    assert other.run("SELECT n FROM counter ORDER BY id") == [(event != "kill",), (in_transaction,)]
+    repeat_until_native(cluster, ["cluster"], session, INCREMENT)
+
+
+@pytest.fixture
+def with_temporary_table(cluster, connect):
+    """A session on a reader, without forwarding, that has the temporary table `s`."""
+    cluster.query("REPLACE INTO shop.counter VALUES (1, 5), (2, 6)")
+    session = connect("reader")
+    session.run(READ_COUNTER)  # waits for the writer's commit
+    session.run("SET aurora_replica_read_consistency = ''")
+    session.run("CREATE TEMPORARY TABLE s (id INT PRIMARY KEY, n INT)")
+    session.run("INSERT INTO s VALUES (1, 1), (3, 3)")
+    return session
+
+
+@pytest.mark.parametrize(
+    ("statements", "rows"),
+    [
+        ("UPDATE s SET n = n + 1 WHERE id = 1", [(1, 2), (3, 3)]),
+        ("DELETE FROM s WHERE id = 3", [(1, 1)]),
+        ("REPLACE INTO s VALUES (1, 4)", [(1, 4), (3, 3)]),
+        ("INSERT INTO s SELECT * FROM counter WHERE id = 2", [(1, 1), (2, 6), (3, 3)]),
+        ("UPDATE s JOIN counter c USING (id) SET s.n = c.n", [(1, 5), (3, 3)]),
+        ("ALTER TABLE s ADD x INT DEFAULT 9", [(1, 1, 9), (3, 3, 9)]),
+        ("ALTER TABLE s MODIFY n CHAR(2)", [(1, "1"), (3, "3")]),
+        ("TRUNCATE s", []),
+        ("CALL refill_temporary()", [(7, 8)]),
+        ("BEGIN; DELETE FROM s WHERE id = 1; COMMIT; BEGIN; DELETE FROM s; ROLLBACK", [(3, 3)]),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "rows",
+)
+def test_a_reader_writes_temporary_tables(with_temporary_table, statements, rows):
+    session = with_temporary_table
+    for sql in statements.split("; "):
+        session.run(sql)
+    assert session.run("SELECT * FROM s ORDER BY id") == rows
+    assert session.value("SELECT @@innodb_read_only") == 1
+
+
+def test_a_reader_with_temporary_tables_refuses_to_write_stored_ones(cluster, with_temporary_table):
+    session = with_temporary_table
+    for sql in (
+        "INSERT INTO counter SELECT id + 10, n FROM s",
+        INCREMENT,
+        "UPDATE s, counter c SET s.n = 0, c.n = 0",
+        "DELETE c FROM s, counter c",
+        "REPLACE INTO counter VALUES (1, 0)",
+        "TRUNCATE counter",
+        "ALTER TABLE counter ADD x INT",
+        "CALL clear_counters()",
+    ):
+        assert session.fail(sql) == 1836, sql
+    assert session.run("SELECT * FROM s") == [(1, 1), (3, 3)]
+    assert session.run("SELECT * FROM counter") == cluster.query("SELECT * FROM shop.counter") == [(1, 5), (2, 6)]
 
 
 def test_logins_and_timeouts_behave_as_on_the_writer(cluster, connect):

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -15,8 +16,10 @@ from aurora_mysql.catalog.model import CatalogDelta, Column, ColumnType, Databas
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
 from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.locks.manager import LockManager, LockOwner
+from aurora_mysql.engine.locks.manager import LockManager, LockOwner, Resource
+from aurora_mysql.engine.locks.report import list_held, list_waits
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.transaction.locking import lock_keys
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Commit, Row
 from aurora_mysql.sql.context.session import SessionContext
@@ -162,7 +165,7 @@ class World:
 async def insert(tx: Transaction, table: Table, row: tuple[Any, ...]) -> None:
     """Lock the row's key and insert the row."""
     await tx.use_table(table)
-    await tx.lock_keys(table, [tuple(row[p] for p in table.key_positions)])
+    await lock_keys(tx, table, [tuple(row[p] for p in table.key_positions)])
     tx.insert(table, row)
 
 
@@ -183,7 +186,7 @@ def with_world(path: Path, work: Callable[[World], Awaitable[None]], **options: 
 
 def waiting(locks: LockManager) -> set[int]:
     """Return the ids of the owners that are waiting for a lock."""
-    return {waiter.owner.id for _, _, _, waiter in locks.listed() if waiter is not None and not waiter.future.done()}
+    return {wait.request.owner_id for wait in list_waits(locks)}
 
 
 async def until(condition: Callable[[], Any], what: str = "the condition", timeout_s: float = 10.0) -> None:
@@ -197,8 +200,19 @@ async def until(condition: Callable[[], Any], what: str = "the condition", timeo
 
 
 def owner(locks: LockManager, number: int, weight: int = 0) -> LockOwner:
-    """Create a lock owner with its own session."""
-    return LockOwner(number, SessionContext(number, User("admin")), lambda: weight)
+    """Create a lock owner with its own session. It counts as having written `weight` rows."""
+    transaction: Any = SimpleNamespace(rows_written=weight)
+    return LockOwner(number, SessionContext(number, User("admin")), transaction)
+
+
+def get_held(locks: LockManager, who: LockOwner) -> dict[Resource, str]:
+    """Return the mode of each lock that `who` holds, except gap locks."""
+    return {entry.resource: entry.mode for entry in list_held(locks, who.id)}
+
+
+def has_read_views(engine: Engine) -> bool:
+    """Return whether a read view is open, or DuckDB still keeps snapshots for one."""
+    return bool(engine.native.core.list_views_before(engine.visible_lsn + 1) or engine.read_views._views)
 
 
 def refuse_rows_with(patch: pytest.MonkeyPatch, value: str) -> None:

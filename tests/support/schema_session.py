@@ -10,6 +10,8 @@ from typing import Any
 from aurora_mysql.catalog.model import CatalogDelta, Grant, User
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.transaction.locking import lock_table
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
 from aurora_mysql.sql.context.connection_events import ConnectionEvents
 from aurora_mysql.sql.context.digest_summary import DigestSummary
@@ -105,7 +107,7 @@ class SchemaSession:
         """Insert storage rows (hidden key included)."""
         definition = self.engine.catalog.tables["d", table]
         tx = self.engine.begin(self.ctx)
-        await tx.lock_table(definition, "X")
+        await lock_table(tx, definition, "X")
         for row in rows:
             tx.insert(definition, row)
         await tx.commit()
@@ -113,7 +115,7 @@ class SchemaSession:
     async def read(self, table: str) -> list[tuple[Any, ...]]:
         definition = self.engine.catalog.tables["d", table]
         tx = self.engine.begin(self.ctx)
-        result = await tx.query(f"SELECT * FROM {definition.physical_name} ORDER BY 1", tables=[definition])
+        result = await run_query(tx, f"SELECT * FROM {definition.physical_name} ORDER BY 1", tables=[definition])
         await tx.rollback()
         width = len(definition.columns)
         return [tuple(r[:width]) for r in result.rows]

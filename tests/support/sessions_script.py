@@ -27,8 +27,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import pymysql
+
 from aurora_mysql.catalog.model import CatalogDelta, Database, Grant, User
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.locks.report import list_waits
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import InstanceServices
@@ -95,6 +98,16 @@ def render_rows(rows: Any, sql: str) -> str:
 
 def render_ok(affected: int) -> str:
     return f"ok {affected}" if affected else "ok"
+
+
+def run_on_connection(connection: pymysql.Connection, sql: str) -> str:
+    """Run `sql` through the MySQL protocol, and return its outcome."""
+    try:
+        with connection.cursor() as cursor:
+            affected = cursor.execute(sql)
+            return render_ok(affected) if cursor.description is None else render_rows(cursor.fetchall(), sql)
+    except pymysql.MySQLError as error:
+        return f"error {error.args[0]}"
 
 
 class Sessions:
@@ -177,9 +190,8 @@ class Sessions:
         """Wait until every statement has finished or is waiting for a lock."""
         async with asyncio.timeout(30):
             while True:
-                waiters = [w for _, _, _, w in self.engine.locks.listed() if w is not None]
-                waiting = {id(w.owner.session) for w in waiters if not w.future.done()}
-                if all(t.done() or id(self._contexts[n]) in waiting for n, t in self._running.items()):
+                waiting = {wait.request.session_id for wait in list_waits(self.engine.locks)}
+                if all(t.done() or self._contexts[n].session_id in waiting for n, t in self._running.items()):
                     return
                 await asyncio.sleep(0.001)
 

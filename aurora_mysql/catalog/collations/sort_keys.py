@@ -10,9 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import cache
 from typing import Any, Protocol
 
-import numpy as np
 import pyarrow as pa
-import pyarrow.compute as pc
 
 from aurora_mysql.catalog.collations import unicode14
 from aurora_mysql.catalog.collations.folded_keys import get_fold_table
@@ -142,34 +140,3 @@ def text_sort_key(text: str, collation: str) -> str | bytes:
         if NO_BYTE not in key:
             return key
     return sorter.sort_key(text)
-
-
-#: Length of a sort key prefix. As an integer it is below 2**56.
-SORT_PREFIX_BYTES = 7
-
-
-def sort_prefix(text: str, collation: str) -> int:
-    """Return the first bytes of the sort key as an integer. A string that sorts later never has a smaller prefix."""
-    key = text_sort_key(text, collation)
-    data = key if isinstance(key, bytes) else key.encode("utf-8", "surrogateescape")
-    return int.from_bytes(data[:SORT_PREFIX_BYTES].ljust(SORT_PREFIX_BYTES, b"\0"), "big")
-
-
-def sort_prefixes(texts: Any, collation: str) -> Any:
-    """Return :func:`sort_prefix` of each string in an Arrow array without NULLs, as 64-bit integers."""
-    texts = _flatten(texts)
-    if pads_space(collation):
-        texts = pc.utf8_rtrim(texts, " ")
-    keys = _compute_vector_keys(collation, texts).cast(pa.large_binary())
-    if isinstance(keys, pa.ChunkedArray):
-        keys = keys.combine_chunks()
-    _, offset_buffer, data_buffer = keys.buffers()
-    count = len(keys)
-    offsets = np.frombuffer(offset_buffer, dtype=np.int64)[keys.offset : keys.offset + count + 1]
-    data = np.zeros(1, dtype=np.uint8) if data_buffer is None else np.frombuffer(data_buffer, dtype=np.uint8)
-    starts, sizes = offsets[:-1], np.diff(offsets)
-    prefixes = np.zeros(count, dtype=np.int64)
-    for offset in range(SORT_PREFIX_BYTES):
-        byte = data[np.minimum(starts + offset, len(data) - 1)] if len(data) else np.zeros(count, dtype=np.uint8)
-        prefixes = prefixes << 8 | np.where(sizes > offset, byte, 0)
-    return prefixes

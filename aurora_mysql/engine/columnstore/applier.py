@@ -26,8 +26,8 @@ from aurora_mysql.engine.columnstore.net_change import NetChange
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
-from aurora_mysql.engine.rows.buffer import CHANGE_ROWS
 from aurora_mysql.engine.rows.case_stats import CaseStats
+from aurora_mysql.engine.rows.changes import CHANGE_ROWS
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rows.irregular_values import IrregularValues
 from aurora_mysql.errors import StorageError, UnappliableError

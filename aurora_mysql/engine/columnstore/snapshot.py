@@ -14,16 +14,17 @@ from typing import Any
 
 import duckdb
 
-from aurora_mysql.catalog.duckdb_schema import quote
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.duckdb_schema import quote, view_query
+from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
-from aurora_mysql.engine.keys import Key, TableKeys
+from aurora_mysql.engine.keys import Key, TableKeys, make_picker
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.temporary_tables import FIRST_ID, TemporaryRows
 from aurora_mysql.redo.record import Commit, Row
 
 _APPLIED = "SELECT lsn FROM vol.main.aurora_applied"
+_COPIED_BATCH_ROWS = 16_384
 
 
 @dataclass(slots=True)
@@ -47,11 +48,13 @@ def install_overlay(
     layout: ArrowLayout,
     images: dict[Key, Row | None],
     base: TemporaryRows | None = None,
+    source: str = "",
 ) -> None:
-    """Overlay `images` (None if deleted) on the table or on temporary rows `base`, in the cursor's open transaction."""
+    """Overlay `images` (None if deleted) on the table, on temporary rows `base` or on the relation `source`, in the
+    cursor's open transaction."""
     name = table.physical_name
     selected = ", ".join(layout.selected)
-    source = f"vol.main.{name}"
+    source = source or f"vol.main.{name}"
     if base is not None:
         cursor.register(f"aurora_ob_{table.id}", base.arrow())
         source = f"(SELECT {selected} FROM aurora_ob_{table.id})"
@@ -80,7 +83,7 @@ def remove_overlay(cursor: duckdb.DuckDBPyConnection, table_ids: Iterable[int]) 
 class Overlay:
     """An installed overlay. It is current while `version` matches those of the write set and the temporary table."""
 
-    version: tuple[int, int]
+    version: tuple[int, int] | None
 
 
 @dataclass(slots=True)
@@ -89,17 +92,40 @@ class Snapshot:
 
     The DuckDB transaction on `cursor` is at `base_lsn`, and `pending` keeps the commits in between alive. `broken`
     means that an error or a KILL ended the DuckDB transaction. `base_lsn` can exceed `lsn` after reopening, or if
-    DuckDB was one schema change ahead. The snapshot then can't serve `newer_tables`, which changed in between.
+    DuckDB was one schema change ahead. `newer_tables` have changed in between, and can be read only from copies.
+    `sources` has the relations of those copies, and of the tables that were altered in place after `catalog`.
     """
 
     lsn: int
     base_lsn: int
     cursor: duckdb.DuckDBPyConnection
     pending: Sequence[Commit]
+    catalog: Catalog
     overlays: dict[int, Overlay] = field(default_factory=dict)
     broken: bool = False
     newer_tables: frozenset[int] = frozenset()
+    sources: dict[int, str] = field(default_factory=dict)
     _images: dict[int, dict[Key, Row | None]] = field(default_factory=dict)
+
+    def get_source(self, table: Table) -> str:
+        """Return the relation that has the table's rows, apart from its :meth:`images`."""
+        return self.sources.get(table.id) or f"vol.main.{table.physical_name}"
+
+    def use_source(self, table: Table, relation: str, images: dict[Key, Row | None]) -> None:
+        """Read a table from another relation, to which `images` must be added."""
+        self.sources[table.id], self._images[table.id] = relation, images
+
+    def follow_alter(self, table: Table) -> None:
+        """Make a table readable that was altered in place after the snapshot, unless it has gained a column."""
+        if table.stored is None or table.id in self.sources:
+            return
+        same_rows = (old for old in self.catalog.tables_by_id.values() if old.storage_name == table.storage_name)
+        old = next(same_rows, None)
+        if old is None or not set(table.stored_columns) <= set(old.stored_columns):
+            return
+        pick = make_picker([old.stored_columns.index(name) for name in table.stored_columns])
+        images = {key: row and pick(row) for key, row in self.images(TableKeys(old)).items()}
+        self.use_source(table, f"({view_query(table)})", images)
 
     def images(self, keys: TableKeys) -> dict[Key, Row | None]:
         """Return the table's committed rows that are visible in this snapshot but missing from DuckDB."""
@@ -125,7 +151,7 @@ def collect_images(keys: TableKeys, commits: Iterable[Commit], after_lsn: int, u
     return images
 
 
-def open_snapshot(store: ColumnStore, lsn: int, pending: Sequence[Commit]) -> Snapshot:
+def open_snapshot(store: ColumnStore, lsn: int, pending: Sequence[Commit], catalog: Catalog) -> Snapshot:
     """Open a snapshot at `lsn`, on a worker thread. `pending` has the commits that DuckDB may not have yet.
 
     DuckDB takes its snapshot at the first table access, so reading `aurora_applied` both pins it and gives its LSN.
@@ -137,7 +163,7 @@ def open_snapshot(store: ColumnStore, lsn: int, pending: Sequence[Commit]) -> Sn
     except duckdb.Error:
         store.release(cursor, reusable=False)
         raise
-    return Snapshot(lsn, base_lsn, cursor, [c for c in pending if base_lsn < c.lsn <= lsn])
+    return Snapshot(lsn, base_lsn, cursor, [c for c in pending if base_lsn < c.lsn <= lsn], catalog)
 
 
 def reopen_snapshot(snapshot: Snapshot) -> None:
@@ -146,6 +172,39 @@ def reopen_snapshot(snapshot: Snapshot) -> None:
     cursor.execute(parse_cached(cursor, "ROLLBACK"))
     remove_overlay(cursor, list(snapshot.overlays))
     snapshot.overlays.clear()
+    snapshot.sources.clear()
     cursor.execute(parse_cached(cursor, "BEGIN"))
     snapshot.base_lsn = int(cursor.execute(parse_cached(cursor, _APPLIED)).fetchall()[0][0])
     snapshot.broken = False
+
+
+def restore_table(snapshot: Snapshot, reserve: Snapshot, table: Table) -> None:
+    """Copy a table from an older snapshot of the same read view into `snapshot`. Call on a worker thread.
+
+    The copy is a temporary table of DuckDB, which spills to disk and ends with the snapshot's transaction.
+    """
+    cursor, source, copy = snapshot.cursor, f"vol.main.{table.physical_name}", f"temp.main.aurora_old_{table.id}"
+    columns = ", ".join(map(quote, cursor.sql(f"FROM {source}").columns))
+    rows = reserve.cursor.sql(f"SELECT {columns} FROM {reserve.get_source(table)}").to_arrow_reader(_COPIED_BATCH_ROWS)
+    try:
+        cursor.execute(f"CREATE OR REPLACE TEMP TABLE {copy} AS FROM {source} LIMIT 0")
+        cursor.from_arrow(rows).insert_into(copy)
+    finally:
+        rows.close()
+    snapshot.use_source(table, copy, reserve.images(TableKeys(table)))
+
+
+def end_snapshot(store: ColumnStore, snapshot: Snapshot) -> None:
+    end_cursor(store, snapshot.cursor, list(snapshot.overlays))
+
+
+def end_cursor(store: ColumnStore, cursor: duckdb.DuckDBPyConnection, overlaid: Sequence[int]) -> None:
+    """Roll back a cursor's transaction, and return the cursor to the pool. Call on a worker thread."""
+    try:
+        cursor.execute(parse_cached(cursor, "ROLLBACK"))
+        remove_overlay(cursor, overlaid)
+    except duckdb.Error:
+        # The cursor is in an unknown state (interrupted, or the database closed), so it isn't used again.
+        store.release(cursor, reusable=False)
+    else:
+        store.release(cursor)

@@ -5,7 +5,7 @@ As in MySQL, schema changes and LOCK TABLES ... WRITE block it until they end.
 
 from __future__ import annotations
 
-from aurora_mysql.engine.locks.manager import Interruptible, LockManager, LockOwner
+from aurora_mysql.engine.locks.manager import LockingSession, LockManager, LockOwner
 from aurora_mysql.errors import mysql_error
 
 _RESOURCE = ("global",)
@@ -33,25 +33,25 @@ class GlobalReadLock:
         """True if a session holds the lock or waits for it."""
         return not self._locks.is_free(_RESOURCE, "IX")
 
-    def is_held_by(self, ctx: Interruptible) -> bool:
-        holders = self._locks.holders(_RESOURCE)
-        return any(holder.session is ctx and holder.held[_RESOURCE] != "IX" for holder in holders)
+    def is_held_by(self, session: LockingSession) -> bool:
+        holders = self._locks.native.list_holders(_RESOURCE)
+        return any(session_id == session.session_id and mode != "IX" for session_id, mode in holders)
 
-    async def acquire_write_intent(self, owner: LockOwner, ctx: Interruptible, timeout_s: float) -> None:
+    async def acquire_write_intent(self, owner: LockOwner, timeout_s: float) -> None:
         """Wait until the read lock is free, then keep it from being taken until `owner` releases the intention lock.
 
         Raises:
             MySQLError: see :meth:`wait_until_unlocked`.
         """
-        if self.is_held_by(ctx):
+        if self.is_held_by(owner.session):
             raise mysql_error(1223)
         await self._locks.acquire(owner, _RESOURCE, "IX", timeout_s)
 
     def release_write_intent(self, owner: LockOwner) -> None:
-        if owner.held.get(_RESOURCE) == "IX":
+        if self._locks.get_mode(owner, _RESOURCE) == "IX":
             self._locks.release(owner, _RESOURCE)
 
-    async def wait_until_unlocked(self, owner: LockOwner, ctx: Interruptible, timeout_s: float) -> None:
+    async def wait_until_unlocked(self, owner: LockOwner, timeout_s: float) -> None:
         """Wait until the read lock is free. Called before each write and commit.
 
         Raises:
@@ -59,7 +59,7 @@ class GlobalReadLock:
         """
         if not self.is_requested:
             return
-        holds = owner.held.get(_RESOURCE)
-        await self.acquire_write_intent(owner, ctx, timeout_s)
+        holds = self._locks.get_mode(owner, _RESOURCE)
+        await self.acquire_write_intent(owner, timeout_s)
         if holds is None:
             self._locks.release(owner, _RESOURCE)

@@ -1,154 +1,141 @@
-"""A transaction's uncommitted rows of one table: by key, and found by what stands in them."""
+"""Reads and writes a transaction's uncommitted rows of one table, which the core keeps.
+
+A bulk change stays an Arrow batch until a statement needs its rows by key. The searches here see only expanded rows.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, MutableMapping, Sequence
-from itertools import islice
-from typing import TYPE_CHECKING, Any, Final
+import asyncio
+from collections.abc import Callable, Iterator, Sequence
+from operator import itemgetter
+from typing import Any
 
-from sortedcontainers import SortedDict
+from aurora_mysql.core import _native
+from aurora_mysql.engine.keys import Key, TableKeys
+from aurora_mysql.engine.rows.changes import CHANGE_ROWS, build_change, split_change
+from aurora_mysql.redo.record import Row, TableChange
 
-from aurora_mysql.engine.keys import Key
-from aurora_mysql.redo.record import Row
-
-if TYPE_CHECKING:
-    from aurora_mysql.engine.locks.gaps import KeyRange
-
-#: Of so few rows each is looked at.
-_FEW = 16
-#: Sorts behind every value, see :func:`_sortable`.
-_BEHIND = (2,)
+#: The event loop converts this many rows between Python and the core before it serves other sessions.
+SLICE_ROWS = 1000
 
 
-def _sortable(values: Sequence[Any]) -> tuple[Any, ...]:
-    """`values` in an order in which NULL comes first."""
-    return tuple([(value is not None, value) for value in values])
+class OwnRows:
+    """Belongs to the event loop. Keys and searched values are normalized."""
 
+    __slots__ = ("keys", "native")
 
-class _ByValue:
-    """Keys of rows that are there, by what `value_of` makes of key and row."""
+    def __init__(self, transaction: _native.Transaction, keys: TableKeys) -> None:
+        self.native, self.keys = transaction.open_writes(keys.table.id), keys
 
-    __slots__ = ("_value_of", "_values", "keys")
+    def __len__(self) -> int:
+        return self.native.row_count
 
-    def __init__(self, value_of: Callable[[Key, Row], Any], *, ordered: bool) -> None:
-        self._value_of = value_of
-        self._values: dict[Key, Any] = {}
-        self.keys: MutableMapping[Any, dict[Key, None]] = SortedDict() if ordered else {}
+    def __contains__(self, key: Key) -> bool:
+        return self.native.contains(key)
 
-    def put(self, key: Key, row: Row | None) -> None:
-        """`row` is what the key has now."""
-        if key in self._values:
-            value = self._values.pop(key)
-            same = self.keys[value]
-            del same[key]
-            if not same:
-                del self.keys[value]
-        if row is not None:
-            value = self._values[key] = self._value_of(key, row)
-            found = self.keys.get(value)
-            if found is None:
-                self.keys[value] = {key: None}
-            else:
-                found[key] = None
+    def find(self, key: Key) -> tuple[bool, Row | None]:
+        """Return whether the transaction has written a key, and the row unless it is deleted."""
+        return self.native.find(key)
 
+    def put(self, row: Row, old: Row | None = None) -> None:
+        """Write `row`, which replaces the row `old` with the same key, if there is one."""
+        self._write((self.keys.row_key(row), old, row, False))
 
-class OwnRows(dict[Key, tuple[Row, Row | None]]):
-    """By key: an image that it had, and its newest one (None: it is deleted).
+    def delete(self, row: Row) -> None:
+        self._write((self.keys.row_key(row), row, row, True))
 
-    Who changes an entry says so (:meth:`note`). An index is made when something is first looked for by it, and learns
-    what has changed when it is next used: a look costs what it finds, however many rows there are.
-    """
+    def _write(self, change: tuple[Key, Row | None, Row, bool]) -> None:
+        while not self.native.write(change):
+            self._expand_slice()
 
-    #: Since an index learnt last; None without one, as in nearly every transaction.
-    _changed: list[Key] | None = None
-    _indexes: dict[Hashable, _ByValue]
+    def between(self, low: Key, high: Key, limit: int | None = None) -> list[Row]:
+        """Return the first rows with keys from `low` to `high`, which may be prefixes."""
+        return self.native.search(None, low, high, limit)
 
-    def note(self, key: Key) -> None:
-        """The entry of `key` has changed, or is gone."""
-        if self._changed is not None:
-            self._changed.append(key)
+    def having(self, positions: Sequence[int], normalize: Callable[[Sequence[Any]], Key], values: Key) -> list[Row]:
+        """Return the rows whose values at `positions` are `values` after `normalize`."""
+        return self._search(f"values {positions}", lambda row: normalize([row[at] for at in positions]), values, values)
 
-    def between(self, low: Key, high: Key, most: int | None = None) -> list[Row]:
-        """Rows with `low` <= key <= `high`, of many perhaps only the first `most`; bounds may be short."""
-        if low == high:
-            entry = self.get(low)
-            return [] if entry is None or entry[1] is None else [entry[1]]
-        if len(self) <= _FEW:
-            return [row for key, (_, row) in self.items() if row is not None and low <= key <= high]
-        index = self._index(None, lambda key, _: key)
-        return self._rows(index, islice(index.keys.irange(low, high), most))  # type: ignore[attr-defined]
+    def valued(self, position: int, low: int, high: int) -> list[Row]:
+        """Return the rows whose integer at `position` is from `low` to `high`."""
+        get_value = itemgetter(position)
+        return self._search(f"integer {position}", lambda row: (get_value(row),), (low,), (high,))
 
-    def having(self, positions: Sequence[int], normal: Callable[[Sequence[Any]], Key], values: Key) -> list[Row]:
-        """Rows of whose values at `positions` `normal` makes `values`."""
+    def find_one(self, name: str, get_values: Callable[[Row], Key | None], values: Key) -> Row | None:
+        """Return any row for which `get_values` returns `values`. `name` identifies that function."""
+        rows = self._search(name, get_values, values, values, 1)
+        return rows[0] if rows else None
 
-        def value_of(_: Key, row: Row) -> Key:
-            return normal([row[position] for position in positions])
+    def find_unique(self, index_name: str, value: Key) -> Row | None:
+        return self.find_one(f"unique {index_name}", self.keys.unique[index_name], value)
 
-        if len(self) <= _FEW:
-            return [row for key, (_, row) in self.items() if row is not None and value_of(key, row) == values]
-        return self._rows(self._index(tuple(positions), value_of, ordered=False), (values,))
+    def try_index_unique(self, index_name: str) -> bool:
+        """Index a slice of the rows for :meth:`find_unique`. Return True if that method now takes little time."""
+        return self.native.update_index(f"unique {index_name}", self.keys.unique[index_name])
 
-    def find_one(self, index_name: Hashable, get_values: Callable[[Row], Key], values: Key) -> Row | None:
-        """Return any row for which `get_values` returns `values`, in constant time even if there are many."""
-        if not self:
-            return None
-        keys = self._index(index_name, lambda _, row: get_values(row), ordered=False).keys.get(values)
-        if keys is None:
-            return None
-        key, _ = keys.popitem()  # Iterating would pass over every entry that was deleted before.
-        keys[key] = None
-        return self[key][1]
+    def _search(
+        self, name: str, get_values: Callable[[Row], Key | None], low: Key, high: Key, limit: int | None = None
+    ) -> list[Row]:
+        while not self.native.update_index(name, get_values):
+            pass
+        return self.native.search(name, low, high, limit)
 
-    def valued(self, position: int, low: Any, high: Any) -> list[Row]:
-        """Rows whose value at `position` is from `low` to `high`."""
-        if len(self) <= _FEW:
-            rows = (row for _, row in self.values() if row is not None and row[position] is not None)
-            return [row for row in rows if low <= row[position] <= high]
-        index = self._index(position, lambda _, row: _sortable((row[position],)))
-        return self._rows(index, index.keys.irange(_sortable((low,)), _sortable((high,))))  # type: ignore[attr-defined]
+    @property
+    def is_written(self) -> bool:
+        return bool(self.native.row_count or self.native.batch_row_count)
 
-    def within(self, searched: KeyRange) -> list[tuple[Key, Row]]:
-        """Keys and rows in a range."""
-        has = searched.has
-        rows = [(key, self[key][1]) for key in self._near(searched)]
-        return [(key, row) for key, row in rows if row is not None and has(row)]
+    def list_batches(self) -> list[TableChange]:
+        """Return the bulk changes that are not expanded."""
+        return self.native.list_batches()
 
-    def _near(self, searched: KeyRange) -> Iterable[Key]:
-        """The keys of all rows in a range, and perhaps some more."""
-        if len(self) <= _FEW:
-            return self
-        low = None if searched.low is None else _sortable(searched.low)
-        high = None if searched.high is None else (*_sortable(searched.high), _BEHIND)
-        try:
-            index = self._index(searched.columns, lambda _, row: _sortable(searched.key_of(row)))
-            found = index.keys.irange(low, high)  # type: ignore[attr-defined]
-            return [key for value in found for key in index.keys[value]]
-        except TypeError:  # values of different types have no order here
-            self._changed = None
-            return self
+    def add_batch(self, change: TableChange) -> None:
+        """Add a bulk change of keys that are in no other. The table must have no changes of single rows."""
+        if count := len(change.upserts) + len(change.deletes):
+            self.native.add_batch(change, count)
 
-    def _rows(self, index: _ByValue, values: Iterable[Any]) -> list[Row]:
-        rows = [self[key][1] for value in values for key in index.keys.get(value, ())]
-        return [row for row in rows if row is not None]
+    def expand(self) -> None:
+        """Make all rows of the batches findable by key, without letting other sessions run."""
+        while self.native.batch_row_count:
+            self._expand_slice()
 
-    def _index(self, name: Hashable, value_of: Callable[[Key, Row], Any], *, ordered: bool = True) -> _ByValue:
-        """Up to date."""
-        changed = self._changed
-        if changed is None:
-            self._indexes, changed = {}, []
-        self._changed = []
-        for key in changed:
-            row = self[key][1] if key in self else None
-            for index in self._indexes.values():
-                index.put(key, row)
-        found = self._indexes.get(name)
-        if found is None:
-            found = _ByValue(value_of, ordered=ordered)
-            for key, (_, row) in self.items():
-                found.put(key, row)
-            self._indexes[name] = found
-        return found
+    async def expand_in_slices(self) -> None:
+        while self.native.batch_row_count:
+            self._expand_slice()
+            await asyncio.sleep(0)
 
+    def _expand_slice(self) -> None:
+        part, rest = split_change(self.list_batches()[0], SLICE_ROWS)
+        assert part.before is not None
+        row_key, upserts = self.keys.row_key, list(part.upserts)
+        changes = [(row_key(old), old, old, True) for old in part.before.deletes if old is not None]
+        pairs = zip(upserts, part.before.old_rows(upserts), strict=True)
+        written = [(row_key(row), old, row, False) for row, old in pairs]
+        count = len(rest.upserts) + len(rest.deletes)
+        self.native.expand_batch([*changes, *written], (rest, count) if count else None)
 
-#: Of a transaction that has written nothing to the table.
-NO_ROWS: Final = OwnRows()
+    async def collect_images(self, images: dict[Key, Row | None]) -> None:
+        """Add each written key to `images`, with its row or with None if it is deleted."""
+        await self.expand_in_slices()
+        row_key = self.keys.row_key
+        for start in range(0, len(self), SLICE_ROWS):
+            if start:
+                await asyncio.sleep(0)
+            for row, is_deleted in self.native.list_rows(start, SLICE_ROWS):
+                images[row_key(row)] = None if is_deleted else row
+
+    def collect_changes(self, changes: list[TableChange]) -> Iterator[None]:
+        """Add the net effect to `changes`, for a redo record. Yield between slices of many rows."""
+        # Another session may expand the batches meanwhile. The rows that this adds come after the first `count`.
+        count = len(self)
+        changes += self.list_batches()
+        for first in range(0, count, CHANGE_ROWS):
+            end = min(first + CHANGE_ROWS, count)
+            upserts, old_values, deleted = self.native.list_net_changes(first, min(SLICE_ROWS, end - first))
+            for start in range(first + SLICE_ROWS, end, SLICE_ROWS):
+                yield
+                more = self.native.list_net_changes(start, min(SLICE_ROWS, end - start))
+                upserts += more[0]
+                old_values += more[1]
+                deleted += more[2]
+            if upserts or deleted:
+                changes.append(build_change(self.keys, upserts, old_values, deleted))

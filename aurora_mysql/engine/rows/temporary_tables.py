@@ -11,16 +11,17 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core._native import FIRST_TEMPORARY_TABLE_ID
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.redo.record import Row, TableChange
 
 #: Maximum estimated size of one session's temporary tables. Exceeding it raises error 1114.
 SESSION_LIMIT_BYTES = 1 << 30
 
 #: Above all catalog ids, so that a temporary table's physical name is unique.
-FIRST_ID = 1 << 40
+FIRST_ID = FIRST_TEMPORARY_TABLE_ID
 
 _ids = itertools.count(FIRST_ID)
 
@@ -91,6 +92,12 @@ class TemporaryTables:
 
     def rows_of(self, table_id: int) -> TemporaryRows | None:
         return self._rows.get(table_id)
+
+    def require_rows(self, table: Table) -> TemporaryRows:
+        """Return the rows of `table`. Raises StalePlanError if that is no longer the table's definition."""
+        if not self.is_current(table):
+            raise StalePlanError(f"{table.database}.{table.name} has changed")
+        return self._rows[table.id]
 
     def is_current(self, table: Table) -> bool:
         rows = self._rows.get(table.id)

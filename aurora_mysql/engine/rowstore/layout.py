@@ -1,7 +1,7 @@
 """Maps a table definition to the native store's columns and indexes, and converts rows to that layout.
 
-The store compares bytes and integers only. Collation keys and ordinals are therefore computed here, and passed as
-derived values after a row's own.
+The equality keys of strings depend on the version of a table's keys. They are therefore computed here, and passed as
+derived values after a row's own. The store computes sort keys itself.
 """
 
 from __future__ import annotations
@@ -13,30 +13,27 @@ from itertools import takewhile
 from typing import Any
 
 import pyarrow as pa
-import pyarrow.compute as pc
 
-from aurora_mysql.catalog.collations.sort_keys import sort_prefixes
-from aurora_mysql.catalog.duckdb_schema import duckdb_type, key_collation, needs_collation_key, physical_key, quote
+from aurora_mysql.catalog.duckdb_schema import key_collation, needs_collation_key, physical_key, quote
 from aurora_mysql.catalog.model import Column, Index, Table
 from aurora_mysql.catalog.values.wide_decimal import from_bignum, is_wide
 from aurora_mysql.catalog.values.zero_date import ZeroDate, decode_day_number
-from aurora_mysql.core._native import register_zero_dates
+from aurora_mysql.core._native import Collation, register_zero_dates
 from aurora_mysql.engine.keys import HASHED_TYPES, TableKeys
+from aurora_mysql.engine.ordering import find_sort_collation, get_kind
 from aurora_mysql.engine.rows.arrow_rows import arrow_type, collation_keys
-from aurora_mysql.engine.rowstore.ordinals import has_order, is_coarse, ordinal_of
+from aurora_mysql.engine.rowstore.ordinals import has_order, is_coarse
 from aurora_mysql.redo.record import Row
 
 register_zero_dates(ZeroDate, decode_day_number)
 
 #: Columns, by their positions in the row.
 Positions = tuple[int, ...]
+#: The columns of a stored index, each with the collation by whose sort keys it is ordered, if any.
+Parts = tuple[tuple[int, Collation | None], ...]
 #: Rows for the native store: their number, and the buffers of each column.
 Batch = tuple[int, list[tuple[bytes, bytes, bytes]]]
 
-_KINDS = {
-    "BIGINT": "int", "UBIGINT": "unsigned", "FLOAT": "float", "DOUBLE": "float", "VARCHAR": "text", "BLOB": "bytes",
-    "DECIMAL": "decimal", "BIGNUM": "decimal", "DATE": "date", "TIMESTAMP": "datetime", "INTERVAL": "time",
-}  # fmt: skip
 _BUFFER_TYPES = {
     "int": pa.int64(), "unsigned": pa.uint64(), "float": pa.float64(), "text": pa.large_string(),
     "bytes": pa.large_binary(), "decimal": pa.large_string(), "date": pa.date32(), "datetime": pa.timestamp("us"),
@@ -80,10 +77,10 @@ class StoreLayout:
 
     def __init__(self, keys: TableKeys) -> None:
         table = self._table = keys.table
-        self.kinds = [_KINDS[duckdb_type(column.type).partition("(")[0]] for column in table.columns]
-        self._derived: dict[tuple[int, str], _Derived] = {}
+        self.kinds = [get_kind(column) for column in table.columns]
+        self._derived: dict[int, _Derived] = {}
         key = tuple(table.key_positions)
-        self.indexes: list[Positions] = [tuple(map(self._add_normalized, key))]
+        self.indexes: list[Parts] = [tuple((self._add_normalized(at), None) for at in key)]
         self.by_values = {key[:count]: StoredIndex(0, True) for count in range(1, len(key) + 1)}
         self.by_order: dict[Positions, StoredIndex] = {}
         for index in table.indexes:
@@ -92,7 +89,7 @@ class StoreLayout:
     def _add_index(self, positions: Positions, *, orders_strings: bool) -> None:
         columns = [self._table.columns[at] for at in positions]
         parts = tuple(
-            self._add_ordinal(at) if column.type.name == "decimal" else self._add_normalized(at)
+            (at if column.type.name == "decimal" else self._add_normalized(at), None)
             for at, column in zip(positions, columns, strict=True)
         )
         for count, column in enumerate(columns, 1):
@@ -100,14 +97,15 @@ class StoreLayout:
             if not is_coarse(column):
                 self._register(self.by_order, searched, parts, is_exact)
             elif orders_strings:
-                # Collation keys decide equality but not order, so ordered scans need an index of their own.
-                self._register(self.by_order, searched, (*parts[: count - 1], self._add_ordinal(searched[-1])), True)
+                # Equality keys are not in order, so ordered scans need an index of their own.
+                ordered = searched[-1], find_sort_collation(column)
+                self._register(self.by_order, searched, (*parts[: count - 1], ordered), True)
             if column.type.name not in HASHED_TYPES:
                 break
             self._register(self.by_values, searched, parts, is_exact)
 
     def _register(
-        self, choices: dict[Positions, StoredIndex], searched: Positions, parts: Positions, is_exact: bool
+        self, choices: dict[Positions, StoredIndex], searched: Positions, parts: Parts, is_exact: bool
     ) -> None:
         if searched not in choices or is_exact > choices[searched].is_exact:
             if parts not in self.indexes:
@@ -121,17 +119,10 @@ class StoreLayout:
             return position
         collation = key_collation(self._table, column)
         of_array = partial(collation_keys, collation=collation)
-        return self._add_derived("text", _Derived(position, lambda value: physical_key(value, collation), of_array))
-
-    def _add_ordinal(self, position: int) -> int:
-        """Return the position of the ordinal of a string or decimal column."""
-        column = self._table.columns[position]
-        return self._add_derived("int", _Derived(position, ordinal_of(column), partial(_compute_ordinals, column)))
-
-    def _add_derived(self, kind: str, derived: _Derived) -> int:
-        if self._derived.setdefault((derived.position, kind), derived) is derived:
-            self.kinds.append(kind)
-        return len(self._table.columns) + list(self._derived).index((derived.position, kind))
+        if position not in self._derived:
+            self._derived[position] = _Derived(position, lambda value: physical_key(value, collation), of_array)
+            self.kinds.append("text")
+        return len(self._table.columns) + list(self._derived).index(position)
 
     def extend(self, rows: Sequence[Row]) -> Sequence[Row]:
         """Append the derived values to each row."""
@@ -170,13 +161,6 @@ def _format_decimals(column: Column, array: Any) -> Any:
     else:
         return array
     return pa.array([None if value is None else format(value, "f") for value in values], pa.string())
-
-
-def _compute_ordinals(column: Column, array: Any) -> Any:
-    if not is_coarse(column):
-        return array.view(pa.decimal128(array.type.precision, 0)).cast(pa.int64())
-    prefixes = pa.array(sort_prefixes(array.fill_null(""), column.type.collation or "binary"))
-    return pc.if_else(array.is_valid(), prefixes, None)
 
 
 def _copy_buffers(array: Any, kind: str) -> tuple[bytes, bytes, bytes]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import total_ordering
 from operator import itemgetter
 from typing import Any
 
@@ -25,17 +24,6 @@ _SPARE_ROWS = 64
 
 class NotLoadedError(Exception):
     """The table is not in the row store, but may be for a later statement."""
-
-
-@total_ordering
-class _Infinity:
-    """Sorts after every value."""
-
-    def __gt__(self, other: object) -> bool:
-        return other is not self
-
-
-_INFINITY = _Infinity()
 
 
 class Lookup(ABC):
@@ -73,9 +61,7 @@ class KeyLookup(Lookup):
         return _scan(stored, 0, self.ranges, lsn, enough)
 
     def find_own(self, stored: TableRows, own: OwnRows, enough: int | None) -> list[Row]:
-        width = len(stored.keys.table.key_columns)
-        ranges = [(low, high if len(high) == width else (*high, _INFINITY)) for low, high in self.ranges]
-        return [row for low, high in ranges for row in own.between(low, high, enough)]
+        return [row for low, high in self.ranges for row in own.between(low, high, enough)]
 
 
 @dataclass(slots=True)
@@ -149,14 +135,14 @@ class TableView:
 
     __slots__ = ("lsn", "own", "stored")
 
-    def __init__(self, stored: TableRows, lsn: int, own: OwnRows) -> None:
+    def __init__(self, stored: TableRows, lsn: int, own: OwnRows | None) -> None:
         self.stored, self.lsn, self.own = stored, lsn, own
 
     def get(self, key: Key) -> Sequence[Row] | None:
         """Return the row with a normalized key, as a sequence of at most one row."""
-        if key not in self.own:
+        is_written, row = (False, None) if self.own is None else self.own.find(key)
+        if not is_written:
             return self.stored.get(key, self.lsn)
-        row = self.own[key][1]
         return () if row is None else (row,)
 
     def rows(self, lookup: Lookup, enough: int | None = None) -> Sequence[Row] | None:

@@ -9,7 +9,7 @@ from typing import Any
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rowstore.layout import Positions
 from aurora_mysql.engine.rowstore.lookup import MAX_ROWS, KeyLookup, TableView
-from aurora_mysql.engine.rowstore.ordinals import DATE_TYPES, LAST_DATE_ORDINAL, NULL_ORDINAL, NoOrderError, ordinal_of
+from aurora_mysql.engine.rowstore.ordinals import ordinal_of, to_bound
 from aurora_mysql.redo.record import Row
 
 #: DuckDB filters more rows than this faster than Python. The second limit is for scans that may stop early.
@@ -37,31 +37,24 @@ class OrderedScan:
         return rows[offset:][: self.enough]
 
     def by_index(
-        self, columns: Positions, values: Key, low: int, high: int, *, with_ties: bool
+        self, columns: Positions, values: Key, low: Any, high: Any, *, with_ties: bool
     ) -> Sequence[Row] | None:
         """Scan the rows with `values` in all but the last of `columns`, and ordinals from `low` to `high` in the last.
 
-        `with_ties` adds the rows that have the same ordinal as the last one.
+        A `low` of None includes NULL. `with_ties` adds the rows that have the same ordinal as the last one.
         """
         stored, position = self.view.stored, columns[-1]
         if self.view.own:
             return None
         index, column = stored.layout.by_order[columns].number, stored.keys.table.columns[position]
-        if column.type.name in DATE_TYPES:
-            unordered = stored.scan(index, (((*values, LAST_DATE_ORDINAL + 1), values),), self.view.lsn, 1)
-            if unordered is None or unordered:
-                return None
-        bounds = values if low == NULL_ORDINAL else (*values, low), (*values, high)
+        bounds = values if low is None else (*values, to_bound(column, low)), (*values, to_bound(column, high))
         if not with_ties:
             return self._read(index, *bounds)
         ordinal = ordinal_of(column)
-        try:
-            return self._read(index, *bounds, tie_key=lambda row: ordinal(row[position]))
-        except NoOrderError:
-            return None
+        return self._read(index, *bounds, tie_key=lambda row: ordinal(row[position]))
 
     def _read(
-        self, index: int, low: Key, high: Key, offset: int = 0, tie_key: Callable[[Row], int] | None = None
+        self, index: int, low: Key, high: Key, offset: int = 0, tie_key: Callable[[Row], Any] | None = None
     ) -> Sequence[Row] | None:
         view, test, enough = self.view, self.test, self.enough
 

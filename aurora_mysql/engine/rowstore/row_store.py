@@ -49,6 +49,8 @@ class RowStore:
         self.loader = TableLoader(self.file, column_store, apply_queue, executor, self.changed_lsn)
         self._tables: dict[int, TableRows] = {}
         self._last_lsn: dict[int, int] = {}
+        #: The LSN of each table's last schema change.
+        self._defined_lsn: dict[int, int] = {}
         #: The LSN and id of dropped tables that a read view may still ask about.
         self._dropped: deque[tuple[int, int]] = deque()
         self._schema_lsn = 0
@@ -96,7 +98,9 @@ class RowStore:
         """Record that the commit `lsn` dropped a table, and forget the tables dropped before every read view."""
         horizon_lsn = self._get_horizon_lsn()
         while self._dropped and self._dropped[0][0] <= horizon_lsn:
-            self._last_lsn.pop(self._dropped.popleft()[1], None)
+            _, dropped = self._dropped.popleft()
+            self._last_lsn.pop(dropped, None)
+            self._defined_lsn.pop(dropped, None)
         self._dropped.append((lsn, table_id))
 
     def schema_changed(self, lsn: int) -> None:
@@ -106,9 +110,14 @@ class RowStore:
         """Return the LSN of the last commit that changed the table's rows, or 0 if there was none since the start."""
         return self._last_lsn.get(table_id, 0)
 
+    def defined_lsn(self, table_id: int) -> int:
+        """Return the LSN of the table's last schema change, or 0 if there was none since the start."""
+        return self._defined_lsn.get(table_id, 0)
+
     def changed_since(self, lsn: int) -> frozenset[int]:
-        """Return the ids of the tables whose rows have changed after `lsn`."""
-        return frozenset([table_id for table_id, last_lsn in self._last_lsn.items() if last_lsn > lsn])
+        """Return the ids of the tables whose rows or definitions have changed after `lsn`."""
+        changes = [*self._last_lsn.items(), *self._defined_lsn.items()]
+        return frozenset([table_id for table_id, changed_lsn in changes if changed_lsn > lsn])
 
     def changed_lsn(self, table_id: int) -> int:
         """Return an LSN after which neither the table's rows nor its definition have changed."""
@@ -119,6 +128,8 @@ class RowStore:
         horizon_lsn, is_changed = self._get_horizon_lsn(), False
         for commit in commits:
             lsn, rows = commit.lsn, 0
+            if commit.schema is not None:
+                self._defined_lsn.update({table.id: lsn for table in commit.schema.delta.tables.values() if table})
             for change in commit.changes:
                 stored = self.table(change.table_id)
                 if stored is None:

@@ -1,8 +1,7 @@
-"""Transactions, modelled on InnoDB: a read view, locks and a write buffer.
+"""Transactions, modelled on InnoDB. The core keeps each one's read view, locks, write set and savepoints.
 
-Non-locking reads use the snapshot (REPEATABLE READ) or the newest committed state (READ COMMITTED, autocommit). Writes
-and locking reads use the newest committed row, under strict two-phase locking. Writes stay in the buffer until COMMIT.
+Plain reads use the read view (REPEATABLE READ) or the newest committed state (READ COMMITTED, autocommit). Writes and
+locking reads use the newest committed row, under strict two-phase locking. Writes stay in the write set until COMMIT.
 
-The classes inherit in this order: `state` <- `read_view` <- `queries`, and `read_view` <- `rows` <- `locking` <-
-`unique_values` <- `bulk_rows`, `at_once`. `transaction` adds row writes, commit and rollback.
+`transaction.py` has Python's handle. The other modules have the operations that Python's executors run in it.
 """

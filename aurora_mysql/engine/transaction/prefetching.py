@@ -1,4 +1,7 @@
-"""This module batches the lookups of a transaction that knows in advance which rows it will change."""
+"""This module batches the lookups of a transaction that knows in advance which rows it will change.
+
+Later lookups use the fetched rows until another commit changes their table.
+"""
 
 from __future__ import annotations
 
@@ -11,12 +14,14 @@ import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import duckdb_type, key_column_name, prefix_key_expression, quote
 from aurora_mysql.catalog.model import Column, Index, Table
-from aurora_mysql.engine.client_session import ClientSession
-from aurora_mysql.engine.keys import Key, TableKeys
+from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rowstore.lookup import IndexColumns
-from aurora_mysql.engine.state import EngineState
+from aurora_mysql.engine.transaction.bulk_rows import wait_until_applied
+from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
+from aurora_mysql.engine.transaction.locking import get_last_lsn
+from aurora_mysql.engine.transaction.row_reads import fetch_applied, get_stored
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
@@ -24,71 +29,50 @@ from aurora_mysql.redo.record import Row
 _WIDE_DECIMAL = "BIGNUM"
 
 
-class PrefetchingTransaction(Transaction):
-    """Answers lookups from rows that one DuckDB query has fetched, until another commit changes their table."""
+async def should_prefetch(tx: Transaction, table: Table, index: Index) -> bool:
+    """Return True if each lookup in a unique index would take a DuckDB query, and a batch can replace those."""
+    await tx.use_table(table)
+    is_loaded = await tx.engine.row_store.load(get_stored(tx, table))
+    if is_loaded and (index is table.key_index or IndexColumns.of_unique(table, index) is not None):
+        return False
+    return all(_is_comparable(table, part.column) for part in index.parts)
 
-    def __init__(self, engine: EngineState, ctx: ClientSession) -> None:
-        super().__init__(
-            engine, ctx, engine.next_transaction_id(), isolation="READ-COMMITTED", read_only=False, autocommit=False
-        )
-        engine.transactions[self.id] = self
-        #: The table's last LSN at the time of the fetch and the row of each value, by table id and index name.
-        self._fetched: dict[tuple[int, str], tuple[int, dict[Key, Row | None]]] = {}
 
-    async def should_prefetch(self, table: Table, index: Index) -> bool:
-        """Return True if each lookup in a unique index would take a DuckDB query, and a batch can replace those."""
-        await self.use_table(table)
-        is_loaded = await self._engine.row_store.load(self._get_stored(table))
-        if is_loaded and (index is table.key_index or IndexColumns.of_unique(table, index) is not None):
-            return False
-        return all(_is_comparable(table, part.column) for part in index.parts)
+async def prefetch(tx: Transaction, table: Table, index: Index, values: Sequence[Key]) -> None:
+    """Fetch the rows with the normalized `values` in a unique index, in place of those that were fetched before."""
+    stored, rows = await fetch_applied(tx, table, partial(_fetch_by_index, tx, table, index, values))
+    keys, recent, is_key = stored.keys, stored.unapplied.index_rows(), index is table.key_index
+    get_value = keys.row_key if is_key else keys.unique[index.name]
+    applied = {get_value(row): row for row in rows if keys.row_key(row) not in recent}
+    find_recent = recent.get if is_key else partial(stored.unapplied.find_unique, index.name)
+    found = {value: find_recent(value) or applied.get(value) for value in values}
+    tx.prefetched = tx.prefetched or {}
+    tx.prefetched[table.id, index.name] = get_last_lsn(tx, table), found
 
-    async def prefetch(self, table: Table, index: Index, values: Sequence[Key]) -> None:
-        """Fetch the rows with the normalized `values` in a unique index, in place of those that were fetched before."""
-        stored, rows = await self._fetch_applied(table, partial(self._fetch_by_index, table, index, values))
-        keys, recent, is_key = stored.keys, stored.unapplied.index_rows(), index is table.key_index
-        get_value = keys.row_key if is_key else keys.unique[index.name]
-        applied = {get_value(row): row for row in rows if keys.row_key(row) not in recent}
-        find_recent = recent.get if is_key else partial(stored.unapplied.find_unique, index.name)
-        found = {value: find_recent(value) or applied.get(value) for value in values}
-        self._fetched[table.id, index.name] = self.last_lsn(table), found
 
-    def _fetch_by_index(
-        self, table: Table, index: Index, values: Sequence[Key], cursor: duckdb.DuckDBPyConnection
-    ) -> list[Row]:
-        is_irregular, arrays = self._engine.irregular_values.has_strings(table.id), {}
-        for number, part in enumerate(index.parts):
-            column, name = _get_column(table, part.column), key_column_name(table, part.column)
-            wanted, stored = [value[number] for value in values], f"t.{quote(name)}"
-            if part.length is not None:
-                stored = prefix_key_expression(table, column, part.length, wanted, "t", is_irregular=is_irregular)
-            arrays[stored] = arrow_array(wanted, arrow_type(column.type) if name == column.name else pa.string())
-        return _fetch_matching(table, arrays, "=", cursor)
+def _fetch_by_index(
+    tx: Transaction, table: Table, index: Index, values: Sequence[Key], cursor: duckdb.DuckDBPyConnection
+) -> list[Row]:
+    is_irregular, arrays = tx.engine.irregular_values.has_strings(table.id), {}
+    for number, part in enumerate(index.parts):
+        column, name = _get_column(table, part.column), key_column_name(table, part.column)
+        wanted, stored = [value[number] for value in values], f"t.{quote(name)}"
+        if part.length is not None:
+            stored = prefix_key_expression(table, column, part.length, wanted, "t", is_irregular=is_irregular)
+        arrays[stored] = arrow_array(wanted, arrow_type(column.type) if name == column.name else pa.string())
+    return _fetch_matching(table, arrays, "=", cursor)
 
-    async def fetch_candidates(self, table: Table, wanted: Mapping[str, Sequence[Any]]) -> list[Row]:
-        """Return at least the committed rows that equal one of the rows whose columns are in `wanted`."""
-        await self.use_table(table)
-        await self.wait_until_applied(table)
-        comparable = {
-            f"t.{quote(name)}": arrow_array(values, arrow_type(_get_column(table, name).type))
-            for name, values in wanted.items()
-            if _is_comparable(table, name)
-        }
-        return await self._with_cursor(partial(_fetch_matching, table, comparable, "IS NOT DISTINCT FROM"))
 
-    def _get_fetched(self, table: Table, index: Index | None) -> Mapping[Key, Row | None]:
-        entry = None if index is None else self._fetched.get((table.id, index.name))
-        return entry[1] if entry is not None and entry[0] == self.last_lsn(table) else {}
-
-    async def _latest(self, keys: TableKeys, normal: Key) -> Row | None:
-        fetched = self._get_fetched(keys.table, keys.table.key_index)
-        return fetched[normal] if normal in fetched else await super()._latest(keys, normal)
-
-    async def _find_committed(self, table: Table, index: Index, value: Key) -> Sequence[Row]:
-        fetched = self._get_fetched(table, index)
-        if value not in fetched:
-            return await super()._find_committed(table, index, value)
-        return () if (row := fetched[value]) is None else (row,)
+async def fetch_candidates(tx: Transaction, table: Table, wanted: Mapping[str, Sequence[Any]]) -> list[Row]:
+    """Return at least the committed rows that equal one of the rows whose columns are in `wanted`."""
+    await tx.use_table(table)
+    await wait_until_applied(tx, table)
+    comparable = {
+        f"t.{quote(name)}": arrow_array(values, arrow_type(_get_column(table, name).type))
+        for name, values in wanted.items()
+        if _is_comparable(table, name)
+    }
+    return await with_cursor(tx, partial(_fetch_matching, table, comparable, "IS NOT DISTINCT FROM"))
 
 
 def _get_column(table: Table, name: str) -> Column:

@@ -5,24 +5,38 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from decimal import Decimal
 from functools import partial
 from typing import Any, Generic, TypeVar
 
 import duckdb
 
-from aurora_mysql.catalog.collations.keys import has_irregular_chars
-from aurora_mysql.catalog.duckdb_schema import match_condition, quote
+from aurora_mysql.catalog.collations.keys import has_irregular_chars, to_version_2
+from aurora_mysql.catalog.duckdb_schema import key_collations, match_condition, quote
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.columnstore.snapshot import Overlay, QueryResult, Snapshot, describe, install_overlay
+from aurora_mysql.engine.columnstore.snapshot import (
+    Overlay,
+    QueryResult,
+    Snapshot,
+    describe,
+    end_cursor,
+    install_overlay,
+)
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached, prepare_query
+from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.duckdb_values import convert_fetched, to_duckdb_param
-from aurora_mysql.engine.state import OpenTransaction
-from aurora_mysql.engine.transaction.read_view import TransactionView
+from aurora_mysql.engine.rows.own_rows import OwnRows
+from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
+from aurora_mysql.engine.rowstore.lookup import IndexColumns, NotLoadedError
+from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
+from aurora_mysql.engine.transaction.read_view import open_view_snapshot
+from aurora_mysql.engine.transaction.row_reads import open_table
+from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.closing_stream import ClosingStream
+from aurora_mysql.util.threads import create_on_thread
 
 _T = TypeVar("_T")
 
@@ -84,326 +98,352 @@ class ProjectedStream(Generic[_T]):
         await self._batches.aclose()  # type: ignore[attr-defined]
 
 
-class TransactionQueries(TransactionView):
-    async def query(
-        self,
-        sql: str,
-        params: Sequence[Any] = (),
-        *,
-        tables: Sequence[Table],
-        latest: bool = False,
-        relations: Mapping[str, Any] | None = None,
-    ) -> QueryResult:
-        """Run a DuckDB SELECT over `tables` (named ``t<id>``) with $1..$n bound to `params`.
+async def run_query(
+    tx: Transaction,
+    sql: str,
+    params: Sequence[Any] = (),
+    *,
+    tables: Sequence[Table],
+    latest: bool = False,
+    relations: Mapping[str, Any] | None = None,
+) -> QueryResult:
+    """Run a DuckDB SELECT over `tables` (named ``t<id>``) with $1..$n bound to `params`.
 
-        The query sees this transaction's writes on top of its snapshot or, with `latest`, of the newest committed
-        state. `relations` are additional Arrow tables by name, such as system tables.
+    The query sees this transaction's writes on top of its snapshot or, with `latest`, of the newest committed
+    state. `relations` are additional Arrow tables by name, such as system tables.
 
-        Raises:
-            MySQLError: 1317 if killed.
-            duckdb.Error: if the query fails.
-        """
+    Raises:
+        MySQLError: 1317 if killed.
+        duckdb.Error: if the query fails.
+    """
 
-        def run(cursor: duckdb.DuckDBPyConnection) -> QueryResult:
-            cursor.execute(*prepare_query(cursor, sql, params))
-            names, types = describe(cursor)
-            return QueryResult(names, types, convert_fetched(cursor.fetchall(), types))
+    def run(cursor: duckdb.DuckDBPyConnection) -> QueryResult:
+        cursor.execute(*prepare_query(cursor, sql, params))
+        names, types = describe(cursor)
+        return QueryResult(names, types, convert_fetched(cursor.fetchall(), types))
 
-        async with self._reading(tables, latest, relations) as cursor:
-            return await self._call(cursor, run)
+    async with _reading(tx, tables, latest, relations) as cursor:
+        return await call_duckdb(tx, cursor, run)
 
-    async def query_columns(
-        self,
-        sql: str,
-        params: Sequence[Any] = (),
-        *,
-        tables: Sequence[Table],
-        latest: bool = False,
-        relations: Mapping[str, Any] | None = None,
-    ) -> QueryResult | ColumnRows:
-        """Run :meth:`query`, but return columns if Arrow represents all result types exactly."""
 
-        def run(cursor: duckdb.DuckDBPyConnection) -> QueryResult | ColumnRows:
-            relation = _relation(cursor, sql, params)
-            types = [str(kind) for kind in relation.types]
-            if all(kind in _ARROW_NATIVE_TYPES or kind.startswith("DECIMAL") for kind in types):
-                return ColumnRows(relation.to_arrow_table())
-            return QueryResult(relation.columns, types, convert_fetched(relation.fetchall(), types))
+async def query_columns(
+    tx: Transaction,
+    sql: str,
+    params: Sequence[Any] = (),
+    *,
+    tables: Sequence[Table],
+    latest: bool = False,
+    relations: Mapping[str, Any] | None = None,
+) -> QueryResult | ColumnRows:
+    """Run :func:`query`, but return columns if Arrow represents all result types exactly."""
 
-        async with self._reading(tables, latest, relations) as cursor:
-            return await self._call(cursor, run)
+    def run(cursor: duckdb.DuckDBPyConnection) -> QueryResult | ColumnRows:
+        relation = _relation(cursor, sql, params)
+        types = [str(kind) for kind in relation.types]
+        if all(kind in _ARROW_NATIVE_TYPES or kind.startswith("DECIMAL") for kind in types):
+            return ColumnRows(relation.to_arrow_table())
+        return QueryResult(relation.columns, types, convert_fetched(relation.fetchall(), types))
 
-    async def rows_of(self, columns: ColumnRows) -> list[Row]:
-        """Convert a result of :meth:`query_columns` to the rows that :meth:`query` would return."""
+    async with _reading(tx, tables, latest, relations) as cursor:
+        return await call_duckdb(tx, cursor, run)
 
-        def run(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
-            relation = cursor.from_arrow(columns.table)
-            return convert_fetched(relation.fetchall(), [str(kind) for kind in relation.types])
 
-        return await self._with_cursor(run)
+async def convert_to_rows(tx: Transaction, columns: ColumnRows) -> list[Row]:
+    """Convert a result of :func:`query_columns` to the rows that :func:`query` would return."""
 
-    async def query_stream(
-        self,
-        sql: str,
-        params: Sequence[Any] = (),
-        *,
-        tables: Sequence[Table],
-        latest: bool = False,
-        relations: Mapping[str, Any] | None = None,
-    ) -> QueryStream:
-        """Run :meth:`query` and stream the result in batches, to bound its memory."""
-        reading = self._reading(tables, latest, relations)
-        cursor = await reading.__aenter__()
+    def run(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
+        relation = cursor.from_arrow(columns.table)
+        return convert_fetched(relation.fetchall(), [str(kind) for kind in relation.types])
 
-        def start(cursor: duckdb.DuckDBPyConnection) -> tuple[list[str], list[str], list[tuple[Any, ...]]]:
-            cursor.execute(*prepare_query(cursor, sql, params))
-            names, types = describe(cursor)
-            return names, types, convert_fetched(cursor.fetchmany(STREAM_BATCH_ROWS), types)
+    return await with_cursor(tx, run)
 
+
+async def query_stream(
+    tx: Transaction,
+    sql: str,
+    params: Sequence[Any] = (),
+    *,
+    tables: Sequence[Table],
+    latest: bool = False,
+    relations: Mapping[str, Any] | None = None,
+) -> QueryStream:
+    """Run :func:`query` and stream the result in batches, to bound its memory."""
+    reading = _reading(tx, tables, latest, relations)
+    cursor = await reading.__aenter__()
+
+    def start(cursor: duckdb.DuckDBPyConnection) -> tuple[list[str], list[str], list[tuple[Any, ...]]]:
+        cursor.execute(*prepare_query(cursor, sql, params))
+        names, types = describe(cursor)
+        return names, types, convert_fetched(cursor.fetchmany(STREAM_BATCH_ROWS), types)
+
+    try:
+        names, types, first = await call_duckdb(tx, cursor, start)
+    except BaseException as error:
+        await reading.__aexit__(type(error), error, error.__traceback__)
+        raise
+
+    async def batches() -> AsyncIterator[list[tuple[Any, ...]]]:
+        rows = first
+        while rows:
+            yield rows
+            if len(rows) < STREAM_BATCH_ROWS:
+                break
+            rows = await call_duckdb(tx, cursor, lambda c: convert_fetched(c.fetchmany(STREAM_BATCH_ROWS), types))
+
+    async def release() -> None:
+        await reading.__aexit__(None, None, None)
+
+    if len(first) < STREAM_BATCH_ROWS:
+        # The result is complete, so release the cursor now.
+        await reading.__aexit__(None, None, None)
+        return QueryStream(names, types, _one_batch(first))
+    return QueryStream(names, types, ClosingStream(batches(), release))
+
+
+async def query_projected(
+    tx: Transaction,
+    sql: str,
+    params: Sequence[Any] = (),
+    *,
+    tables: Sequence[Table],
+    project: Callable[[list[str]], Sequence[str] | None],
+    finish: Callable[[Any], _T],
+    batch_rows: int,
+    sql_cache: dict[Hashable, str],
+    latest: bool = False,
+    relations: Mapping[str, Any] | None = None,
+) -> ProjectedStream[_T] | None:
+    """Stream one column that is computed from a query's result.
+
+    `project` receives the query's column types and returns select lists, each applied to the previous one. If it
+    returns None, so does this method, without reading. `sql_cache` keeps the resulting SQL, because asking DuckDB
+    for the types costs as much as planning the query.
+
+    `finish` turns an Arrow array into a batch on a worker thread. The next batch is prefetched, so two are in
+    memory.
+    """
+    reading = _reading(tx, tables, latest, relations)
+    cursor = await reading.__aenter__()
+    loop = asyncio.get_running_loop()
+
+    def step(reader: Any) -> _T | None:
         try:
-            names, types, first = await self._call(cursor, start)
-        except BaseException as error:
-            await reading.__aexit__(type(error), error, error.__traceback__)
-            raise
+            batch = reader.read_next_batch()
+        except StopIteration:
+            return None
+        except OSError as error:
+            raise _duckdb_error(str(error)) from None
+        return finish(batch.column(0)) if batch.num_rows else step(reader)
 
-        async def batches() -> AsyncIterator[list[tuple[Any, ...]]]:
-            rows = first
-            while rows:
-                yield rows
-                if len(rows) < STREAM_BATCH_ROWS:
-                    break
-                rows = await self._call(cursor, lambda c: convert_fetched(c.fetchmany(STREAM_BATCH_ROWS), types))
-
-        async def release() -> None:
-            await reading.__aexit__(None, None, None)
-
-        if len(first) < STREAM_BATCH_ROWS:
-            # The result is complete, so release the cursor now.
-            await reading.__aexit__(None, None, None)
-            return QueryStream(names, types, _one_batch(first))
-        return QueryStream(names, types, ClosingStream(batches(), release))
-
-    async def query_projected(
-        self,
-        sql: str,
-        params: Sequence[Any] = (),
-        *,
-        tables: Sequence[Table],
-        project: Callable[[list[str]], Sequence[str] | None],
-        finish: Callable[[Any], _T],
-        batch_rows: int,
-        sql_cache: dict[Hashable, str],
-        latest: bool = False,
-        relations: Mapping[str, Any] | None = None,
-    ) -> ProjectedStream[_T] | None:
-        """Stream one column that is computed from a query's result.
-
-        `project` receives the query's column types and returns select lists, each applied to the previous one. If it
-        returns None, so does this method, without reading. `sql_cache` keeps the resulting SQL, because asking DuckDB
-        for the types costs as much as planning the query.
-
-        `finish` turns an Arrow array into a batch on a worker thread. The next batch is prefetched, so two are in
-        memory.
-        """
-        reading = self._reading(tables, latest, relations)
-        cursor = await reading.__aenter__()
-        loop = asyncio.get_running_loop()
-
-        def step(reader: Any) -> _T | None:
-            try:
-                batch = reader.read_next_batch()
-            except StopIteration:
+    def start(cursor: duckdb.DuckDBPyConnection) -> tuple[Any, _T | None, _T | None] | None:
+        kinds = tuple(map(type, params))
+        text = sql_cache.get(kinds)
+        if text is None:
+            projections = project([str(kind) for kind in _relation(cursor, sql, params).types])
+            if projections is None:
                 return None
-            except OSError as error:
-                raise _duckdb_error(str(error)) from None
-            return finish(batch.column(0)) if batch.num_rows else step(reader)
-
-        def start(cursor: duckdb.DuckDBPyConnection) -> tuple[Any, _T | None, _T | None] | None:
-            kinds = tuple(map(type, params))
-            text = sql_cache.get(kinds)
-            if text is None:
-                projections = project([str(kind) for kind in _relation(cursor, sql, params).types])
-                if projections is None:
-                    return None
-                text = sql
-                for projection in projections:
-                    text = f"SELECT {projection} FROM ({text})"
-                if (
-                    Decimal not in kinds and len(sql_cache) < _MAX_SQL_VARIANTS
-                ):  # a decimal's type depends on its digits
-                    sql_cache[kinds] = text
-            reader = _relation(cursor, text, params).to_arrow_reader(batch_rows)
-            try:
-                first = step(reader)
-                second = None if first is None else step(reader)
-            except BaseException:
-                reader.close()
-                raise
-            if second is None:
-                reader.close()
-            return reader, first, second
-
+            text = sql
+            for projection in projections:
+                text = f"SELECT {projection} FROM ({text})"
+            if Decimal not in kinds and len(sql_cache) < _MAX_SQL_VARIANTS:  # a decimal's type depends on its digits
+                sql_cache[kinds] = text
+        reader = _relation(cursor, text, params).to_arrow_reader(batch_rows)
         try:
-            started = await self._call(cursor, start)
-        except BaseException as error:
-            await reading.__aexit__(type(error), error, error.__traceback__)
+            first = step(reader)
+            second = None if first is None else step(reader)
+        except BaseException:
+            reader.close()
             raise
-        if started is None or started[2] is None:
-            # The result is complete, so release the cursor now.
+        if second is None:
+            reader.close()
+        return reader, first, second
+
+    try:
+        started = await call_duckdb(tx, cursor, start)
+    except BaseException as error:
+        await reading.__aexit__(type(error), error, error.__traceback__)
+        raise
+    if started is None or started[2] is None:
+        # The result is complete, so release the cursor now.
+        await reading.__aexit__(None, None, None)
+        return None if started is None else ProjectedStream(started[1], True, _no_batches())
+    reader, first, second = started
+
+    async def batches() -> AsyncIterator[_T]:
+        prefetch: asyncio.Future[_T | None] | None = None
+        try:
+            assert first is not None
+            yield first
+            batch = second
+            while batch is not None:
+                prefetch = loop.create_task(call_duckdb(tx, cursor, lambda _: step(reader)))
+                yield batch
+                batch = await prefetch
+        finally:
+            if prefetch is not None and not prefetch.done():
+                await asyncio.wait([prefetch])
+                prefetch.exception()
+
+    async def release() -> None:
+        try:
+            if cursor in tx.engine.abandoned_queries:
+                tx.engine.abandoned_queries.run_when_idle(cursor, reader.close)
+            else:
+                await loop.run_in_executor(tx.engine.executor, reader.close)
+        finally:
             await reading.__aexit__(None, None, None)
-            return None if started is None else ProjectedStream(started[1], True, _no_batches())
-        reader, first, second = started
 
-        async def batches() -> AsyncIterator[_T]:
-            prefetch: asyncio.Future[_T | None] | None = None
-            try:
-                assert first is not None
-                yield first
-                batch = second
-                while batch is not None:
-                    prefetch = loop.create_task(self._call(cursor, lambda _: step(reader)))
-                    yield batch
-                    batch = await prefetch
-            finally:
-                if prefetch is not None and not prefetch.done():
-                    await asyncio.wait([prefetch])
-                    prefetch.exception()
+    return ProjectedStream(first, False, ClosingStream(batches(), release))
 
-        async def release() -> None:
-            try:
-                if cursor in self._engine.abandoned_queries:
-                    self._engine.abandoned_queries.run_when_idle(cursor, reader.close)
-                else:
-                    await loop.run_in_executor(self._engine.executor, reader.close)
-            finally:
-                await reading.__aexit__(None, None, None)
 
-        return ProjectedStream(first, False, ClosingStream(batches(), release))
+async def find_by_columns(
+    tx: Transaction, table: Table, columns: Sequence[str], values: Sequence[Any], collations: Sequence[str | None]
+) -> list[Row]:
+    """Return the newest committed and own rows whose `columns` may equal `values`, for a foreign key.
 
-    async def find_by_columns(
-        self, table: Table, columns: Sequence[str], values: Sequence[Any], collations: Sequence[str | None]
-    ) -> list[Row]:
-        """Return the newest committed and own rows whose `columns` may equal `values`, for a foreign key.
+    `collations` are the parent table's key collations. The caller compares the keys of the rows.
+    """
+    indexed = None if table.temporary else IndexColumns.of(table, columns)
+    # Keys of version 2 tell apart irregular strings that a parent with newer keys takes as equal.
+    has_irregular = tx.engine.irregular_values.has_strings(table.id)
+    index_may_miss = any(
+        own != parent and own == to_version_2(parent) and (has_irregular or has_irregular_chars(str(value), parent))
+        for own, parent, value in zip(key_collations(table, columns), collations, values, strict=True)
+    )
+    if indexed is not None and not index_may_miss:
+        with suppress(NotLoadedError):
+            view = await open_table(tx, table, latest=True)
+            found = None if view is None else view.rows(indexed.having(indexed.normal(values)))
+            if found is not None:
+                return list(found)
 
-        `collations` are the parent table's key collations. The caller compares the keys of the rows.
-        """
+    def find(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
+        # The flag is read this late because overlaying the transaction's own rows can set it.
+        is_flagged = tx.engine.irregular_values.has_strings(table.id)
+        conditions = []
+        for number, (name, value, collation) in enumerate(zip(columns, values, collations, strict=True), 1):
+            column = table.columns[table.position[name.lower()]]
+            is_irregular = is_flagged or (isinstance(value, str) and has_irregular_chars(value, column.type.collation))
+            conditions.append(match_condition(column, collation, quote(name), f"${number}", is_irregular=is_irregular))
+        names = ", ".join(quote(c.name) for c in table.columns)
+        sql = f"SELECT {names} FROM {table.physical_name} WHERE {' AND '.join(conditions)}"
+        cursor.execute(*prepare_query(cursor, sql, [to_duckdb_param(v) for v in values]))
+        return convert_fetched(cursor.fetchall(), describe(cursor)[1])
 
-        def find(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
-            # The flag is read this late because overlaying the transaction's own rows can set it.
-            is_flagged = self._engine.irregular_values.has_strings(table.id)
-            conditions = []
-            for number, (name, value, collation) in enumerate(zip(columns, values, collations, strict=True), 1):
-                column = table.columns[table.position[name.lower()]]
-                is_irregular = is_flagged or (
-                    isinstance(value, str) and has_irregular_chars(value, column.type.collation)
-                )
-                conditions.append(
-                    match_condition(column, collation, quote(name), f"${number}", is_irregular=is_irregular)
-                )
-            names = ", ".join(quote(c.name) for c in table.columns)
-            sql = f"SELECT {names} FROM {table.physical_name} WHERE {' AND '.join(conditions)}"
-            cursor.execute(*prepare_query(cursor, sql, [to_duckdb_param(v) for v in values]))
-            return convert_fetched(cursor.fetchall(), describe(cursor)[1])
+    async with _reading(tx, [table], latest=True) as cursor:
+        return await call_duckdb(tx, cursor, find)
 
-        async with self._reading([table], latest=True) as cursor:
-            return await self._call(cursor, find)
 
-    @asynccontextmanager
-    async def _reading(
-        self, tables: Sequence[Table], latest: bool, relations: Mapping[str, Any] | None = None
-    ) -> AsyncIterator[duckdb.DuckDBPyConnection]:
-        engine, began_s = self._engine, time.monotonic()
-        async with self._reading_tables(tables, latest) as cursor:
-            engine.column_store.scans.add_query([engine.table_sizes.get_last_estimate(table) for table in tables])
-            for name, relation in (relations or {}).items():
-                cursor.register(name, relation)
-            try:
-                yield cursor
-            finally:
-                for name in relations or ():
-                    engine.abandoned_queries.run_when_idle(cursor, partial(cursor.unregister, name))
-        if time.monotonic() - began_s > _MIN_SPILL_S:
-            await asyncio.get_running_loop().run_in_executor(engine.executor, engine.column_store.scans.check_spill)
-
-    @asynccontextmanager
-    async def _reading_tables(self, tables: Sequence[Table], latest: bool) -> AsyncIterator[duckdb.DuckDBPyConnection]:
-        engine = self._engine
-        for table in tables:
-            await self.use_table(table)
-        # A query that reads no table only computes expressions. As in InnoDB, it must not open the read view.
-        if tables and self._consistent and not latest:
-            snapshot = await self._view(*tables)
-            try:
-                await self._refresh_overlays(snapshot, tables)
-                yield snapshot.cursor
-            finally:
-                if snapshot.cursor in engine.abandoned_queries:
-                    self._leave_snapshot(snapshot)
-            return
-        last_lsn = max((engine.row_store.last_lsn(t.id) for t in tables), default=0)
-        if last_lsn > engine.applied_lsn:
-            await engine.apply_queue.wait(last_lsn)
-        dirty = self.isolation == "READ-UNCOMMITTED" and not latest
-        for table in tables if dirty else ():
-            engine.native.recall_writers(table.id)
-        writers: list[OpenTransaction] = [*engine.transactions.values()] if dirty else [self]
-        own = [t for t in tables if t.temporary or any(tx.writes_to(t) for tx in writers)]
-        cursor = await self._borrow_with_overlay(own, writers)
+@asynccontextmanager
+async def _reading(
+    tx: Transaction, tables: Sequence[Table], latest: bool, relations: Mapping[str, Any] | None = None
+) -> AsyncIterator[duckdb.DuckDBPyConnection]:
+    engine, began_s = tx.engine, time.monotonic()
+    async with _reading_tables(tx, tables, latest) as cursor:
+        engine.column_store.scans.add_query([engine.table_sizes.get_last_estimate(table) for table in tables])
+        for name, relation in (relations or {}).items():
+            cursor.register(name, relation)
         try:
             yield cursor
         finally:
-            end: Callable[[], object] = partial(engine.column_store.release, cursor)
-            if own:
-                end = partial(engine.executor.submit, self._end_cursor, cursor, [t.id for t in own])
-            engine.abandoned_queries.run_when_idle(cursor, end)
+            for name in relations or ():
+                engine.abandoned_queries.run_when_idle(cursor, partial(cursor.unregister, name))
+    if time.monotonic() - began_s > _MIN_SPILL_S:
+        await asyncio.get_running_loop().run_in_executor(engine.executor, engine.column_store.scans.check_spill)
 
-    async def _borrow_with_overlay(
-        self, own: Sequence[Table], writers: Sequence[OpenTransaction]
-    ) -> duckdb.DuckDBPyConnection:
-        """Borrow a cursor that sees the uncommitted rows of `writers` in the tables `own`."""
-        engine = self._engine
-        if not own:
-            return engine.column_store.borrow()
-        overlays = [
-            (t, engine.layout_of(t), {k: r for tx in writers for k, r in tx.own_rows(t)}, self._base(t)) for t in own
-        ]
 
-        overlaid = [t.id for t in own]
+@asynccontextmanager
+async def _reading_tables(
+    tx: Transaction, tables: Sequence[Table], latest: bool
+) -> AsyncIterator[duckdb.DuckDBPyConnection]:
+    engine = tx.engine
+    for table in tables:
+        await tx.use_table(table)
+    # A query that reads no table only computes expressions. As in InnoDB, it must not open the read view.
+    if tables and tx.keeps_view and not latest:
+        snapshot = await open_view_snapshot(tx, tables)
+        try:
+            await _refresh_overlays(tx, snapshot, tables)
+            yield snapshot.cursor
+        finally:
+            if snapshot.cursor in engine.abandoned_queries:
+                engine.read_views.abandon(tx.id, snapshot)
+        return
+    last_lsn = max((engine.row_store.last_lsn(t.id) for t in tables), default=0)
+    if last_lsn > engine.applied_lsn:
+        await engine.apply_queue.wait(last_lsn)
+    is_dirty = tx.isolation == "READ-UNCOMMITTED" and not latest
+    own: list[tuple[Table, dict[Key, Row | None]]] = []
+    for table in tables:
+        images: dict[Key, Row | None] = {}
+        for other in engine.native.core.list_writers(table.id) if is_dirty else ():
+            if other.id != tx.id:
+                await OwnRows(other, engine.keys_of(table)).collect_images(images)
+        if tx.has_writes:
+            await tx.own_rows(table).collect_images(images)
+        if images or table.temporary:
+            own.append((table, images))
+    cursor = await _borrow_with_overlay(tx, own)
+    try:
+        yield cursor
+    finally:
+        end: Callable[[], object] = partial(engine.column_store.release, cursor)
+        if own:
+            end = partial(engine.executor.submit, end_cursor, engine.column_store, cursor, [t.id for t, _ in own])
+        engine.abandoned_queries.run_when_idle(cursor, end)
 
-        def prepare() -> duckdb.DuckDBPyConnection:
-            cursor = engine.column_store.borrow()
-            try:
-                cursor.execute(parse_cached(cursor, "BEGIN"))
-                for table, layout, images, base in overlays:
-                    install_overlay(cursor, table, layout, images, base)
-            except BaseException:
-                self._end_cursor(cursor, overlaid)
-                raise
-            return cursor
 
-        return await self._made(prepare, lambda cursor: self._end_cursor(cursor, overlaid))
+async def _borrow_with_overlay(
+    tx: Transaction, own: Sequence[tuple[Table, dict[Key, Row | None]]]
+) -> duckdb.DuckDBPyConnection:
+    """Borrow a cursor that sees the given uncommitted rows of each table."""
+    engine = tx.engine
+    if not own:
+        return engine.column_store.borrow()
+    overlays = [(table, engine.layout_of(table), images, _find_base(tx, table)) for table, images in own]
+    end = partial(end_cursor, engine.column_store, overlaid=[table.id for table, _ in own])
 
-    async def _refresh_overlays(self, snapshot: Snapshot, tables: Sequence[Table]) -> None:
-        engine = self._engine
-        stale = []
-        for table in tables:
-            own = self._buffer.tables.get(table.id)
-            base = self._base(table)
-            version = (0 if own is None else own.version, 0 if base is None else base.version)
-            overlay = snapshot.overlays.get(table.id)
-            if overlay is not None and overlay.version == version:
-                continue
-            images = {**snapshot.images(engine.keys_of(table)), **dict(self._buffer.rows(table.id))}
-            if images or overlay is not None or base is not None:
-                stale.append((table, engine.layout_of(table), images, base))
+    def prepare() -> duckdb.DuckDBPyConnection:
+        cursor = engine.column_store.borrow()
+        try:
+            cursor.execute(parse_cached(cursor, "BEGIN"))
+            for table, layout, images, base in overlays:
+                install_overlay(cursor, table, layout, images, base)
+        except BaseException:
+            end(cursor)
+            raise
+        return cursor
+
+    return await create_on_thread(engine.executor, prepare, end)
+
+
+def _find_base(tx: Transaction, table: Table) -> TemporaryRows | None:
+    """Return the committed rows of a temporary table, or None for any other table."""
+    return tx.ctx.temporary.require_rows(table) if table.temporary else None
+
+
+async def _refresh_overlays(tx: Transaction, snapshot: Snapshot, tables: Sequence[Table]) -> None:
+    engine = tx.engine
+    stale = []
+    for table in tables:
+        own, base = tx.own_rows(table), _find_base(tx, table)
+        version = (own.native.version, 0 if base is None else base.version)
+        overlay = snapshot.overlays.get(table.id)
+        if overlay is not None and overlay.version == version:
+            continue
+        images = dict(snapshot.images(own.keys))
+        await own.collect_images(images)
+        if images or overlay is not None or base is not None or table.id in snapshot.sources:
+            stale.append((table, engine.layout_of(table), images, base, version))
+    if stale:
+
+        def install(cursor: duckdb.DuckDBPyConnection) -> None:
+            for table, layout, images, base, version in stale:
+                snapshot.overlays[table.id] = Overlay(None)
+                install_overlay(cursor, table, layout, images, base, snapshot.get_source(table))
                 snapshot.overlays[table.id] = Overlay(version)
-        if stale:
 
-            def install(cursor: duckdb.DuckDBPyConnection) -> None:
-                for table, layout, images, base in stale:
-                    install_overlay(cursor, table, layout, images, base)
-
-            await self._call(snapshot.cursor, install)
+        await call_duckdb(tx, snapshot.cursor, install)
 
 
 def _relation(cursor: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]) -> duckdb.DuckDBPyRelation:

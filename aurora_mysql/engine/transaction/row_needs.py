@@ -11,15 +11,17 @@ from typing import Any
 
 from aurora_mysql.catalog.model import ForeignKey, Index, Table
 from aurora_mysql.engine.client_session import ClientSession
-from aurora_mysql.engine.keys import HASHED_TYPES
-from aurora_mysql.engine.locks.manager import LockOwner
-from aurora_mysql.engine.rows.buffer import RedoBuffer
+from aurora_mysql.engine.keys import HASHED_TYPES, Key
 from aurora_mysql.engine.rowstore.layout import Positions
 from aurora_mysql.engine.rowstore.lookup import (
     IndexColumns,
 )
+from aurora_mysql.engine.rowstore.store_file import NEWEST
+from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.state import EngineState
-from aurora_mysql.engine.transaction.row_write import newest_in_memory
+from aurora_mysql.engine.transaction.read_view import try_expand
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.redo.record import Row
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,60 +57,47 @@ class RowNeeds:
         known = [parent for parent in parents if parent is not None and without not in parent.positions]
         return cls(table, found, known) if len(known) == len(parents) else None
 
-    def are_met(
-        self, engine: EngineState, owner: LockOwner, row: Sequence[Any], own: RedoBuffer | None, *, parents: bool
-    ) -> bool:
-        """Lock the unique values of `row` and its parents (these only with `parents`) for `owner`, whose uncommitted
-        rows are `own`. Locks may have been taken when this is False, which the long way wants as well."""
-        return all(self._is_free(engine, owner, row, own, *unique) for unique in self._unique.items()) and (
-            not parents or all(self._has(engine, owner, row, own, parent) for parent in self._parents)
+    def are_met(self, tx: Transaction, row: Sequence[Any], *, parents: bool) -> bool:
+        """Lock the unique values of `row`, and with `parents` its parents. Return False to use the general path."""
+        return all(self._is_free(tx, row, *unique) for unique in self._unique.items()) and (
+            not parents or all(_lock_parent(tx, row, parent) for parent in self._parents)
         )
 
-    def _is_free(
-        self,
-        engine: EngineState,
-        owner: LockOwner,
-        row: Sequence[Any],
-        own: RedoBuffer | None,
-        name: str,
-        columns: IndexColumns,
-    ) -> bool:
+    def _is_free(self, tx: Transaction, row: Sequence[Any], name: str, columns: IndexColumns) -> bool:
         values = [row[position] for position in columns.positions]
         if None in values:
             return True
-        stored = engine.row_store.table(self._table.id)
-        if stored is None:
-            return False
+        stored, own = tx.engine.row_store.table(self._table.id), tx.own_rows(self._table)
         value = columns.normal(values)
-        if own is not None and own.find_unique(stored.keys, name, value) is not None:
+        if stored is None or (own and (not own.try_index_unique(name) or own.find_unique(name, value) is not None)):
             return False
-        return columns.surely_lack(stored, value) and engine.locks.try_acquire(
-            owner, ("u", self._table.id, name, value), "X"
-        )
+        resource = ("u", self._table.id, name, value)
+        return columns.surely_lack(stored, value) and tx.engine.locks.try_acquire(tx.owner, resource, "X")
 
-    @staticmethod
-    def _has(
-        engine: EngineState, owner: LockOwner, row: Sequence[Any], own: RedoBuffer | None, parent: _Parent
-    ) -> bool:
-        values = [row[position] for position in parent.positions]
-        if None in values:
-            return True
-        table = parent.table
-        stored = engine.row_store.table(table.id)
-        if stored is None or not engine.is_current(table):
-            return False
-        key = stored.keys.values_key(values)
-        written, found = (False, None) if own is None else own.find(table.id, key)
-        if not written:
-            written, found = newest_in_memory(stored, key)
-        acquire = engine.locks.try_acquire
-        return (
-            written
-            and found is not None
-            and acquire(owner, ("m", table.id), "S")
-            and acquire(owner, ("t", table.id), "IS")
-            and acquire(owner, ("r", table.id, key), "S")
-        )
+
+def _lock_parent(tx: Transaction, row: Sequence[Any], parent: _Parent) -> bool:
+    values = [row[position] for position in parent.positions]
+    if None in values:
+        return True
+    engine, table = tx.engine, parent.table
+    stored = engine.row_store.table(table.id)
+    if stored is None or not engine.is_current(table) or not try_expand(tx.own_rows(table)):
+        return False
+    key, acquire = stored.keys.values_key(values), engine.locks.try_acquire
+    return (
+        find_newest(tx, stored, key)[1] is not None
+        and acquire(tx.owner, ("m", table.id), "S")
+        and acquire(tx.owner, ("t", table.id), "IS")
+        and acquire(tx.owner, ("r", table.id, key), "S")
+    )
+
+
+def find_newest(tx: Transaction, stored: TableRows, key: Key) -> tuple[bool, Row | None]:
+    """Return whether memory has the answer, and the transaction's own or the newest committed row with `key`."""
+    if (own := tx.own_rows(stored.keys.table).find(key))[0]:
+        return own
+    found = stored.get(key, NEWEST)
+    return found is not None, found[0] if found else None
 
 
 def checks_parents(ctx: ClientSession) -> bool:

@@ -1,300 +1,349 @@
-"""What a transaction writes, where it falls back to, and how it ends."""
+"""Python's handle on a transaction: its writes, its savepoints and its end."""
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import itertools
 import time
-from collections.abc import Iterator, Sequence
-from typing import Any
+from collections.abc import Iterator
 
-from aurora_mysql.catalog.collations.keys import has_irregular_chars, to_version_2
-from aurora_mysql.catalog.duckdb_schema import key_collations
-from aurora_mysql.catalog.model import Table
-from aurora_mysql.core.types import NativeTransaction
+from aurora_mysql.catalog.model import INTERNAL_DATABASE, Table
+from aurora_mysql.core import _native
+from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.commit_log import ENCODE_ASIDE_ROWS, Done, is_large
-from aurora_mysql.engine.keys import TableKeys
-from aurora_mysql.engine.rows.buffer import RedoBuffer
+from aurora_mysql.engine.keys import Key
+from aurora_mysql.engine.locks.manager import Resource
+from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rows.temporary_tables import FIRST_ID
-from aurora_mysql.engine.rowstore.lookup import (
-    IndexColumns,
-    NotLoadedError,
-)
-from aurora_mysql.engine.transaction.at_once import TransactionAtOnce
-from aurora_mysql.engine.transaction.bulk_rows import TransactionBulk
-from aurora_mysql.engine.transaction.queries import TransactionQueries
-from aurora_mysql.engine.transaction.state import Mark
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.engine.state import EngineState
+from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, Row, TableChange
-from aurora_mysql.util.gil import yield_gil
 
-#: Changes that are taken back in one turn of the event loop.
-_UNDONE_AT_ONCE = 2000
+#: A point in a transaction: in its write set, and in the list of its locks.
+Mark = tuple[int, int]
 
 
-class Transaction(TransactionQueries, TransactionBulk, TransactionAtOnce):
-    """One transaction of one session; used by one statement at a time, on the event loop.
+class Transaction:
+    """Belongs to the event loop, and is used by one statement at a time.
 
-    Attributes:
-        snapshot_lsn: LSN of the read view once it exists, else 0. The view is a number until something must be read
-            from DuckDB, or until DuckDB is about to move past it (:meth:`pin`).
+    The attributes here describe only the statement that Python runs. Everything that outlasts it is in `handle`, so
+    the core can run the next statement.
     """
 
-    def take_over(self, native: NativeTransaction) -> None:
-        """Continue a transaction that began in the native core."""
-        engine = self._engine
-        self.started_s -= native.age_s
-        for resource, mode in native.locks:
-            self._used_tables.add(resource[1])
-            if engine.is_writer and not engine.locks.try_acquire(self.owner, resource, mode):
-                raise AssertionError(f"both the core and Python have granted a lock on table {resource[1]}")
-        if native.view_lsn is not None:
-            self.snapshot_lsn, engine.read_views[self.id] = native.view_lsn, self
-            self._ctx.seen_lsn = max(self._ctx.seen_lsn, native.view_lsn)
-        for table_id, before, after in native.rows:
-            keys = engine.keys_of(engine.catalog.tables_by_id[table_id])
-            if after is not None:
-                self._buffer.put(keys, after, before)
-            elif before is not None:
-                self._buffer.delete(keys, before)
+    #: True for an XA transaction that will leave its session when it is prepared.
+    refuses_temporary_tables = False
+    #: The statement keeps one read view although the transaction has none, and its caller will end that view.
+    holds_view = allows_statement_view = False
+    #: Whether the statement's calls of DuckDB should take long, and whether one did.
+    expects_long = took_long = False
+    #: The locks that end with the statement.
+    statement_locks: tuple[Resource, ...] = ()
+    #: Committed rows that were fetched in advance: a table's last LSN and the row of each value, by table and index.
+    prefetched: dict[tuple[int, str], tuple[int, dict[Key, Row | None]]] | None = None
 
-    # Writing goes into the buffer; the caller holds the locks.
+    def __init__(self, engine: EngineState, ctx: ClientSession, handle: _native.Transaction) -> None:
+        self.engine, self.ctx, self.handle, self.id = engine, ctx, handle, handle.id
+        self.owner = engine.locks.create_owner(ctx, handle)
+        _, self.isolation, _, self.autocommit, age_s = handle.describe()
+        self.started_s = time.time() - age_s
+        self._own_rows: dict[int, OwnRows] = {}
+
+    @property
+    def active(self) -> bool:
+        return self.handle.is_active
+
+    @property
+    def read_only(self) -> bool:
+        return self.handle.is_read_only
+
+    @read_only.setter
+    def read_only(self, is_read_only: bool) -> None:
+        self.handle.is_read_only = is_read_only
+
+    @property
+    def snapshot_lsn(self) -> int:
+        """The LSN of the read view, or 0 while there is none."""
+        return self.handle.view_lsn
+
+    @property
+    def has_writes(self) -> bool:
+        return self.handle.has_writes
+
+    @property
+    def uses_tables(self) -> bool:
+        return bool(self.handle.list_tables())
+
+    @property
+    def locks_ranges(self) -> bool:
+        """True if locking reads and writes keep the ranges that they search free of new rows."""
+        return self.isolation in ("REPEATABLE-READ", "SERIALIZABLE")
+
+    @property
+    def keeps_view(self) -> bool:
+        """True if plain reads go to one read view: that of the transaction, or one that the statement holds."""
+        return self.holds_view or (not self.autocommit and self.locks_ranges)
+
+    async def use_table(self, table: Table) -> None:
+        """Keep the definition of `table` from changing until the transaction ends.
+
+        Raises:
+            StalePlanError: `table` is not the current definition, and the caller must plan again.
+            MySQLError: 1100 if the session has LOCK TABLES without this table; 1194, 1205.
+        """
+        engine, ctx = self.engine, self.ctx
+        if table.temporary:
+            if self.refuses_temporary_tables:
+                raise mysql_error(4091)
+            ctx.temporary.require_rows(table)
+            return
+        if self.handle.uses_table(table.id):
+            return
+        if ctx.table_locks and (table.database, table.name) not in ctx.table_locks:
+            raise mysql_error(1100, table.name)
+        if engine.is_writer and not engine.locks.try_acquire(self.owner, ("m", table.id), "S"):
+            await engine.locks.acquire(self.owner, ("m", table.id), "S", engine.get_metadata_timeout_s(ctx))
+        if not engine.is_current(table):
+            if table.id in engine.crashed:
+                raise mysql_error(1194, table.name)
+            raise StalePlanError(f"{table.database}.{table.name} has changed")
+        self.handle.add_table(table.id)
+
+    def own_rows(self, table: Table) -> OwnRows:
+        """Return the transaction's uncommitted rows of `table`. Bulk changes may not be expanded yet."""
+        own = self._own_rows.get(table.id)
+        if own is None or own.keys.table is not table:
+            own = self._own_rows[table.id] = OwnRows(self.handle, self.engine.keys_of(table))
+        return own
+
+    # The caller of a write holds the locks.
+
+    def insert(self, table: Table, row: Row) -> None:
+        """Add a new row, and give it its hidden key if the table has one."""
+        own = self.own_rows(table)
+        if own.keys.has_hidden_key and (len(row) < len(table.columns) or row[-1] is None):
+            row = (*row[: len(table.columns) - 1], self.engine.auto_increment.next_hidden_key(table))
+        own.put(row)
 
     def update(self, table: Table, old: Row, new: Row) -> None:
-        keys = self._engine.keys_of(table)
-        self._refuse_duplicated(keys, old)
-        if keys.row_key(old) != keys.row_key(new):
-            self._buffer.delete(keys, old)
-            self._buffer.put(keys, new)
+        own = self.own_rows(table)
+        self._refuse_duplicated(own, old)
+        if own.keys.row_key(old) != own.keys.row_key(new):
+            own.delete(old)
+            own.put(new)
         else:
-            self._buffer.put(keys, new, old)
+            own.put(new, old)
 
     def delete(self, table: Table, old: Row) -> None:
-        keys = self._engine.keys_of(table)
-        self._refuse_duplicated(keys, old)
-        self._buffer.delete(keys, old)
+        own = self.own_rows(table)
+        self._refuse_duplicated(own, old)
+        own.delete(old)
 
-    def _refuse_duplicated(self, keys: TableKeys, row: Row) -> None:
+    def _refuse_duplicated(self, own: OwnRows, row: Row) -> None:
         """Raise 1194 if other rows are known to have the key of `row`: the redo would remove all of them."""
-        if self.duplicates_of(keys.table, keys.key_values(row)):
-            raise mysql_error(1194, keys.table.name)
+        stored = self.engine.row_store.table(own.keys.table.id)
+        if stored is not None and stored.duplicates and own.keys.row_key(row) in stored.duplicates:
+            raise mysql_error(1194, own.keys.table.name)
 
     def statement_mark(self) -> Mark:
-        """Where a failing statement falls back to."""
-        return self._buffer.mark(), len(self.owner.held)
+        """Return the point to which a failing statement rolls back."""
+        return self.handle.mark()
 
     def rollback_to_mark(self, mark: Mark) -> None:
-        """Undo what came since. Locks stay, but for those that insertions took: their rows are no more."""
-        for _ in self._steps_back(mark):
+        """Undo the changes after `mark`. The locks stay, except those of inserted rows, which no longer exist."""
+        for _ in self._roll_back_slices(mark):
             pass
 
     async def go_back_to(self, mark: Mark) -> None:
-        """As :meth:`rollback_to_mark`, of what may be many rows: others have their turns. All is undone in any case."""
-        steps = self._steps_back(mark)
+        """Run :meth:`rollback_to_mark`, and let other sessions run meanwhile. Cancelling this still undoes all."""
+        slices = self._roll_back_slices(mark)
         try:
-            for _ in steps:
+            for _ in slices:
                 await asyncio.sleep(0)
         finally:
-            for _ in steps:
+            for _ in slices:
                 pass
 
-    def _steps_back(self, mark: Mark) -> Iterator[None]:
-        images, locks = mark
-        gone = self._buffer.rollback_to(self._buffer.mark_towards(images, _UNDONE_AT_ONCE))
-        while self._buffer.mark() > images:
+    def _roll_back_slices(self, mark: Mark) -> Iterator[None]:
+        while True:
+            is_done, removed = self.handle.roll_back(mark)
+            for table_id, row in removed:
+                if table_id < FIRST_ID:
+                    self.unlock_new_row(self.engine.catalog.tables_by_id[table_id], row, mark)
+            if is_done:
+                return
             yield
-            gone += self._buffer.rollback_to(self._buffer.mark_towards(images, _UNDONE_AT_ONCE))
-        if not gone:
-            return
-        # In the order in which they were taken; older ones are for something else.
-        since = set(itertools.islice(self.owner.held, locks, None))
-        for number, (keys, key, row) in enumerate(gone, 1):
-            if not number % _UNDONE_AT_ONCE:
-                yield
-            table_id = keys.table.id
-            resources: list[tuple[Any, ...]] = [("r", table_id, key)]
-            for name, unique_of in keys.unique.items():
-                value = unique_of(row)
-                if value is not None and self._buffer.find_unique(keys, name, value) is None:
-                    resources.append(("u", table_id, name, value))
-            for resource in resources:
-                if resource in since:
-                    self._engine.locks.release(self.owner, resource)
+
+    def unlock_new_row(self, table: Table, row: Row, mark: Mark) -> None:
+        """Release the locks that were taken after `mark` on the key and the unique values of an unwritten row."""
+        keys, release = self.engine.keys_of(table), self.engine.locks.release
+        if len(row) == len(table.columns):  # a new row may lack its hidden key
+            release(self.owner, ("r", table.id, keys.row_key(row)), mark[1])
+        for name, get_value in keys.unique.items():
+            if (value := get_value(row)) is not None:
+                release(self.owner, ("u", table.id, name, value), mark[1])
 
     def savepoint(self, name: str) -> None:
-        """Set a savepoint; an older one of that name goes."""
-        lowered = name.lower()
-        self._savepoints = [s for s in self._savepoints if s[0] != lowered]
-        has_begun = self._used_tables or self._buffer or self.snapshot_lsn
-        self._savepoints.append((lowered, self.statement_mark(), not has_begun))
+        """Set a savepoint, and remove an older one of that name."""
+        self.handle.add_savepoint(name.lower())
 
     async def rollback_to_savepoint(self, name: str) -> None:
-        """Undo what came after; the savepoint stays, later ones go. Raises 1305 when there is none."""
-        position = self._savepoint_position(name)
-        await self.go_back_to(self._savepoints[position][1])
-        del self._savepoints[position + 1 :]
+        """Undo the changes after a savepoint, and remove the later savepoints. Raises 1305."""
+        position, mark, _ = self._find_savepoint(name)
+        await self.go_back_to(mark)
+        self.handle.keep_savepoints(position + 1)
 
     def savepoints_at_start(self, name: str) -> list[str]:
-        """The savepoints up to `name`, if neither a table nor a read view came before it; else none. Raises 1305."""
-        reached = self._savepoints[: self._savepoint_position(name) + 1]
-        return [known for known, _, at_start in reached if at_start] if reached[-1][2] else []
+        """Return the savepoints up to `name` if neither a table nor a read view came before it. Raises 1305."""
+        return self._find_savepoint(name)[2]
 
     def release_savepoint(self, name: str) -> None:
-        """Forget the savepoint and those after it. Raises 1305 when there is none."""
-        del self._savepoints[self._savepoint_position(name) :]
+        """Remove a savepoint and the later ones. Raises 1305."""
+        self.handle.keep_savepoints(self._find_savepoint(name)[0])
 
-    def _savepoint_position(self, name: str) -> int:
-        for position, (known, _, _) in enumerate(self._savepoints):
-            if known == name.lower():
-                return position
-        raise mysql_error(1305, "SAVEPOINT", name)
+    def _find_savepoint(self, name: str) -> tuple[int, Mark, list[str]]:
+        if (found := self.handle.find_savepoint(name.lower())) is None:
+            raise mysql_error(1305, "SAVEPOINT", name)
+        return found
 
-    async def find_by_columns(
-        self, table: Table, columns: Sequence[str], values: Sequence[Any], collations: Sequence[str | None]
-    ) -> list[Row]:
-        """Run :meth:`TransactionQueries.find_by_columns`, unless an index in memory has the answer."""
-        indexed = None if table.temporary else IndexColumns.of(table, columns)
-        # Keys of version 2 tell apart irregular strings that a parent with newer keys takes as equal.
-        is_flagged = self._engine.irregular_values.has_strings(table.id)
-        index_may_miss = any(
-            own != parent and own == to_version_2(parent) and (is_flagged or has_irregular_chars(str(value), parent))
-            for own, parent, value in zip(key_collations(table, columns), collations, values, strict=True)
-        )
-        if indexed is not None and not index_may_miss:
-            with contextlib.suppress(NotLoadedError):
-                view = await self.open_table(table, latest=True)
-                found = None if view is None else view.rows(indexed.having(indexed.normal(values)))
-                if found is not None:
-                    return list(found)
-        return await super().find_by_columns(table, columns, values, collations)
+    async def freeze(self) -> tuple[list[TableChange], list[TableChange]]:
+        """End reading and writing, and return the changes of stored tables and those of temporary tables.
+
+        The locks and rows stay until :meth:`discard`. Raises 1114 if the temporary tables would be too large.
+        """
+        self.handle.deactivate()
+        if self.id in self.engine.read_views:
+            await self.engine.read_views.close(self.id)
+        changes: list[TableChange] = []
+        for _ in self._collect_changes(changes):
+            await asyncio.sleep(0)
+        temporary = [change for change in changes if change.table_id >= FIRST_ID]
+        if temporary:
+            changes = [change for change in changes if change.table_id < FIRST_ID]
+            upserts: dict[int, list[Row]] = {}
+            for change in temporary:
+                upserts.setdefault(change.table_id, []).extend(change.upserts)
+            self.ctx.temporary.check_capacity(upserts)
+        return changes, temporary
+
+    def _collect_changes(self, changes: list[TableChange]) -> Iterator[None]:
+        for table_id in self.handle.list_written_tables():
+            # A temporary table may have been dropped, but Python has written it, and so has its keys.
+            own = self._own_rows.get(table_id)
+            yield from (
+                self.own_rows(self.engine.catalog.tables_by_id[table_id]) if own is None else own
+            ).collect_changes(changes)
 
     async def commit(self) -> int:
-        """Log, wait until durable and visible, release. Returns the LSN, 0 when nothing was written.
+        """Log the changes, and end the transaction once they are visible. Return their LSN, or 0 if there are none.
 
         Raises:
-            MySQLError: as :meth:`CommitLog.commit`; the transaction is over in any case.
+            MySQLError: as :meth:`CommitLog.commit`. The transaction is over in any case.
         """
-        if not self.active:
+        if not self.active or self.end_at_once():
             return 0
-        self.deactivate()
-        engine = self._engine
+        engine, ctx = self.engine, self.ctx
         try:
-            if self._snapshot is not None:
-                await self._close_snapshot()
-            changes = await self._changes()
-            temporary = [c for c in changes if c.table_id >= FIRST_ID]
-            if temporary:
-                changes = [c for c in changes if c.table_id < FIRST_ID]
-                self._ctx.temporary.check_capacity({c.table_id: c.upserts for c in temporary})
+            changes, temporary = await self.freeze()
             if changes:
                 if engine.global_read_lock.is_requested:
-                    await engine.global_read_lock.wait_until_unlocked(self.owner, self._ctx, self._metadata_timeout_s())
+                    await engine.global_read_lock.wait_until_unlocked(self.owner, engine.get_metadata_timeout_s(ctx))
                 if not engine.apply_queue.has_capacity:
                     await engine.apply_queue.wait_for_capacity()
                 log = engine.commit_log
-                for change in changes if engine.write_guard is not None else ():
-                    self._check_write_guard(engine.catalog.tables_by_id[change.table_id])
-                commit = Commit(
-                    commit_time_us=time.time_ns() // 1000,
-                    changes=changes,
-                    counters=engine.auto_increment.unlogged_counters([c.table_id for c in changes]),
-                )
+                if engine.write_guard is not None and any(map(self._is_guarded, changes)):
+                    engine.write_guard(ctx)
+                commit = Commit(commit_time_us=time.time_ns() // 1000, changes=changes, counters=self._take_counters())
         except BaseException:
-            self._close()
+            self.discard()
             raise
-        if not changes:
-            self._ctx.temporary.apply(temporary)
-            self._close()
-            return 0
-        lsn = await log.commit(log.annotate(commit, self._ctx), self._close)
+        lsn = 0
+        if changes:
+            lsn = await log.commit(log.annotate(commit, ctx), self.discard)
+        else:
+            self._log_counters()
+            self.discard()
         if temporary:
-            self._ctx.temporary.apply(temporary)
-        self._ctx.seen_lsn = max(self._ctx.seen_lsn, lsn)
+            ctx.temporary.apply(temporary)
+        ctx.seen_lsn = max(ctx.seen_lsn, lsn)
         return lsn
 
-    async def freeze(self) -> tuple[list[TableChange], RedoBuffer]:
-        """End reading and writing, and return the write set. The caller takes over the locks or calls `discard`."""
-        self.deactivate()
-        await self._close_snapshot()
-        return await self._changes(), self._buffer
-
-    def discard(self) -> None:
-        """Drop everything, whether or not the transaction is frozen."""
-        self.deactivate()
-        self._close()
-
-    async def _changes(self) -> list[TableChange]:
-        """What is to be logged. That of many rows is made on another thread, so that the event loop goes on."""
-        # Columns are passed on as they are, which is quick, and others who look for rows to come may still settle them.
-        if self.rows_written <= ENCODE_ASIDE_ROWS or any(table.bulk for table in self._buffer.tables.values()):
-            return self._buffer.changes()
-        return await asyncio.get_running_loop().run_in_executor(None, self._buffer.changes, yield_gil)
+    def _is_guarded(self, change: TableChange) -> bool:
+        return self.engine.catalog.tables_by_id[change.table_id].database != INTERNAL_DATABASE
 
     def commit_at_once(self, done: Done) -> bool | None:
-        """As :meth:`commit`, without waiting. True: it is over, with nothing to log. False: `done` will be called, see
-        :meth:`CommitLog.submit`. None: something must be waited for first, and nothing has happened."""
-        engine = self._engine
-        if not self._buffer or not self.active:
+        """Start the commit without waiting.
+
+        Return True if there was nothing to log, and False if `done` will be called as :meth:`CommitLog.submit` says.
+        Return None, having done nothing, if the commit needs a wait.
+        """
+        engine, handle = self.engine, self.handle
+        if not handle.has_writes or not handle.is_active:
             return True if self.end_at_once() else None
         log = engine.log
         if log is None or not engine.can_commit_now:
             return None
-        if any(table_id >= FIRST_ID for table_id in self._buffer.tables) or self.rows_written > ENCODE_ASIDE_ROWS:
+        if max(handle.list_written_tables()) >= FIRST_ID or handle.rows_written > ENCODE_ASIDE_ROWS:
             return None
-        changes = self._buffer.changes()
-        commit = Commit(
-            changes=changes, counters=engine.auto_increment.unlogged_counters([c.table_id for c in changes])
-        )
-        if is_large(commit):
+        changes: list[TableChange] = []
+        for _ in self._collect_changes(changes):
+            pass
+        commit = Commit(changes=changes, counters=self._take_counters())
+        if not changes or is_large(commit):
             return None
 
-        def told(error: Exception | None) -> None:
+        def report(error: Exception | None) -> None:
             if error is None:
-                self._ctx.seen_lsn = max(self._ctx.seen_lsn, commit.lsn)
+                self.ctx.seen_lsn = max(self.ctx.seen_lsn, commit.lsn)
             done(error)
 
-        log.submit(log.annotate(commit, self._ctx), self._close, told)
-        self.deactivate()
+        log.submit(log.annotate(commit, self.ctx), self.discard, report)
+        handle.deactivate()
         return False
 
     async def rollback(self) -> None:
-        """Drop everything. Never fails."""
+        """Drop all changes and locks. This never fails."""
         if self.active:
-            self.deactivate()
-            self._log_numbers()
+            self.handle.deactivate()
             try:
-                await self._close_snapshot()
+                self._log_counters()
+                if self.id in self.engine.read_views:
+                    await self.engine.read_views.close(self.id)
             finally:
-                self._close()
+                self.discard()
 
-    def _log_numbers(self) -> None:
-        """Numbers that were given are not given again, by the next writer either, though their rows never were. Nobody
-        waits for that: when the log doesn't take it now, the next commit of the table tells."""
-        engine = self._engine
-        counters = engine.auto_increment.unlogged_counters(
-            [table_id for table_id in self._buffer.tables if table_id < FIRST_ID]
-        )
-        if counters and engine.log is not None and engine.log.takes_at_once:
-            engine.log.submit(Commit(counters=counters), None, lambda _: None)
+    def roll_back_at_once(self) -> None:
+        """Run :meth:`rollback` without waiting for DuckDB to end the transaction's snapshots."""
+        if self.active:
+            self._log_counters()
+            self.discard()
 
     def end_at_once(self) -> bool:
-        """End a transaction that has nothing to log and nothing of DuckDB to give back; False for another one."""
-        if self._snapshot is not None or self._opening is not None or self._buffer:
+        """End a transaction that has neither changes nor snapshots in DuckDB. Return False for any other."""
+        if self.handle.has_writes or self.id in self.engine.read_views:
             return False
         if self.active:
-            self.deactivate()
-            self._close()
+            self.discard()
         return True
 
-    def deactivate(self) -> None:
-        """End the read view. The locks stay until the commit is decided."""
-        self.active = False
-        self._engine.read_views.pop(self.id, None)
+    def discard(self) -> None:
+        """Release the locks, rows and snapshots, whether or not the transaction is frozen."""
+        self.handle.deactivate()
+        self.engine.read_views.release_ended((self.id,))
+        _end_in_slices(self.handle)
 
-    def _close(self) -> None:
-        self._engine.locks.release_in_pieces(self.owner)
-        self._engine.transactions.pop(self.id, None)
-        snapshot, self._snapshot = self._snapshot, None
-        if snapshot is not None:
-            self._engine.executor.submit(self._end_cursor, snapshot.cursor, list(snapshot.overlays))
+    def _take_counters(self) -> dict[int, int]:
+        tables = [table_id for table_id in self.handle.list_written_tables() if table_id < FIRST_ID]
+        return self.engine.auto_increment.unlogged_counters(tables)
+
+    def _log_counters(self) -> None:
+        """Log the AUTO_INCREMENT counters of rows that were never stored, so that no later writer reuses their values.
+
+        Nothing waits for this commit. If the log can't take it now, the table's next commit has the counters.
+        """
+        log = self.engine.log
+        if log is not None and log.takes_at_once and (counters := self._take_counters()):
+            log.submit(Commit(counters=counters), None, lambda _: None)
+
+
+def _end_in_slices(handle: _native.Transaction) -> None:
+    if not handle.end():
+        asyncio.get_running_loop().call_soon(_end_in_slices, handle)

@@ -10,9 +10,9 @@ import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import key_column_name, prefix_key_expression, quote
 from aurora_mysql.catalog.model import Index, Table
-from aurora_mysql.engine.keys import Key, TableKeys
+from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_type
-from aurora_mysql.engine.rows.buffer import RedoBuffer
+from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rowstore.lookup import (
     IndexColumns,
 )
@@ -23,18 +23,16 @@ from aurora_mysql.engine.rowstore.table_rows import TableRows
 WithCursor = Callable[[Callable[[duckdb.DuckDBPyConnection], Any]], Awaitable[Any]]
 
 
-def distinct_values(
-    keys: TableKeys, index: Index, values: Sequence[Key | None], buffer: RedoBuffer
-) -> list[Key] | None:
+def distinct_values(own: OwnRows, index: Index, values: Sequence[Key | None]) -> list[Key] | None:
     """Return `values` without NULLs, or None if two are equal or the transaction has already written one."""
     wanted = [value for value in values if value is not None]
     if len(set(wanted)) != len(wanted):
         return None
-    own = buffer.table(keys.table.id)
-    if own is None:
+    if not own:
         return wanted
-    written = own.rows if index is keys.table.key_index else own.unique.get(index.name, {})
-    return None if any(value in written for value in wanted) else wanted
+    is_key = index is own.keys.table.key_index
+    is_written = own.native.contains if is_key else lambda value: own.find_unique(index.name, value) is not None
+    return None if any(map(is_written, wanted)) else wanted
 
 
 def any_in_row_store(stored: TableRows, index: Index, values: Sequence[Key]) -> bool | None:

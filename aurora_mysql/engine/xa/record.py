@@ -13,6 +13,7 @@ from typing import Any
 import msgpack
 
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Column, ColumnType, Index, IndexPart, Table
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.xa.branch import MAX_PART_BYTES
 from aurora_mysql.errors import VolumeFormatError
 from aurora_mysql.redo.codec import decode_body, encode_changes, encode_commit
@@ -26,7 +27,9 @@ _UNSPLIT_BYTES = 1 << 62
 _LOCKS_PER_STEP = 1000
 
 #: A resource of the lock manager, and the mode in which it is held.
-HeldLock = tuple[tuple[Any, ...], str]
+HeldLock = tuple[tuple[Any, ...], LockMode]
+#: The stored form of each mode. Every release knows these, and on a row IS and IX conflict as KS and U do.
+STORED_MODES: dict[str, LockMode] = {"IS": "IS", "KS": "IS", "IX": "IX", "U": "IX", "S": "S", "X": "X"}
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,16 +8,25 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
-from aurora_mysql.engine.client_session import ClientSession
-from aurora_mysql.engine.locks.manager import Resource
-from aurora_mysql.engine.rows.temporary_tables import FIRST_ID
+from aurora_mysql.core import _native
+from aurora_mysql.engine.client_session import ClientSession, NoSession
+from aurora_mysql.engine.locks.report import list_held
 from aurora_mysql.engine.state import EngineState
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.branch import Xid
-from aurora_mysql.engine.xa.prepared import NoSession, PreparedTransaction
-from aurora_mysql.engine.xa.record import XA_TABLE_KEY, PreparedState, decode_state, encode_state
+from aurora_mysql.engine.xa.prepared import PreparedTransaction
+from aurora_mysql.engine.xa.record import (
+    STORED_MODES,
+    XA_TABLE_KEY,
+    HeldLock,
+    PreparedState,
+    decode_state,
+    encode_state,
+)
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
 from aurora_mysql.util.gil import yield_gil
@@ -73,20 +82,16 @@ class XaRegistry:
         try:
             await transaction.use_table(table)
             await self._wait_until_writable(ctx)
-            changes, buffer = await transaction.freeze()
-            temporary = [change for change in changes if change.table_id >= FIRST_ID]
-            if temporary:
-                ctx.temporary.check_capacity({change.table_id: change.upserts for change in temporary})
-            changes = [change for change in changes if change.table_id < FIRST_ID]
-            data, size_bytes = await asyncio.to_thread(_encode, changes, transaction.owner.held.copy())
-            self._check_limits(transaction.owner.weight, size_bytes)
+            changes, temporary = await transaction.freeze()
+            locks = await _list_stored_locks(transaction)
+            data, size_bytes = await asyncio.to_thread(encode_state, PreparedState(changes, locks), yield_gil)
+            weight = transaction.handle.rows_written + len(locks)
+            self._check_limits(weight, size_bytes)
         except BaseException:
             transaction.discard()
             raise
-        prepared = self._prepared[xid.key] = PreparedTransaction(engine, xid, transaction.id, transaction.isolation)
-        prepared.adopt(changes, buffer, transaction.owner)
-        prepared.started_s, prepared.size_bytes = transaction.started_s, size_bytes
-        prepared.weight = transaction.owner.weight
+        prepared = self._prepared[xid.key] = PreparedTransaction(engine, xid, transaction.handle)
+        prepared.changes, prepared.weight, prepared.size_bytes = changes, weight, size_bytes
         row = TableChange(table.id, [(xid.key, xid.format_id, data)], (), RowsBefore())
         # The next writer must not hand out the AUTO_INCREMENT values of the prepared rows.
         counters = engine.auto_increment.unlogged_counters([change.table_id for change in changes])
@@ -127,8 +132,8 @@ class XaRegistry:
             raise mysql_error(1836)
         if not engine.apply_queue.has_capacity:
             await engine.apply_queue.wait_for_capacity()
-        timeout_s = float(ctx.variables.get("lock_wait_timeout", engine.options.metadata_wait_timeout_s))
-        await engine.global_read_lock.wait_until_unlocked(engine.new_owner(ctx), ctx, timeout_s)
+        owner = engine.locks.create_owner(ctx)
+        await engine.global_read_lock.wait_until_unlocked(owner, engine.get_metadata_timeout_s(ctx))
 
     async def _log(self, ctx: ClientSession, prepared: PreparedTransaction, commit: Commit, *, is_end: bool) -> None:
         """Log the commit that prepares or ends a transaction. Its outcome takes effect even if the client has left."""
@@ -139,7 +144,7 @@ class XaRegistry:
             is_durable = 0 < commit.lsn <= self._engine.visible_lsn
             if is_durable == is_end:
                 del self._prepared[prepared.xid.key]
-                prepared.release()
+                prepared.transaction.discard()
 
         commit_log.annotate(commit, ctx)
         prepared.is_in_flight = True
@@ -152,8 +157,8 @@ class XaRegistry:
     async def recover(self) -> None:
         """Take the locks of all prepared transactions. The engine must have all redo, and not be the writer yet."""
         for prepared in self._prepared.values():  # left by a promotion that failed
-            self._engine.locks.release_all(prepared.owner)
-            prepared.release()
+            self._engine.locks.release_all(prepared.transaction.owner)
+            prepared.transaction.discard()
         self._prepared.clear()
         table = self._engine.catalog.tables.get(XA_TABLE_KEY)
         if table is not None and table.id in self._engine.crashed:
@@ -161,10 +166,10 @@ class XaRegistry:
             return
         for key, format_id, data in await self._read_table("xid, format_id, state"):
             xid = Xid.from_key(key, format_id)
-            prepared = self._prepared[key] = PreparedTransaction(self._engine, xid, self._engine.next_transaction_id())
+            prepared = self._prepared[key] = PreparedTransaction(self._engine, xid)
             state, prepared.size_bytes = await asyncio.to_thread(decode_state, data, yield_gil)
             await prepared.restore(state)
-            prepared.weight = prepared.rows_written + len(state.locks)
+            prepared.weight = prepared.transaction.handle.rows_written + len(state.locks)
         if self._prepared:
             log.info("recovered %d prepared XA transactions", len(self._prepared))
 
@@ -173,25 +178,25 @@ class XaRegistry:
         table = engine.catalog.tables.get(XA_TABLE_KEY)
         if table is None:
             return []
-        reader = Transaction(
-            engine,
-            NoSession(),
-            engine.next_transaction_id(),
-            isolation="READ-COMMITTED",
-            read_only=True,
-            autocommit=True,
-        )
+        session = NoSession()
+        handle = _native.Transaction(engine.native.core, session.session_id, "READ-COMMITTED", True, True)
+        reading = Transaction(engine, session, handle)
         try:
             return (
-                await reader.query(f"SELECT {columns} FROM {table.physical_name} ORDER BY xid", tables=[table])
+                await run_query(reading, f"SELECT {columns} FROM {table.physical_name} ORDER BY xid", tables=[table])
             ).rows
         finally:
-            await reader.rollback()
+            await reading.rollback()
 
 
-def _encode(changes: Sequence[TableChange], held: Mapping[Resource, str]) -> tuple[bytes, int]:
-    locks = [(name, mode) for name, mode in held.items() if isinstance(name, tuple) and name[0] in _STORED_LOCKS]
-    return encode_state(PreparedState(changes, locks), yield_gil)
+async def _list_stored_locks(transaction: Transaction) -> list[HeldLock]:
+    locks, time_slice = list[HeldLock](), TimeSlice(NoSession())
+    for entry in list_held(transaction.engine.locks, transaction.id):
+        if entry.resource[0] in _STORED_LOCKS:
+            locks.append((entry.resource, STORED_MODES[entry.mode]))
+        if time_slice.is_over():
+            await time_slice.yield_now()
+    return locks
 
 
 def _limit_error(reason: str) -> MySQLError:

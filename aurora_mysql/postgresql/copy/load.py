@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
+from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.postgresql import messages, types
@@ -42,7 +43,7 @@ class LoadPlan:
         return Outcome(f"COPY {await run_write(session, self._scope.statement.schema, partial(self._load, session))}")
 
     async def _load(self, session: Session, tx: Transaction) -> int:
-        await tx.lock_table(self._target.table, "IX")  # a stale plan must be noticed before the client sends data
+        await lock_table(tx, self._target.table, "IX")  # a stale plan must be noticed before the client sends data
         session.client.send(encode_response(b"G", self._copy))
         await session.client.flush()
         reader = BinaryReader(self._copy) if self._copy.format == "binary" else LineReader(self._copy)

@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 
 import duckdb
 
+from aurora_mysql.engine.transaction.queries import query_projected, query_stream
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.messages import BINARY
@@ -57,7 +58,7 @@ class Query:
             return select.to_sql(texts + [column.sql for column in select.columns[count:]])
 
         async def start(tx: Transaction, sql: str, values: list[Any], **sources: Any) -> AsyncIterator[list[Any]]:
-            return aiter(await tx.query_stream(sql, values, latest=latest, **sources))
+            return aiter(await query_stream(tx, sql, values, latest=latest, **sources))
 
         return await self._run(session, params, format_rows, start)
 
@@ -142,7 +143,8 @@ def use_mirror(session: Session) -> Iterator[None]:
 async def _start_encoding(
     column_count: int, tx: Transaction, sql: str, values: list[Any], **sources: Any
 ) -> AsyncIterator[RowBatch]:
-    stream = await tx.query_projected(
+    stream = await query_projected(
+        tx,
         sql,
         values,
         project=lambda _: (),

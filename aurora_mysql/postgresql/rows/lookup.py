@@ -11,6 +11,7 @@ from sqlglot import exp
 
 from aurora_mysql.engine.keys import HASHED_TYPES, is_scannable
 from aurora_mysql.engine.rowstore.lookup import MAX_ROWS, NotLoadedError
+from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.compiler import get_type, is_row_independent, list_choices, strip_relabel
@@ -40,7 +41,7 @@ class Lookup:
         assert tx is not None
         (texts,) = await self._values.evaluate(session, params, [()])
         try:
-            view = await tx.open_table(self._table)
+            view = await open_table(tx, self._table)
         except NotLoadedError:
             return None
         if view is None:

@@ -6,6 +6,7 @@ that needs it. Outside a block, both end at Sync or at the end of a simple query
 
 from __future__ import annotations
 
+from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError, unsupported
@@ -57,7 +58,7 @@ class SessionTransaction:
             isolation = "REPEATABLE-READ" if self.keeps_snapshot else "READ-COMMITTED"
             transaction = ctx.transaction = self._services.engine.begin(ctx, isolation=isolation)
             self._uses_engine = True
-            await transaction.start_snapshot()
+            await start_snapshot(transaction)
             for index in range(len(self.savepoints)):
                 transaction.savepoint(f"s{index}")
         ctx.transaction.read_only = self._is_read_only

@@ -8,6 +8,7 @@ from operator import itemgetter
 
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.compiler import is_row_independent
@@ -81,7 +82,7 @@ class ChangePlan:
         has_triggers = target.triggers.has("BEFORE", "DELETE") or target.triggers.has("AFTER", "DELETE")
         if not has_triggers:
             # Foreign keys are checked afterwards, so that a row can be deleted together with its children.
-            await tx.find_duplicated_keys(target.table)
+            await find_duplicated_keys(tx, target.table)
             await map_rows(session, lambda match: tx.delete(target.table, match[: self._width]), matches)
         for match in matches if has_triggers or target.is_referenced else ():
             if time_slice.is_over():
@@ -94,5 +95,5 @@ class ChangePlan:
 
     def _get_current(self, tx: Transaction, match: Row) -> Row | None:
         table = self._target.table
-        is_written, row = tx.own_row(table, tx.engine.keys_of(table).row_key(match))
+        is_written, row = tx.own_rows(table).find(tx.engine.keys_of(table).row_key(match))
         return row if is_written else match[: self._width]

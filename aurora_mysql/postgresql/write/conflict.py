@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from itertools import islice
-
 from aurora_mysql.catalog.model import Index
+from aurora_mysql.engine.locks.report import list_held
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.expressions import Expressions
@@ -30,11 +30,10 @@ class OnConflict:
 
     async def find(self, tx: Transaction, row: Row) -> Row | None:
         """Lock the new row's values in the arbiter indexes, and return the row that has one of them."""
-        target, held = self._target, tx.owner.held
-        earlier_count = len(held)
+        target, (_, mark) = self._target, tx.statement_mark()
         for index in self._arbiters:
             values = target.get_index_values(index, row)
-            existing = await tx.find_unique(target.table, index, values, for_insert=not self.updates)
+            existing = await find_unique(tx, target.table, index, values, for_insert=not self.updates)
             if existing is None:
                 continue
             if values != target.get_index_values(index, existing) and not is_exact(target.table, index):
@@ -42,8 +41,8 @@ class OnConflict:
                 raise unsupported("ON CONFLICT between values that only MySQL takes as equal", hint)
             if not self.updates:
                 # DO NOTHING locks no row in PostgreSQL. Two transactions that update the row next would deadlock.
-                for resource in list(islice(reversed(held), len(held) - earlier_count)):
-                    tx.engine.locks.release(tx.owner, resource)
+                for entry in list_held(tx.engine.locks, tx.id, mark):
+                    tx.engine.locks.release(tx.owner, entry.resource)
             return existing
         return None
 

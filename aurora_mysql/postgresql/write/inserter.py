@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.connection import Parameters
@@ -76,7 +77,7 @@ class Inserter(ColumnInserter):
             await super()._require_parents(row)
 
     async def _flush(self, count: int) -> None:
-        await self.tx.lock_table(self._target.table, "IX")
+        await lock_table(self.tx, self._target.table, "IX")
         columns = [pending[:count] for pending in self._pending]
         self._pending = [pending[count:] for pending in self._pending]
         self._pending_count -= count

@@ -11,6 +11,8 @@ from contextlib import aclosing
 from functools import cached_property
 
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.fast_path import lock_row_now
+from aurora_mysql.engine.transaction.locking import get_for_update, get_last_lsn, lock_keys, lock_table_now
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
 from aurora_mysql.postgresql.errors import PgError
@@ -43,15 +45,15 @@ class MatchFinder:
         table = self._target.table
         if self._lookup is not None and self._lookup.is_key and (rows := await self._lookup.find(session, params)):
             key = self._target.get_key(rows[0])  # any version of the row with this key matches
-            is_known, row = tx.lock_row_now(table, key)
-            row = row if is_known else await tx.get_for_update(table, key)
+            is_known, row = lock_row_now(tx, table, key)
+            row = row if is_known else await get_for_update(tx, table, key)
             return [] if row is None else [row]
         for _ in range(_MAX_SEARCHES):
-            seen_lsn = tx.last_lsn(table)
+            seen_lsn = get_last_lsn(tx, table)
             matches = await self._find(session, params)
-            if len(matches) <= ESCALATION_LOCKS or not tx.lock_table_now(table):
-                await tx.lock_keys(table, list(matches))
-            if tx.last_lsn(table) == seen_lsn or await self._recheck(session, tx, params, matches):
+            if len(matches) <= ESCALATION_LOCKS or not lock_table_now(tx, table):
+                await lock_keys(tx, table, list(matches))
+            if get_last_lsn(tx, table) == seen_lsn or await self._recheck(session, tx, params, matches):
                 return list(matches.values())
         raise PgError("40001", "could not serialize access due to concurrent delete")
 
@@ -82,7 +84,7 @@ class MatchFinder:
         for key, match in matches.items():
             if time_slice.is_over():
                 await time_slice.yield_now()
-            current = await tx.get_for_update(self._target.table, key)
+            current = await get_for_update(tx, self._target.table, key)
             if current is None or self._target.get_key(current) != key:
                 return False
             if current != match[: len(current)]:

@@ -11,6 +11,7 @@ from typing import Any, NoReturn
 from aurora_mysql.catalog.model import Column, Index
 from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import check_counters
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError
@@ -69,7 +70,7 @@ class Target(TableWriter):
         """
         if codec.column.auto_increment:
             if not self.engine.auto_increment.is_checked(self.table):
-                await tx.check_counters(self.table)
+                await check_counters(tx, self.table)
             first = self.engine.auto_increment.next(self.table, count)
             if first + count - 1 > max_auto_increment(codec.column):
                 raise PgError("2200H", f'column "{codec.attribute.name}" has reached its maximum value')

@@ -9,6 +9,9 @@ from itertools import groupby
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change, delete_columns
+from aurora_mysql.engine.transaction.locking import lock_table
+from aurora_mysql.engine.transaction.queries import convert_to_rows, query_columns
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.postgresql.errors import PgError
@@ -96,16 +99,16 @@ class TruncatePlan:
 
     async def _delete_all(self, session: Session, tx: Transaction) -> None:
         for table in self._tables:
-            await tx.lock_table(table, "X")
+            await lock_table(tx, table, "X")
         if tx.engine.catalog is not self._schema.catalog:
             raise StalePlanError  # another table may now reference one of these
         for table in self._tables:
             sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM {table.physical_name}"
-            result = await tx.query_columns(sql, tables=[table], latest=True)
-            if isinstance(result, ColumnRows) and len(result) >= COLUMNAR_THRESHOLD and tx.can_bulk_change(table):
+            result = await query_columns(tx, sql, tables=[table], latest=True)
+            if isinstance(result, ColumnRows) and len(result) >= COLUMNAR_THRESHOLD and can_bulk_change(tx, table):
                 columns = await asyncio.to_thread(to_storage_rows, table, result)
                 if columns is not None:
-                    tx.delete_columns(table, columns)
+                    delete_columns(tx, table, columns)
                     continue
-            rows = await tx.rows_of(result) if isinstance(result, ColumnRows) else result.rows
+            rows = await convert_to_rows(tx, result) if isinstance(result, ColumnRows) else result.rows
             await map_rows(session, partial(tx.delete, table), rows)

@@ -16,8 +16,9 @@ from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.prefetching import PrefetchingTransaction
-from aurora_mysql.engine.transaction.state import Mark
+from aurora_mysql.engine.transaction.locking import count_locks, lock_table_now
+from aurora_mysql.engine.transaction.prefetching import prefetch, should_prefetch
+from aurora_mysql.engine.transaction.transaction import Mark, Transaction
 from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
 from aurora_mysql.engine.xa.branch import Xid
 from aurora_mysql.engine.xa.record import XA_TABLE_KEY, define_xa_table
@@ -51,7 +52,7 @@ class Applier:
     def __init__(self, executor: Executor, ctx: SessionContext, store: StateTable) -> None:
         self._executor, self._engine, self._ctx, self._store = executor, executor.engine, ctx, store
         self._tables: dict[TableName, TableApplier] = {}
-        self._tx: PrefetchingTransaction | None = None
+        self._tx: Transaction | None = None
         self._searches: Searches = {}
         self._savepoints: dict[bytes, Mark] = {}
         self._has_defined_table = False
@@ -86,7 +87,7 @@ class Applier:
             return
         if self._is_prepared_already(parts[0]):
             parts[0].steps.clear()
-        tx = self._tx = self._tx or PrefetchingTransaction(self._engine, self._ctx)
+        tx = self._tx = self._tx or self._engine.begin(self._ctx, isolation="READ-COMMITTED")
         self._ctx.origin_server_id = parts[0].server_id
         await self._prefetch(tx, parts)
         for number, part in enumerate(parts):
@@ -103,30 +104,30 @@ class Applier:
             self.current = None
             await self._commit(tx, parts)
 
-    async def _commit(self, tx: PrefetchingTransaction, parts: Sequence[Part]) -> None:
+    async def _commit(self, tx: Transaction, parts: Sequence[Part]) -> None:
         # XA PREPARE has ended its transaction already.
         await self._save(advance(self._store.state.position, parts), tx if tx.active else None)
         await self.roll_back()
 
-    async def _save(self, position: Position, tx: PrefetchingTransaction | None = None) -> None:
+    async def _save(self, position: Position, tx: Transaction | None = None) -> None:
         await self._store.save(self._ctx, replace(self._store.state, position=position), tx)
 
-    async def _prefetch(self, tx: PrefetchingTransaction, parts: Sequence[Part]) -> None:
+    async def _prefetch(self, tx: Transaction, parts: Sequence[Part]) -> None:
         by_table: dict[TableName, list[Images]] = {}
         for step in (step for part in parts for step in part.steps if isinstance(step, RowChanges)):
             by_table.setdefault(step.table, []).extend(step.images)
         lookups: dict[tuple[int, str], tuple[Table, Index, list[Key]]] = {}
         for name, changes in by_table.items():
             await self._tables[name].prepare(tx, changes)
-            if len(tx.owner.held) > ESCALATION_LOCKS:
-                tx.lock_table_now(self._tables[name].table)
+            if count_locks(tx) > ESCALATION_LOCKS:
+                lock_table_now(tx, self._tables[name].table)
             for table, index, values in self._tables[name].list_lookups(changes):
-                if await tx.should_prefetch(table, index):
+                if await should_prefetch(tx, table, index):
                     lookups.setdefault((table.id, index.name), (table, index, []))[2].extend(values)
         for lookup in lookups.values():
-            await tx.prefetch(*lookup)
+            await prefetch(tx, *lookup)
 
-    async def _apply_part(self, tx: PrefetchingTransaction, part: Part) -> None:
+    async def _apply_part(self, tx: Transaction, part: Part) -> None:
         for step in part.steps:
             match step:
                 case RowChanges():
@@ -145,7 +146,7 @@ class Applier:
                 case Query():
                     await self._apply_statement(tx, part, step)
 
-    async def _apply_rows(self, tx: PrefetchingTransaction, step: RowChanges) -> None:
+    async def _apply_rows(self, tx: Transaction, step: RowChanges) -> None:
         if self._ctx.variables["foreign_key_checks"] != step.checks_foreign_keys:
             self._ctx.set_variables({"foreign_key_checks": step.checks_foreign_keys})
         table = self._tables[step.table]
@@ -164,7 +165,7 @@ class Applier:
         format_id, key = position.prepared_xid.split(":")
         return self._engine.xa.is_prepared(Xid.from_key(bytes.fromhex(key), int(format_id)))
 
-    async def _prepare_xa(self, tx: PrefetchingTransaction, part: Part, xid: Xid) -> None:
+    async def _prepare_xa(self, tx: Transaction, part: Part, xid: Xid) -> None:
         registry, stored_xid = self._engine.xa, f"{xid.format_id}:{xid.key.hex()}"
         registry.attach(xid)
         try:
@@ -184,7 +185,7 @@ class Applier:
         elif commits and position.unfinished != part.name:
             raise mysql_error(1397)
 
-    async def _apply_statement(self, tx: PrefetchingTransaction, part: Part, event: Query) -> None:
+    async def _apply_statement(self, tx: Transaction, part: Part, event: Query) -> None:
         self._tables.clear()
         if event.settings.is_uncommitted_alter:
             return

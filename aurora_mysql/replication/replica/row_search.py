@@ -8,7 +8,9 @@ from collections.abc import Iterable
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.keys import Key, make_picker
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.prefetching import PrefetchingTransaction
+from aurora_mysql.engine.transaction.locking import get_for_update, get_last_lsn, lock_keys
+from aurora_mysql.engine.transaction.prefetching import fetch_candidates
+from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
 
@@ -20,7 +22,7 @@ class RowSearch:
 
     def __init__(
         self,
-        tx: PrefetchingTransaction,
+        tx: Transaction,
         table: Table,
         positions: tuple[int, ...],
         time_slice: TimeSlice,
@@ -32,7 +34,7 @@ class RowSearch:
         self._keys = tx.engine.keys_of(table)
         self._pick = make_picker(positions)
         self._is_json = [table.columns[position].type.name == "json" for position in positions]
-        self._lsn = tx.last_lsn(table)
+        self._lsn = get_last_lsn(tx, table)
         #: The committed rows that are not used yet, by their values.
         self._committed: dict[Key, list[Row]] = {}
 
@@ -52,7 +54,7 @@ class RowSearch:
             return
         wanted = {self._table.columns[at].name: [image[at] for image in new.values()] for at in self._positions}
         self._committed.update({values: [] for values in new})
-        for row in await self._tx.fetch_candidates(self._table, wanted):
+        for row in await fetch_candidates(self._tx, self._table, wanted):
             if (values := self._get_values(row)) in new:
                 self._committed[values].append(row)
             if self._time_slice.is_over():
@@ -61,18 +63,18 @@ class RowSearch:
     async def lock_row(self, image: Row) -> Row | None:
         """Return one row with the values of `image`, locked. The caller must update or delete it."""
         tx, table, values = self._tx, self._table, self._get_values(image)
-        own_rows = tx.own_images(table)
-        if own := own_rows.find_one(("search", self._positions, self._is_signed), self._get_values, values):
+        own_rows = tx.own_rows(table)
+        if own := own_rows.find_one(f"search {self._positions} {self._is_signed}", self._get_values, values):
             return own
         await self.prefetch([image])
         candidates = self._committed[values]
         while candidates:
             row = candidates.pop()
-            if tx.own_row(table, self._keys.row_key(row))[0]:
+            if self._keys.row_key(row) in own_rows:
                 continue
             key = self._keys.key_values(row)
-            await tx.lock_keys(table, [key])
-            current = row if tx.last_lsn(table) == self._lsn else await tx.get_for_update(table, key)
+            await lock_keys(tx, table, [key])
+            current = row if get_last_lsn(tx, table) == self._lsn else await get_for_update(tx, table, key)
             if current is not None and self._get_values(current) == values:
                 return current
         return None

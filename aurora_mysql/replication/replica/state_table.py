@@ -8,6 +8,7 @@ from typing import Any
 
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Column, ColumnType, Index, IndexPart, Table
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row, RowsBefore, TableChange, diff_rows
 from aurora_mysql.sql.context.replica_control import Position, ReplicaState
@@ -31,7 +32,7 @@ class StateTable:
             tx = self._engine.begin(ctx, autocommit=True)
             try:
                 for name in _NAMES:
-                    if row := await tx.get_for_update(table, (name.encode(),), mode="S"):
+                    if row := await get_for_update(tx, table, (name.encode(),), mode="S"):
                         values[name] = _decode(name, row)
             finally:
                 await tx.rollback()
@@ -51,7 +52,7 @@ class StateTable:
 
     async def _write(self, ctx: SessionContext, tx: Transaction, row: Row) -> None:
         table = await self._engine.create_internal_table(ctx, STATE_TABLE_KEY, _define_table)
-        if old := await tx.get_for_update(table, row[:1]):
+        if old := await get_for_update(tx, table, row[:1]):
             tx.update(table, old, row)
         else:
             tx.insert(table, row)

@@ -12,7 +12,10 @@ from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.engine.keys import Key, make_normalizer, make_picker
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.prefetching import PrefetchingTransaction
+from aurora_mysql.engine.transaction.fast_path import insert_now, lock_row_now, update_now
+from aurora_mysql.engine.transaction.locking import enter_gap, get_for_update, lock_table
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import check_counters, find_duplicated_keys
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.replication.replica.messages import Images
@@ -71,14 +74,14 @@ class TableApplier:
             if MISSING not in values and None not in values
         )
 
-    async def prepare(self, tx: PrefetchingTransaction, changes: Sequence[Images]) -> None:
+    async def prepare(self, tx: Transaction, changes: Sequence[Images]) -> None:
         """Do the work that all of `changes` share."""
         await tx.use_table(self.table)
         if not self._keys.has_hidden_key:
-            self._has_constraints |= await tx.find_duplicated_keys(self.table)
+            self._has_constraints |= await find_duplicated_keys(tx, self.table)
             return
         if not self._engine.auto_increment.is_checked(self.table):
-            await tx.check_counters(self.table)
+            await check_counters(tx, self.table)
         by_search: dict[RowSearch, list[Row]] = {}
         for before, _ in changes:
             if before is not None:
@@ -86,7 +89,7 @@ class TableApplier:
         for search, images in by_search.items():
             await search.prefetch(images)
 
-    def _get_search(self, tx: PrefetchingTransaction, image: Row, *, is_signed: bool = True) -> RowSearch:
+    def _get_search(self, tx: Transaction, image: Row, *, is_signed: bool = True) -> RowSearch:
         table = self.table
         positions = tuple(
             at for at, value in enumerate(image) if value is not MISSING and not table.columns[at].generated
@@ -98,7 +101,7 @@ class TableApplier:
             self._searches[key] = RowSearch(tx, table, positions, TimeSlice(self._ctx), is_signed=is_signed)
         return self._searches[key]
 
-    async def apply(self, tx: PrefetchingTransaction, before: Row | None, after: Row | None) -> None:
+    async def apply(self, tx: Transaction, before: Row | None, after: Row | None) -> None:
         table = self.table
         old = None if before is None else await self._lock_row(tx, before)
         if after is None:
@@ -113,7 +116,7 @@ class TableApplier:
                 self._engine.irregular_values.add(table.id, Irregular.DATES)
         if old is None:
             await self._insert(tx, after)
-        elif not (self._needs_no_checks(old, after) and tx.update_now(table, old, after)):
+        elif not (self._needs_no_checks(old, after) and update_now(tx, table, old, after)):
             await check_and_update(self._plan_ctx, self._writer, self._ctx, tx, old, after)
 
     def _needs_no_checks(self, old: Row, new: Row) -> bool:
@@ -125,31 +128,31 @@ class TableApplier:
             and (table.database, table.name) not in self._engine.catalog.referencing
         )
 
-    async def _lock_row(self, tx: PrefetchingTransaction, image: Row) -> Row:
+    async def _lock_row(self, tx: Transaction, image: Row) -> Row:
         table, key = self.table, self._keys.key_values(image)
         if MISSING in key:
             row = await self._get_search(tx, image).lock_row(image)
             if row is None:  # a row that was copied as text may have lost the sign of a zero
                 row = await self._get_search(tx, image, is_signed=False).lock_row(image)
         else:
-            row = tx.lock_row_now(table, key)[1] or await tx.get_for_update(table, key)
+            row = lock_row_now(tx, table, key)[1] or await get_for_update(tx, table, key)
         if row is None:
             raise mysql_error(1032, f"{table.database}.{table.name}")
         return row
 
-    async def _insert(self, tx: PrefetchingTransaction, row: Row) -> None:
+    async def _insert(self, tx: Transaction, row: Row) -> None:
         table, writer = self.table, self._writer
-        if self._has_constraints or not tx.insert_now(table, row):
-            await tx.lock_table(table, "IX")
+        if self._has_constraints or not insert_now(tx, table, row):
+            await lock_table(tx, table, "IX")
             if conflict := await writer.find_conflict(tx, row):
                 raise writer.build_duplicate_error(conflict[0], row)
             await foreign_keys.require_parents(self._plan_ctx, self._ctx, tx, table, row)
-            await tx.enter_gap(table, row)
+            await enter_gap(tx, table, row)
             tx.insert(table, row)
         if writer.auto_position is not None and row[writer.auto_position] is not None:
             self._engine.auto_increment.bump(table, row[writer.auto_position])
 
-    async def _complete(self, tx: PrefetchingTransaction, old: Row | None, image: Row) -> Row:
+    async def _complete(self, tx: Transaction, old: Row | None, image: Row) -> Row:
         """Fill in what an image lacks: from the old row or the defaults, and by computing generated columns."""
         writer, row = self._writer, list(image)
         for position, value in enumerate(image):
@@ -164,7 +167,7 @@ class TableApplier:
                 row[position] = self._convert(position, await expression.evaluate(tuple(row), (), self._ctx, tx))
         return tuple(row)
 
-    async def _fill_defaults(self, tx: PrefetchingTransaction, row: list[object], image: Row) -> None:
+    async def _fill_defaults(self, tx: Transaction, row: list[object], image: Row) -> None:
         columns = self._writer.columns
         omitted = [at for at, column in enumerate(columns) if image[at] is MISSING and not column.generated]
         # An expression may read the constant default of a later column.

@@ -7,8 +7,9 @@ from collections.abc import Callable, Sequence
 
 from aurora_mysql.catalog.duckdb_schema import drop_table_statements
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, CatalogDelta, Table
+from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.xa.prepared import NoSession
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
 from aurora_mysql.replication.source import layout
 from aurora_mysql.replication.source.layout import Chunk, LogFile, LogState, Progress
@@ -140,6 +141,6 @@ async def _select(engine: Engine, table: Table, columns: str, clauses: str, *par
     transaction = engine.begin(NoSession(), isolation="READ-COMMITTED", read_only=True, autocommit=True)
     try:
         sql = f"SELECT {columns} FROM {table.physical_name} {clauses}"
-        return (await transaction.query(sql, params, tables=[table])).rows
+        return (await run_query(transaction, sql, params, tables=[table])).rows
     finally:
         await transaction.rollback()

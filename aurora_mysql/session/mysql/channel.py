@@ -116,7 +116,7 @@ class Channel(PacketChannel):
 
     @property
     def may_use_core(self) -> bool:
-        """True if nothing needs to see the session's state after each command."""
+        """True if the core may run the session's commands."""
         return False
 
     def try_lend_socket(self, session: Session) -> bool:
@@ -134,7 +134,7 @@ class Channel(PacketChannel):
     def take_back(self, left: Departure, *, was_lent: bool) -> None:
         """Continue where the core has stopped. Commands run in a later event loop iteration."""
         transport, was_waiting = self._transport, self.busy
-        self.busy = left.commit is not None or left.killed is not None
+        self.busy = left.commit is not None or left.failed is not None
         if transport is None or transport.is_closing() or not (was_lent or was_waiting):
             return
         if left.is_broken:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Protocol, cast
 
 from aurora_mysql import MYSQL_VERSION
+from aurora_mysql.core._native import Session
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.session.mysql.auth import new_scramble
@@ -116,7 +117,7 @@ class Connection(Channel):
         self.send(server_packets.greeting(MYSQL_VERSION, self.connection_id, self.scramble, capabilities, plugin))
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self.recall()
+        self.leave_core()
         aborted = self.phase != Phase.CLOSED
         self.phase = Phase.CLOSED
         self._transport = None
@@ -164,16 +165,20 @@ class Connection(Channel):
         if self.forwarder is None:
             self.run_here(payload)
         else:
+            self.leave_core()  # the forwarder needs the state that the last command has left
             self.forwarder.handle_command(payload)
 
     @property
     def may_use_core(self) -> bool:
-        return self.forwarder is None and not self.server.is_draining
+        return not self.server.is_draining
 
-    def recall(self) -> None:
+    def try_lend_socket(self, session: Session) -> bool:
+        return self.forwarder is None and super().try_lend_socket(session)
+
+    def leave_core(self) -> None:
         """Take the session and its socket back from the native core, if it is there."""
         if self.handler is not None:
-            self.handler.native.recall()
+            self.handler.native.leave()
 
     def stop_forwarding(self) -> None:
         forwarder, self.forwarder = self.forwarder, None
@@ -240,7 +245,7 @@ class Connection(Channel):
         return relay.run(listener, self.server.settings.cluster_token, self.server.firewall, session, unread)
 
     def close(self, error: MySQLError | None = None) -> None:
-        self.recall()
+        self.leave_core()
         if self.phase == Phase.GREETED:  # the handshake has timed out or failed before the client named a user
             report_failed_login(self, None, error)
         super().close(error)
@@ -249,7 +254,7 @@ class Connection(Channel):
         """Close the socket and interrupt the running command. `error` is sent only to an idle session."""
         if self.phase == Phase.CLOSED:
             return
-        self.recall()
+        self.leave_core()
         running = self.busy and self.handler is not None
         if not self.busy:
             self.sequence = 0
@@ -259,7 +264,7 @@ class Connection(Channel):
 
     def handle_kill(self) -> None:
         """Handle KILL. This is the session's on_kill callback."""
-        self.recall()
+        self.leave_core()
         handler = self.handler
         if self.forwarder is not None:
             self.forwarder.handle_interrupt()

@@ -1,12 +1,13 @@
 """Moves a client session into the native core and back.
 
-A session enters the core with a compiled statement that arrives outside a transaction. The event loop still reads its
-commands at first. After a run of native commands it lends the socket to a worker thread. The session returns, with its
-open transaction, when the core declines a command or Python needs one of its locks.
+A session enters the core with any compiled statement, and brings its open transaction along. The event loop still reads
+its commands at first. After a run of native commands it lends the socket to a worker thread. The session leaves the
+core for a command that the core declines, and when Python needs the session's state.
 """
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import struct
 import time
@@ -15,8 +16,9 @@ from functools import partial
 from typing import Any
 
 from aurora_mysql.core import _native
-from aurora_mysql.core.types import Departure, NativeRecord, NativeTransaction, SessionOptions
+from aurora_mysql.core.types import Departure, NativeRecord, SessionOptions
 from aurora_mysql.engine.commit_log import Done
+from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.mysql.prepared_fast_path import list_kinds, types_of
 from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
@@ -30,6 +32,7 @@ from aurora_mysql.sql.context.native_statistics import ClientTag, expand_record
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.context.statement_recorder import identify_client
 from aurora_mysql.sql.execution import fast_path
+from aurora_mysql.sql.execution.autocommit import rolls_back_on_timeout
 from aurora_mysql.sql.execution.fast_path import Shortcuts
 from aurora_mysql.sql.execution.native_statements import NativeStatements
 from aurora_mysql.sql.execution.text_cache import KnownStatement
@@ -43,19 +46,28 @@ log = logging.getLogger(__name__)
 LEND_AFTER = 8
 #: The number doubles up to this limit whenever the socket comes back too soon.
 _MAX_LEND_AFTER = 256
+#: Larger bulk changes stay in Arrow until a statement in Python needs their rows.
+_MAX_EXPANDED_ROWS = 10_000
+#: The event loop asks the core at this interval whether a lock wait has timed out.
+_LOCK_CHECK_INTERVAL_S = 0.1
+#: COM_QUERY and COM_STMT_EXECUTE.
+_STATEMENT_COMMANDS = (b"\x03", b"\x17")
 #: The position of the parameters in COM_STMT_EXECUTE.
 _PARAMETERS_OFFSET = 10
 
 
 class NativeSession:
-    """Belongs to the event loop. While `is_in_core`, Python must call :meth:`recall` before it uses the session."""
+    """Belongs to the event loop. While `is_in_core`, Python must call :meth:`leave` before it uses the session."""
 
     def __init__(self, handler: ResponseWriter, replies: Replies) -> None:
         self._handler, self._replies = handler, replies
         self._channel, self._services = handler.connection, handler.server.services
         self._session: _native.Session | None = None
         self._options: SessionOptions | None = None
-        self._isolation = ""
+        #: Python's handle on the transaction with which the session has entered the core.
+        self._transaction: Transaction | None = None
+        #: The id of the transaction whose command waits for a lock on the event loop, and the timer for its timeout.
+        self._wait: tuple[int, asyncio.TimerHandle] | None = None
         self.is_in_core = self._is_lent = False
         #: The core has declined the next command already.
         self._skips_next = False
@@ -112,7 +124,7 @@ class NativeSession:
     def decline(self, reason: PythonReason) -> bool:
         """Note why Python runs the command, and return False."""
         if not self._channel.may_use_core:
-            reason = PythonReason.INSTANCE_STATE if self._handler.server.is_draining else PythonReason.ENDPOINT
+            reason = PythonReason.INSTANCE_STATE
         self._handler.ctx.python_reason = reason
         return False
 
@@ -137,8 +149,7 @@ class NativeSession:
         self._session = None
 
     def _find_table(self) -> Shortcuts | None:
-        table = self._replies.get_text_table() if self._channel.may_use_core else None
-        return None if table is None or table.is_read_only else table
+        return self._replies.get_text_table() if self._channel.may_use_core else None
 
     def _count_execution(self, native: NativeStatements, key: Hashable, sql: str) -> KnownStatement | PythonReason:
         self._counted = native, key
@@ -166,8 +177,6 @@ class NativeSession:
         ctx, tracker = self._handler.ctx, self._handler.tracker
         if skips and self._declined is not None:
             return self._declined
-        if ctx.transaction is not None:
-            return PythonReason.TRANSACTION_IN_PYTHON
         if skips:
             return PythonReason.JUST_LEFT_CORE
         if not ctx.variables.get("sql_log_bin", True) and self._services.variables.global_value("log_bin"):
@@ -178,7 +187,7 @@ class NativeSession:
 
     def _open(self, table: Shortcuts) -> _native.Session:
         """Return a native session with the current settings."""
-        ctx, sessions = self._handler.ctx, self._services.engine.native
+        ctx, engine = self._handler.ctx, self._services.engine
         options = SessionOptions(
             table.native.cache,
             ClientTag(identify_client(ctx), ctx.long_query_time_s),
@@ -189,44 +198,87 @@ class NativeSession:
             counts_found_rows=ctx.found_rows_flag,
             checks_foreign_keys=bool(ctx.variables.get("foreign_key_checks", True)),
             uses_real_time=not ctx.variables.get("timestamp"),
-            is_repeatable_read=table.isolation == "REPEATABLE-READ",
+            isolation=table.isolation,
+            is_read_only=table.is_read_only,
+            lock_timeout_s=None if ctx.variables.get("max_execution_time") else engine.get_lock_timeout_s(ctx),
         )
         if self._session is None or options != self._options:
-            self._session = _native.Session(sessions.core, next(sessions.ids), options)
-            self._options, self._isolation = options, table.isolation
+            self._session, self._options = _native.Session(engine.native.core, ctx.session_id, options), options
+            engine.locks.add_session(ctx)
         return self._session
 
     def _enter(self, session: _native.Session, payload: bytes) -> bool:
+        ctx = self._handler.ctx
+        if ctx.transaction is not None:
+            self._transaction, ctx.transaction = ctx.transaction, None
+            session.enter(self._transaction.handle)
         self._services.engine.native.clients[session.id] = self
-        self.is_in_core, self._inline_commands, self._handler.ctx.kill_query = True, 0, False
-        return self._try_run(payload)
+        self.is_in_core, self._inline_commands, ctx.kill_query = True, 0, False
+        return self._try_run(payload) or (self._try_expand_batches() and self._enter(session, payload))
+
+    def _try_expand_batches(self) -> bool:
+        """Expand the bulk changes that have made the core decline, if that takes only milliseconds."""
+        transaction, tables = self._handler.ctx.transaction, self._services.engine.catalog.tables_by_id
+        if self._declined is not PythonReason.BULK_ROWS or transaction is None:
+            return False
+        written = [transaction.own_rows(tables[at]) for at in transaction.handle.list_written_tables() if at in tables]
+        if not 0 < sum(own.native.batch_row_count for own in written) <= _MAX_EXPANDED_ROWS:
+            return False
+        for own in written:
+            own.expand()
+        return True
 
     # -- in the core ------------------------------------------------------------------------------------------------
 
     def try_continue(self, payload: bytes) -> bool:
-        """Start the next command of a session that is in the core, or recall the session and return False."""
+        """Start the next command of a session that is in the core, or leave the core and return False."""
         if self._try_run(payload):
             return True
-        self._skips_next = True
+        # The statement may still run in the core once it is compiled or bound, or its rows are expanded.
+        self._skips_next = self._declined not in (None, PythonReason.BULK_ROWS)
         return False
 
     def _try_run(self, payload: bytes) -> bool:
         assert self._session is not None
         response = self._session.execute(payload)
         if response is None:
-            self.recall()
+            self.leave()
             return False
         self._inline_commands += 1
         if response:
             self._channel.write(response)
             self._lend_if_due()
-        elif not self._session.is_waiting_for_lock():
+        else:
             self._channel.defer_response()
-            self._services.engine.native_commits.submit()
-        elif not self._try_lend():
-            self._channel.defer_response()
-            self.recall()  # Python repeats the command, and waits
+            self._await_response()
         return True
+
+    def _await_response(self) -> None:
+        """Have the event loop continue a command that waits for a lock or for its commit."""
+        assert self._session is not None
+        engine, owner_id = self._services.engine, self._session.get_waiting_owner()
+        if owner_id is None:
+            engine.native_commits.submit()
+        else:
+            engine.locks.on_woken[owner_id] = self._resume
+            self._wait = owner_id, self._channel.loop.call_later(_LOCK_CHECK_INTERVAL_S, self._resume)
+
+    def _resume(self) -> None:
+        assert self._session is not None
+        self._stop_waiting()
+        response = self._session.resume()
+        if response is None:
+            self.leave()
+        elif response:
+            self.send_commit_response(response)
+        else:
+            self._await_response()
+
+    def _stop_waiting(self) -> None:
+        if self._wait is not None:
+            (owner_id, timer), self._wait = self._wait, None
+            del self._services.engine.locks.on_woken[owner_id]
+            timer.cancel()
 
     def send_commit_response(self, response: bytes) -> None:
         self._channel.send_deferred(response)
@@ -252,7 +304,8 @@ class NativeSession:
         assert self._session is not None
         age_s, running = self._session.get_activity()
         ctx = self._handler.ctx
-        ctx.command_started_s, self._channel.idle_since_s = time.time() - age_s, self._channel.loop.time() - age_s
+        ctx.command_started_s = time.time() - age_s
+        self._channel.idle_since_s = self._channel.loop.time() - (age_s if running is None else 0)
         if running is None:
             ctx.command, ctx.state, ctx.info = "Sleep", "", None
         else:
@@ -260,34 +313,51 @@ class NativeSession:
 
     # -- leaving the core -------------------------------------------------------------------------------------------
 
-    def recall(self) -> None:
+    def leave(self) -> None:
         if self.is_in_core and self._session is not None:
-            self._services.engine.native.recall((self._session.id,))
+            self._services.engine.native.take_back((self._session.id,))
 
-    def leave_core(self) -> None:
-        """Continue in Python. Only `NativeSessions.recall` calls this."""
+    def try_keep_waiting(self) -> bool:
+        return self._session is not None and self._session.try_keep_waiting()
+
+    def continue_in_python(self) -> None:
+        """Take the session's state back from the core. Only `NativeSessions.take_back` calls this."""
         assert self._session is not None
         engine, ctx = self._services.engine, self._handler.ctx
         left, was_lent = Departure(*self._session.leave(ctx.kill_query)), self._is_lent
         self.is_in_core = self._is_lent = False
+        self._stop_waiting()
         self.refresh_activity()
         self._apply_effects(left)
+        transaction, self._transaction = self._transaction, None
         if left.transaction is not None:
-            transaction = engine.begin(ctx, isolation=self._isolation)
-            transaction.take_over(NativeTransaction(*left.transaction))
+            if transaction is None or transaction.id != left.transaction.id:
+                transaction = Transaction(engine, ctx, left.transaction)
+            ctx.seen_lsn = max(ctx.seen_lsn, transaction.snapshot_lsn)
             if left.commit is None:
                 ctx.transaction = transaction
             else:
                 engine.native_commits.follow(transaction, self._defer(*left.commit))
-        if left.killed is not None:
-            self._channel.loop.call_soon(self._defer(b"", left.killed), mysql_error(1317))
+        if left.failed is not None:
+            self._fail_wait(*left.failed)
         if was_lent:
             engine.native.lent_sockets -= 1
             is_soon = left.statements - self._inline_commands < LEND_AFTER
             self._lend_after = min(2 * self._lend_after, _MAX_LEND_AFTER) if is_soon else LEND_AFTER
-        self._skips_next = bool(left.unread)
         self._declined = None if left.declined is None else PythonReason(left.declined)
+        self._skips_next = left.unread[4:5] in _STATEMENT_COMMANDS and self._declined is not PythonReason.BULK_ROWS
         self._channel.take_back(left, was_lent=was_lent)
+
+    def _fail_wait(self, errno: int, record: tuple[Any, ...]) -> None:
+        """Answer a statement whose lock wait has ended with an error, and roll its transaction back if MySQL would."""
+        ctx = self._handler.ctx
+        ctx.warnings.clear()
+        if ctx.transaction is not None and (
+            errno == 1213 or (errno == 1205 and rolls_back_on_timeout(self._services, ctx))
+        ):
+            ctx.transaction.roll_back_at_once()
+            ctx.transaction = None
+        self._channel.loop.call_soon(self._defer(b"", record), mysql_error(errno))
 
     def _apply_effects(self, left: Departure) -> None:
         if not left.statements:

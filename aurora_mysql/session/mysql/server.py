@@ -190,7 +190,7 @@ class SqlServer(ConnectionOwner):
             if connection.handler is not None and connection.handler.native.is_in_core:
                 connection.handler.native.refresh_activity()
                 if now_s - connection.idle_since_s > _NATIVE_IDLE_S:
-                    connection.recall()
+                    connection.leave_core()
             paused_s = connection.write_paused_since_s
             if paused_s is not None and now_s - paused_s > self._get_write_timeout_s(connection):
                 connection.disconnect()
@@ -228,7 +228,8 @@ class SqlServer(ConnectionOwner):
         transaction or statement, and all after `timeout_s`."""
         self.is_draining, self.is_transferring = True, self.relays is not None
         for connection in self._sessions.values():
-            connection.recall()
+            connection.leave_core()
+        await asyncio.sleep(0)  # the statements that waited for locks in the core start again
         await self.remove_unix_listener()
         for host, port in list(self._listeners):
             await self.remove_listener(host, port)

@@ -11,6 +11,9 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, cast
 
+from aurora_mysql.core._native import Session
+from aurora_mysql.core.types import Departure
+from aurora_mysql.engine.locks.report import count_held
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.direct_write import write_through
 from aurora_mysql.session.mysql.commands import CommandHandler
@@ -68,10 +71,6 @@ class LinkConnection(Connection):
         self._read_only_transaction: object = None
 
     # -- frames from the front ------------------------------------------------------------------------------------
-
-    @property
-    def may_use_core(self) -> bool:
-        return False  # each response carries the changes of the session's state
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._attach(cast(asyncio.Transport, transport))
@@ -256,6 +255,7 @@ class LinkConnection(Connection):
         if payload is None or handler is None or tracker is None or self.phase != Phase.COMMAND:
             return
         self._running, self._is_reading_file = None, False
+        self.leave_core()  # the report has the state that the command has left
         ctx = handler.ctx
         if self._is_forwarded:
             if payload and payload[0] in (QUERY, EXECUTE):
@@ -278,7 +278,7 @@ class LinkConnection(Connection):
         flags = link.AUTOCOMMIT if ctx.autocommit else 0
         if ctx.temporary.tables or handler.statements.has_long_data:
             flags |= link.HOLDS_DATA | link.HOLDS_RESOURCES
-        if ctx.lock_owner is not None and ctx.lock_owner.held:
+        if ctx.lock_owner is not None and count_held(services.engine.locks, ctx.lock_owner.id).all:
             flags |= link.HOLDS_RESOURCES
         if statements.read_only_of(services, ctx):
             flags |= link.READ_ONLY_BY_DEFAULT
@@ -339,6 +339,22 @@ class LinkConnection(Connection):
             status = self.handler.ctx.status
             return str(status.get("Ssl_version", "")), str(status.get("Ssl_cipher", ""))
         return self._tls_details or ("", "")
+
+    def try_lend_socket(self, session: Session) -> bool:
+        """Decline, because each response needs a report."""
+        return False
+
+    def take_back(self, left: Departure, *, was_lent: bool) -> None:
+        """Run a command again that the core has undone while the command waited."""
+        if left.unread:
+            self.loop.call_soon(self._resume, self._repeat_command, self._running)
+        else:
+            self.busy = left.commit is not None or left.failed is not None
+
+    def _repeat_command(self, payload: bytes) -> None:
+        self.run_here(payload)
+        if not self.busy:
+            self._finish_command()
 
     def start_compression(self) -> None:
         """Do nothing, because the front compresses."""

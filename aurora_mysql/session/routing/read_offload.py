@@ -21,7 +21,7 @@ import numpy as np
 from aurora_mysql.catalog.column_conversion import parse_time_zone
 from aurora_mysql.catalog.model import User
 from aurora_mysql.engine.time_slice import ensure_task
-from aurora_mysql.engine.transaction.queries import ProjectedStream
+from aurora_mysql.engine.transaction.queries import ProjectedStream, query_projected
 from aurora_mysql.errors import MySQLError, StalePlanError, StorageError, mysql_error
 from aurora_mysql.redo.frames import encode_frame, read_frame
 from aurora_mysql.sql.context.read_offload import ReadRequest
@@ -102,7 +102,8 @@ class ReadServer(ConnectionServer):
         tx = engine.begin(ctx, autocommit=True)
         tx.expects_long = True
         try:
-            stream = await tx.query_projected(
+            stream = await query_projected(
+                tx,
                 request.sql,
                 params,
                 tables=[by_id[table_id] for table_id in request.tables],

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from aurora_mysql.catalog.model import CatalogDelta
-from aurora_mysql.engine.engine import Engine, metadata_timeout_s
+from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -44,10 +44,10 @@ async def persist_variables(
 @asynccontextmanager
 async def _pausing_writes(engine: Engine, ctx: SessionContext, *, is_needed: bool) -> AsyncIterator[None]:
     """Hold the global read lock, after waiting for schema changes, WRITE table locks and commits in flight."""
-    owner = engine.new_owner(ctx)
+    owner = engine.locks.create_owner(ctx)
     try:
         if is_needed:
-            await engine.global_read_lock.acquire(owner, metadata_timeout_s(ctx, engine.options))
+            await engine.global_read_lock.acquire(owner, engine.get_metadata_timeout_s(ctx))
             await engine.commit_log.settled()
         yield
     finally:

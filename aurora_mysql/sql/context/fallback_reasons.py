@@ -22,7 +22,6 @@ class PythonReason(StrEnum):
     # The session.
     ENDPOINT = "endpoint"
     SESSION_STATE = "session_state"
-    TRANSACTION_IN_PYTHON = "transaction_in_python"
     JUST_LEFT_CORE = "just_left_core"
     # The command.
     STATEMENT_TYPE = "statement_type"
@@ -45,6 +44,7 @@ class PythonReason(StrEnum):
     MANY_ROWS = "many_rows"
     GAP_LOCK = "gap_lock"
     LOCK_WAIT = "lock_wait"
+    BULK_ROWS = "bulk_rows"
     LARGE_TRANSACTION = "large_transaction"
     TRANSACTION_CONTROL = "transaction_control"
     NOT_IN_ROW_STORE = "not_in_row_store"

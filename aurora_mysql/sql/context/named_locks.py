@@ -25,7 +25,7 @@ def _resource(name: Value) -> tuple[str, str]:
 def session_owner(engine: Engine, ctx: SessionContext) -> LockOwner:
     """Return the owner of the session's locks that outlive its transactions, creating it on first use."""
     if ctx.lock_owner is None:
-        ctx.lock_owner = engine.new_owner(ctx)
+        ctx.lock_owner = engine.locks.create_owner(ctx)
     return ctx.lock_owner
 
 
@@ -61,7 +61,7 @@ def release_lock(engine: Engine, ctx: SessionContext, name: Value) -> int | None
     resource = _resource(name)
     depth = ctx.named_locks.get(resource[1], 0)
     if not depth:
-        return 0 if engine.locks.holders(resource) else None
+        return None if engine.locks.is_free(resource, "X") else 0
     if depth > 1:
         ctx.named_locks[resource[1]] = depth - 1
         return 1
@@ -80,12 +80,12 @@ def release_all_locks(engine: Engine, ctx: SessionContext) -> int:
 
 
 def is_free_lock(engine: Engine, name: Value) -> int:
-    return int(not engine.locks.holders(_resource(name)))
+    return int(engine.locks.is_free(_resource(name), "X"))
 
 
 def is_used_lock(engine: Engine, name: Value) -> int | None:
     """Return the id of the connection that holds the lock, or None."""
-    for holder in engine.locks.holders(_resource(name)):
-        session = holder.session
+    for session_id, _ in engine.locks.native.list_holders(_resource(name)):
+        session = engine.locks.sessions.get(session_id)
         return session.connection_id if isinstance(session, SessionContext) else None
     return None

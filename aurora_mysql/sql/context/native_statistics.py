@@ -60,7 +60,7 @@ class NativeStatistics:
 
     def collect(self) -> None:
         """Bring all statistics up to date."""
-        core, locks, status = self.engine.native.core, self.engine.locks, self.status
+        core, status = self.engine.native.core, self.status
         self.collect_records()
         for slowest, sums in core.take_totals():
             record, totals = NativeRecord(*slowest), NativeTotals(*sums)
@@ -73,9 +73,6 @@ class NativeStatistics:
         status["Bytes_sent"] += counts.sent_bytes
         status["Aurora_native_parallel_statements"] += counts.parallel_statements
         status["Aurora_native_latch_wait_ns"] += counts.latch_wait_ns
-        locks.waits += counts.lock_waits
-        locks.total_wait_s += counts.lock_wait_us / 1e6
-        locks.max_wait_s = max(locks.max_wait_s, counts.max_lock_wait_us / 1e6)
 
     def collect_records(self) -> None:
         for fields in self.engine.native.core.take_records():

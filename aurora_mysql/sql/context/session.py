@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from aurora_mysql.catalog.model import Catalog, User
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.engine.locks.manager import next_session_id
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
@@ -45,6 +46,7 @@ class SessionContext:
 
     Attributes:
         connection_id: the id that CONNECTION_ID() and the process list show.
+        session_id: identifies the session in the core. Unlike `connection_id`, it is never 0 and never reused.
         user: the authenticated account. `login_user` and `login_host` identify the client (USER()).
         login_account: the authenticated account, also while `user` is the definer of a running stored program.
         database: the current database, or ''.
@@ -129,6 +131,7 @@ class SessionContext:
     table_locks: dict[tuple[str, str], str] = field(default_factory=dict)
     named_locks: dict[str, int] = field(default_factory=dict)
     lock_owner: LockOwner | None = None
+    session_id: int = field(default_factory=next_session_id)
     call_results: dict[int, Any] = field(default_factory=dict)
     programs: list[tuple[str, str, str]] = field(default_factory=list)
     busy_tables: list[tuple[str, str]] = field(default_factory=list)

@@ -135,9 +135,9 @@ class SystemVariables:
         self._handle_global_change()
 
     def _handle_global_change(self) -> None:
-        self._engine.native.recall_all()
+        self._engine.native.take_back_all()
         self.version += 1
-        self._engine.locks.detects_deadlocks = self._globals["innodb_deadlock_detect"]
+        self._engine.locks.native.set_deadlock_detection(bool(self._globals["innodb_deadlock_detect"]))
         for callback in self._watchers:
             callback()
 
@@ -151,7 +151,7 @@ class SystemVariables:
                 self._globals[name] = value
                 self.version += 1
         self._persisted = persisted
-        self._engine.locks.detects_deadlocks = self._globals["innodb_deadlock_detect"]
+        self._engine.locks.native.set_deadlock_detection(bool(self._globals["innodb_deadlock_detect"]))
 
     def validate_persisted(self, name: str, value: Value, ctx: SessionContext) -> dict[str, Any]:
         """Return the values that SET PERSIST stores (a `value` of None means DEFAULT). Raises SET GLOBAL's errors."""

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, split_values
-from aurora_mysql.engine.rows.buffer import deletion
+from aurora_mysql.engine.rows.changes import deletion
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.context.plan import PlanContext
@@ -192,7 +193,9 @@ async def _select_rows(run: DdlRun, table: Table, condition: str, items: str = "
     query = translate_rows_query(tree.args["from_"], tree.args["where"], None, limit, tree.expressions, plan_ctx)
     transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
     try:
-        result = await transaction.query(query.sql, bind_sources(query.sources, ctx, None, []), tables=query.tables)
+        result = await run_query(
+            transaction, query.sql, bind_sources(query.sources, ctx, None, []), tables=query.tables
+        )
     finally:
         await transaction.rollback()
     return [tuple(row) for row in result.rows]

@@ -13,8 +13,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from aurora_mysql.catalog.model import Column, Index, Table
-from aurora_mysql.engine.rows.buffer import parts_of
+from aurora_mysql.engine.rows.changes import parts_of
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows, next_temporary_id
+from aurora_mysql.engine.transaction.bulk_rows import prepare_initial_rows
+from aurora_mysql.engine.transaction.queries import convert_to_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import RowsBefore, TableChange
@@ -180,7 +182,7 @@ async def insert_selected(
         # Take all rows or none, because the row path would not check for duplicates against these.
         if not columns or len(rows) < len(selected.rows):
             return False
-        accepted = await transaction.prepare_initial_rows(table, rows, unique)
+        accepted = await prepare_initial_rows(transaction, table, rows, unique)
         captured.extend([] if accepted is None else [accepted])
         return accepted is not None
 
@@ -208,7 +210,9 @@ class _ConstantRows:
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> ResultSet:
         assert tx is not None
-        return ResultSet([], await tx.rows_of(self._rows) if isinstance(self._rows, ColumnRows) else self._rows)
+        return ResultSet(
+            [], await convert_to_rows(tx, self._rows) if isinstance(self._rows, ColumnRows) else self._rows
+        )
 
     async def run_columns(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | ColumnRows:
         return self._rows if isinstance(self._rows, ColumnRows) else ResultSet([], self._rows)

@@ -9,6 +9,9 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change
+from aurora_mysql.engine.transaction.locking import get_for_update, unlock_absent
+from aurora_mysql.engine.transaction.queries import convert_to_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
@@ -84,15 +87,15 @@ class DeletePlan:
         rows: list[Row]
         if self.keys is not None:
             key = tuple([params[k] if isinstance(k, int) else k[0] for k in self.keys])
-            match = await tx.get_for_update(self.targets[0][0], key)
+            match = await get_for_update(tx, self.targets[0][0], key)
             if match is None:
-                tx.unlock_absent(self.targets[0][0], key)
+                unlock_absent(tx, self.targets[0][0], key)
             rows = [] if match is None else [match]
         else:
             assert self.query is not None
             if self.read_locks is not None:
                 await self.read_locks.take(ctx, tx, params)
-            as_columns = self.can_vectorize and tx.can_bulk_change(self.targets[0][0])
+            as_columns = self.can_vectorize and can_bulk_change(tx, self.targets[0][0])
             matches = await find_and_lock_rows(
                 self.query, plan_ctx.services, ctx, tx, params, self.access, as_columns=as_columns
             )
@@ -102,12 +105,12 @@ class DeletePlan:
                 to_delete = await asyncio.get_running_loop().run_in_executor(
                     tx.engine.executor, convert, table, matches
                 )
-                if to_delete is not None and tx.can_bulk_change(table):
+                if to_delete is not None and can_bulk_change(tx, table):
                     savepoint = tx.statement_mark()
                     if await BulkConstraintChecker(plan_ctx, ctx, tx).delete(table, to_delete):
                         return Ok(len(to_delete))
                     tx.rollback_to_mark(savepoint)
-                matches = list(self.query.in_key_order(await tx.rows_of(matches)))
+                matches = list(self.query.in_key_order(await convert_to_rows(tx, matches)))
             rows = matches
             if self.sequential is not None:
                 row_filter = await self.sequential.begin_filter(rows, self.query, ctx, tx, params)
@@ -128,7 +131,7 @@ class DeletePlan:
                 done.add(key)
                 if cascades:
                     # An earlier row's cascade or trigger may have deleted or changed this row.
-                    current = await tx.get_for_update(table, key)
+                    current = await get_for_update(tx, table, key)
                     if current is None:
                         continue
                     old = current

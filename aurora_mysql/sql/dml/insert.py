@@ -9,6 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.engine.keys import INTEGER_TYPES
+from aurora_mysql.engine.transaction.queries import convert_to_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
@@ -344,7 +345,7 @@ class InsertPlan:
             for row in range(start, len(selected), step):
                 rest = selected[row : row + step]
                 assert isinstance(rest, ColumnRows)
-                rows = await inserter.tx.rows_of(rest)
+                rows = await convert_to_rows(inserter.tx, rest)
                 for first in range(0, len(rows), BATCH_ROWS):
                     await inserter.insert_rows(rows[first : first + BATCH_ROWS])
             return

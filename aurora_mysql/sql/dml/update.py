@@ -10,7 +10,11 @@ import duckdb
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Table, View
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change
+from aurora_mysql.engine.transaction.locking import get_for_update, has_whole_table, unlock_absent
+from aurora_mysql.engine.transaction.queries import convert_to_rows, query_columns
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
@@ -138,28 +142,29 @@ class UpdatePlan:
         for target in self.targets:
             check_not_busy(target.writer.table, ctx)
         plan_ctx = make_runtime_context(self._services, ctx)
+        mode: LockMode = "U" if all(_keeps_keys(target) for target in self.targets) else "X"
         rows: list[Row]
         if self.keys is not None:
             key = tuple([params[k] if isinstance(k, int) else k[0] for k in self.keys])
-            match = await tx.get_for_update(self.targets[0].writer.table, key)
+            match = await get_for_update(tx, self.targets[0].writer.table, key, mode=mode)
             if match is None:
-                tx.unlock_absent(self.targets[0].writer.table, key)
+                unlock_absent(tx, self.targets[0].writer.table, key)
             rows = [] if match is None else [match]
         else:
             assert self.query is not None
             if self.read_locks is not None:
                 await self.read_locks.take(ctx, tx, params)
             writer = self.targets[0].writer
-            as_columns = self.bulk_update is not None and not writer.checks and tx.can_bulk_change(writer.table)
+            as_columns = self.bulk_update is not None and not writer.checks and can_bulk_change(tx, writer.table)
             matches = await find_and_lock_rows(
-                self.query, plan_ctx.services, ctx, tx, params, self.access, as_columns=as_columns
+                self.query, plan_ctx.services, ctx, tx, params, self.access, as_columns=as_columns, mode=mode
             )
             if isinstance(matches, ColumnRows):
                 ctx.id_from_function = 0
                 counts = await self._try_bulk_update(matches, ctx, tx, params)
                 if counts is not None:
                     return _build_result(ctx, *counts)
-                matches = list(self.query.in_key_order(await tx.rows_of(matches)))
+                matches = list(self.query.in_key_order(await convert_to_rows(tx, matches)))
             rows = matches
         ctx.id_from_function = 0
         matched = changed = 0
@@ -189,7 +194,7 @@ class UpdatePlan:
                 done.add(key)
                 matched += 1
                 if cascades:
-                    old = await tx.get_for_update(table, key) or old
+                    old = await get_for_update(tx, table, key, mode=mode) or old
                 try:
                     new = await self._apply_assignments(target, old, row, number, ctx, tx, params)
                     differs = not is_same_row(old, new)
@@ -215,7 +220,7 @@ class UpdatePlan:
         assert update is not None
         checker = BulkConstraintChecker(make_runtime_context(self._services, ctx), ctx, tx)
         # Under a table lock it is safe to query again and let DuckDB compute the new values.
-        if update.uses_python and self.statement is not None and tx.has_table(update.table):
+        if update.uses_python and self.statement is not None and has_whole_table(tx, update.table):
             try:
                 plan_ctx = make_runtime_context(self._services, ctx, params)
                 plan = plan_update(substitute_literals(self.statement, params), plan_ctx, in_query=True)
@@ -226,8 +231,8 @@ class UpdatePlan:
                 relations = await load_system_tables(query.relations, ctx, services)
                 values = StoredCallRunner(query, ctx, tx, services).bind(params)
                 try:
-                    requeried = await tx.query_columns(
-                        query.sql, values, tables=query.tables, latest=True, relations=relations
+                    requeried = await query_columns(
+                        tx, query.sql, values, tables=query.tables, latest=True, relations=relations
                     )
                 except duckdb.Error:
                     requeried = matched  # evaluation in Python reports the proper error
@@ -273,6 +278,21 @@ class UpdatePlan:
                     value = await parse_json_in_thread(value)
                 new[position] = converters[position](value, number, ctx.warn)
         return writer.apply_on_update(old, tuple(new), target.assigned, ctx)
+
+
+def _keeps_keys(target: _Target) -> bool:
+    """Return True if the update can change no unique or referenced value, so that a weaker row lock suffices."""
+    writer, table = target.writer, target.writer.table
+    if writer.triggers.has("BEFORE", "UPDATE"):
+        return False
+    children = writer.engine.catalog.referencing.get((table.database, table.name), ())
+    keys = [*(index.columns for index in writer.unique), *(key.ref_columns for _, key in children)]
+    positions = {table.position.get(name.lower()) for columns in keys for name in columns}
+    return not any(
+        at in target.assigned or column.on_update is not None or column.generated is not None
+        for at, column in enumerate(writer.columns)
+        if at in positions
+    )
 
 
 def _build_result(ctx: SessionContext, matched: int, changed: int) -> Ok:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
-from aurora_mysql.engine.engine import Engine, metadata_timeout_s
-from aurora_mysql.engine.transaction.state import Mark
-from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.transaction.locking import release_statement_locks
+from aurora_mysql.engine.transaction.read_view import allow_statement_view, end_statement_view
+from aurora_mysql.engine.transaction.transaction import Mark, Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.context.plan import Plan
@@ -36,12 +37,12 @@ async def run_plan(
         StalePlanError: a table changed while the statement waited for its lock; nothing was done.
         MySQLError: the error for the client; the statement has changed nothing.
     """
-    if plan.writes and not services.engine.is_writer:
+    if not services.engine.is_writer and writes_stored_tables(plan, ctx):
         raise mysql_error(1836)
     if plan.writes:
         ctx.cancel_time_limit()  # WITH may begin a write
         await _wait_for_global_read_lock(services.engine, ctx)
-        # read_only exempts temporary tables and the control of replication, which only the engine can tell apart.
+        # read_only exempts the control of replication, which only the engine can tell apart.
         if not ctx.temporary.tables and not isinstance(plan, ActionPlan):
             services.engine.check_write(ctx)
     if plan.is_ddl:
@@ -63,31 +64,37 @@ async def run_plan(
     return await _run_autocommit(services, ctx, plan, params)
 
 
+def writes_stored_tables(plan: Plan, ctx: SessionContext) -> bool:
+    """Return True if `plan` is known to write more than temporary tables, which readers and read-only transactions
+    allow. For a session that has such tables, the engine checks each table that is written."""
+    return plan.writes and (not ctx.temporary.tables or isinstance(plan, ActionPlan))
+
+
 async def _wait_for_global_read_lock(engine: Engine, ctx: SessionContext) -> None:
     """Make a write wait while another session holds the global read lock. Raises 1223 if this session holds it."""
     if not engine.global_read_lock.is_requested or (ctx.table_locks and not engine.global_read_lock.is_held_by(ctx)):
         return  # a WRITE table lock predates the global read lock; without one, the write is rejected anyway
-    owner = engine.new_owner(ctx) if ctx.transaction is None else ctx.transaction.owner
-    await engine.global_read_lock.wait_until_unlocked(owner, ctx, metadata_timeout_s(ctx, engine.options))
+    owner = engine.locks.create_owner(ctx) if ctx.transaction is None else ctx.transaction.owner
+    await engine.global_read_lock.wait_until_unlocked(owner, engine.get_metadata_timeout_s(ctx))
 
 
 async def _run_in_transaction(
     services: InstanceServices, ctx: SessionContext, transaction: Transaction, plan: Plan, params: Sequence[Value]
 ) -> Result:
     """Run one statement atomically inside an open transaction."""
-    if plan.writes and transaction.read_only:
+    if transaction.read_only and writes_stored_tables(plan, ctx):
         raise mysql_error(1792)
     savepoint = transaction.statement_mark()
     result: Result | None = None
     if not plan.writes:
-        transaction.allow_statement_view()
+        allow_statement_view(transaction)
     try:
         result = await _start_plan(plan, ctx, transaction, params)
         if isinstance(result, LocalInfile):
             result.abandon = _make_undo(transaction, savepoint)
         return result
     except MySQLError as error:
-        if error.errno == 1213 or (error.errno == 1205 and _rolls_back_on_timeout(services, ctx)):
+        if error.errno == 1213 or (error.errno == 1205 and rolls_back_on_timeout(services, ctx)):
             await statements.abort(services, ctx, error)
         else:
             await transaction.go_back_to(savepoint)
@@ -97,17 +104,17 @@ async def _run_in_transaction(
         raise
     finally:
         ctx.locks_program_reads = False
-        transaction.end_statement()
+        release_statement_locks(transaction)
         _end_statement_view(transaction, result)
 
 
 def _end_statement_view(transaction: Transaction, result: Result | None) -> None:
     """End the read view of a statement at READ COMMITTED. A streamed result keeps its cursor until it is closed."""
-    snapshot = transaction.end_statement_view()
-    if snapshot is None:
+    snapshots = end_statement_view(transaction)
+    if not snapshots:
         return
     if not isinstance(result, ResultSet | EncodedResult) or not isinstance(result.rows, AsyncIterator):
-        transaction.release_snapshot(snapshot)
+        transaction.engine.read_views.release(snapshots)
         return
     rows: AsyncIterator[Any] = result.rows
 
@@ -115,12 +122,12 @@ def _end_statement_view(transaction: Transaction, result: Result | None) -> None
         try:
             await close(rows)
         finally:
-            transaction.release_snapshot(snapshot)
+            transaction.engine.read_views.release(snapshots)
 
     result.rows = ClosingStream(rows, release)
 
 
-def _rolls_back_on_timeout(services: InstanceServices, ctx: SessionContext) -> bool:
+def rolls_back_on_timeout(services: InstanceServices, ctx: SessionContext) -> bool:
     return bool(services.variables.get("innodb_rollback_on_timeout", ctx))
 
 
@@ -128,7 +135,7 @@ async def _run_autocommit(
     services: InstanceServices, ctx: SessionContext, plan: Plan, params: Sequence[Value]
 ) -> Result:
     read_only = statements.read_only_of(services, ctx)
-    if plan.writes and read_only:
+    if read_only and writes_stored_tables(plan, ctx):
         raise mysql_error(1792)
     isolation = statements.isolation_of(services, ctx)
     transaction = services.engine.begin(ctx, isolation=isolation, read_only=read_only, autocommit=True)

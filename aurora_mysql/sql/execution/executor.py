@@ -28,7 +28,7 @@ from aurora_mysql.sql.dml.bulk.values_scanner import ScannedValues, scan
 from aurora_mysql.sql.dml.insert import InsertPlan
 from aurora_mysql.sql.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.execution import prepared_plans, sql_prepare
-from aurora_mysql.sql.execution.autocommit import run_plan
+from aurora_mysql.sql.execution.autocommit import run_plan, writes_stored_tables
 from aurora_mysql.sql.execution.cache_budget import CachedPlan, detach_and_measure
 from aurora_mysql.sql.execution.fast_path import Encoding, Shortcuts, ShortcutTables
 from aurora_mysql.sql.execution.hints import applying_hints, read_hints
@@ -180,7 +180,7 @@ class Executor(SessionOperations):
             cached, params = await self.planning.plan_any(ctx, statement)
             if cached.plan.is_ddl:
                 raise mysql_error(1422)
-            if cached.plan.writes:
+            if writes_stored_tables(cached.plan, ctx):
                 # The statement that calls a stored function may be a SELECT, which skipped these checks.
                 if not self.engine.is_writer:
                     raise mysql_error(1836)

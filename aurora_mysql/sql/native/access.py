@@ -103,7 +103,7 @@ class AccessPlanner:
         if ranked:
             (is_unfiltered, stops_early, _, is_primary), scan = max(ranked, key=lambda pair: pair[0])
             if not is_primary and ((is_unfiltered and stops_early) or not is_narrow):
-                # Python scans strings and decimals by their ordinals, which the core can't compute.
+                # Python scans strings and decimals by their ordinals, for which the plan has no expression.
                 require(
                     scan.next_position is not None and self._source.types[scan.next_position].kind in ORDERED_KINDS,
                     PythonReason.INDEX,

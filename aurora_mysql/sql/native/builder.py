@@ -8,9 +8,9 @@ from decimal import Decimal
 from itertools import count
 
 from aurora_mysql.core import _native
+from aurora_mysql.engine.ordering import load_collation
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.native.collations import load_collation
 from aurora_mysql.sql.native.operands import INT, NULL, TEXT, Data, Operand, ValueType, require
 
 _LITERAL_TYPES = {int: INT, str: TEXT, Decimal: ValueType("decimal", scale=None), type(None): NULL}

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from aurora_mysql.catalog.collations.keys import is_binary_collation
+from aurora_mysql.catalog.collations.keys import is_binary_collation, is_language_collation
+from aurora_mysql.engine.ordering import MAX_BYTES
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.native.builder import PlanBuilder
 from aurora_mysql.sql.native.coercion import NUMBER_KINDS, make_comparable, merge_collations, unify
@@ -69,7 +70,8 @@ def compile_like(builder: PlanBuilder, text: Operand, pattern: Operand) -> Opera
     settings = builder.plan_ctx.settings
     require(text.kind == pattern.kind == "text" and settings.backslash_escapes, PythonReason.DATA_TYPE)
     collation = merge_collations(builder, [text, pattern]) or settings.collation_connection
-    builder.add_collation(collation)  # This rejects the languages that fold ASCII letters differently.
+    # Some languages fold ASCII letters differently.
+    require(not is_language_collation(collation) and collation.partition("_")[0] in MAX_BYTES, PythonReason.DATA_TYPE)
     restrictions = () if text.column is None else (Restriction(text.column, "low", pattern, False, False),)
     if not (is_binary_collation(collation) or collation.endswith("_cs")):
         text, pattern = builder.call("lower", text.type, text), builder.call("lower", pattern.type, pattern)

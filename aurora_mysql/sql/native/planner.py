@@ -5,11 +5,11 @@ from __future__ import annotations
 from sqlglot import exp
 
 from aurora_mysql.core import _native
+from aurora_mysql.engine.ordering import MAX_BYTES
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.variable_definitions import VARIABLES
 from aurora_mysql.sql.native.builder import PlanBuilder
-from aurora_mysql.sql.native.collations import MAX_BYTES
 from aurora_mysql.sql.native.limits import require_small_tree
 from aurora_mysql.sql.native.operands import Data, require
 from aurora_mysql.sql.native.output import describe_result_type

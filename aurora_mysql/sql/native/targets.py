@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import Column, ForeignKey, Table
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES, TEXT_BYTES
+from aurora_mysql.engine.ordering import MAX_BYTES
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.dml.rows.table_writer import parse_stored_expression
 from aurora_mysql.sql.native.builder import PlanBuilder
-from aurora_mysql.sql.native.collations import MAX_BYTES
 from aurora_mysql.sql.native.expressions import ExpressionCompiler
 from aurora_mysql.sql.native.indexes import TableIndexes, find_positions
 from aurora_mysql.sql.native.limits import require_small_tree

@@ -9,7 +9,10 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.locking import get_last_lsn, has_whole_table, lock_keys, lock_ranges
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import KeyValues, Row
@@ -34,7 +37,7 @@ class LockClause:
     An `implied` clause belongs to the query of a write, and applies only at isolation levels that lock ranges.
     """
 
-    mode: str
+    mode: LockMode
     nowait: bool = False
     skip_locked: bool = False
     of: tuple[str, ...] = ()
@@ -111,14 +114,14 @@ async def lock_rows(
     locked: list[set[KeyValues]] = [set() for _ in rows.targets]
     if rows.searched is not None and not clause.skip_locked:
         ranges = rows.searched.bind(params, ctx)
-        await tx.lock_ranges(rows.searched.table, ranges, mode=clause.mode, nowait=clause.nowait)
-        if tx.has_whole_table(rows.searched.table, clause.mode):
+        await lock_ranges(tx, rows.searched.table, ranges, mode=clause.mode, nowait=clause.nowait)
+        if has_whole_table(tx, rows.searched.table, clause.mode):
             return locked  # the table lock covers all rows
     calls = StoredCallRunner(rows, ctx, tx, services)
     for _ in range(MAX_ROUNDS):
-        seen_lsns = [tx.last_lsn(table) for table in rows.tables]
+        seen_lsns = [get_last_lsn(tx, table) for table in rows.tables]
         relations = await load_system_tables(rows.relations, ctx, services)
-        find = partial(tx.query, rows.sql, tables=rows.tables, latest=True, relations=relations)
+        find = partial(run_query, tx, rows.sql, tables=rows.tables, latest=True, relations=relations)
         result = await calls.run_until_resolved(params, find)
         candidates = rows.in_key_order(result.rows)
         if clause.skip_locked:
@@ -132,10 +135,10 @@ async def lock_rows(
                 keys = dict.fromkeys(row[target.start : end] for row in candidates[start : start + _BATCH_ROWS])
                 new_keys = [key for key in keys if key not in held_keys and None not in key]
                 if new_keys:
-                    await tx.lock_keys(target.table, new_keys, mode=clause.mode, nowait=clause.nowait)
+                    await lock_keys(tx, target.table, new_keys, mode=clause.mode, nowait=clause.nowait)
                     held_keys.update(new_keys)
                     locked_more = True
-        if not locked_more or seen_lsns == [tx.last_lsn(table) for table in rows.tables]:
+        if not locked_more or seen_lsns == [get_last_lsn(tx, table) for table in rows.tables]:
             return locked  # no new rows, or no concurrent commit
     raise mysql_error(1205)
 
@@ -154,7 +157,7 @@ async def _lock_free_rows(
             key = row[target.start : target.start + len(target.table.key_positions)]
             if None in key or key in held_keys:
                 continue
-            if await tx.lock_keys(target.table, [key], mode=clause.mode, skip_locked=True):
+            if await lock_keys(tx, target.table, [key], mode=clause.mode, skip_locked=True):
                 held_keys.add(key)
             else:
                 is_locked = False

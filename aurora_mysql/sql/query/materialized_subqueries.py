@@ -20,6 +20,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -90,7 +91,7 @@ class MaterializingPlan:
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         if tx is not None and not self.writes:
-            tx.hold_view()
+            hold_view(tx)
         for table in self.tables:
             await table.fill(ctx, tx, params)
         return await self.plan.run(ctx, tx, params)

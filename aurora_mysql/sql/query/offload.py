@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.admission import LONG_QUERY_S
 from aurora_mysql.engine.transaction.queries import ProjectedStream
+from aurora_mysql.engine.transaction.read_view import begins_with_newest
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.read_offload import ReadRequest
 from aurora_mysql.sql.context.session import SessionContext
@@ -31,7 +32,7 @@ async def can_offload(
         return False
     if tx.has_writes or tx.isolation == "READ-UNCOMMITTED" or not services.variables.get("aurora_offload_reads", ctx):
         return False
-    return not tx.keeps_view or await tx.begins_with_newest(tables)
+    return not tx.keeps_view or await begins_with_newest(tx, tables)
 
 
 async def try_offload(

@@ -10,7 +10,15 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import duckdb
 
-from aurora_mysql.engine.transaction.queries import STREAM_BATCH_ROWS, QueryStream
+from aurora_mysql.engine.transaction.queries import (
+    STREAM_BATCH_ROWS,
+    QueryStream,
+    query_columns,
+    query_projected,
+    query_stream,
+    run_query,
+)
+from aurora_mysql.engine.transaction.read_view import begins_with_newest, sees_newest
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.redo.column_rows import ColumnRows
@@ -121,7 +129,7 @@ class SelectPlan:
         for table in self.select.tables:
             if await sizes.rows(table) >= ENCODING_THRESHOLD_ROWS:
                 return True
-        return tx.rows_written >= ENCODING_THRESHOLD_ROWS
+        return tx.handle.rows_written >= ENCODING_THRESHOLD_ROWS
 
     async def run_columns(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | ColumnRows:
         """Run the query for a caller that accepts columnar results. Return rows if the last result was small.
@@ -139,7 +147,8 @@ class SelectPlan:
         if lock is not None and self.locked_rows is not None:
             await lock_rows(self.locked_rows, lock, ctx, tx, params, self.services)
         try:
-            fetched = await tx.query_columns(
+            fetched = await query_columns(
+                tx,
                 select.sql,
                 bind_sources(select.sources, ctx, tx, params, later=True),
                 tables=select.tables,
@@ -168,7 +177,8 @@ class SelectPlan:
         if stream is None:
             binary = ctx.wire_format == "binary"
             encoder = choose_encoder(columns, binary=binary)
-            stream = await tx.query_projected(
+            stream = await query_projected(
+                tx,
                 select.sql,
                 bind_sources(select.sources, ctx, tx, params, later=True),
                 tables=select.tables,
@@ -222,7 +232,7 @@ class SelectPlan:
             self.was_slow, tx.expects_long = tx.took_long, False
 
     async def _should_run_exact(self, tx: Transaction) -> bool:
-        return self.needs_exact or (self._avoids_view(tx) and not await tx.begins_with_newest(self.select.tables))
+        return self.needs_exact or (self._avoids_view(tx) and not await begins_with_newest(tx, self.select.tables))
 
     def _avoids_view(self, tx: Transaction) -> bool:
         """Return True if the query should read the latest state instead of the transaction's read view.
@@ -260,7 +270,7 @@ class SelectPlan:
         relations = await load_system_tables(select.relations, ctx, self.services, params)
         newest = self._avoids_view(tx)
         start = partial(
-            tx.query_stream, select.sql, tables=select.tables, latest=self.latest or newest, relations=relations
+            query_stream, tx, select.sql, tables=select.tables, latest=self.latest or newest, relations=relations
         )
         calls = StoredCallRunner(select, ctx, tx, self.services)
         if select.stored_calls:
@@ -311,7 +321,7 @@ class SelectPlan:
         """Return an error if the fetched rows are invalid. `newest` means that they were read outside the read view."""
         if self._has_stale_assumptions():
             return StalePlanError("the plan's assumptions about table values no longer hold")
-        if newest and tx.keeps_view and not tx.sees_newest(self.select.tables):
+        if newest and tx.keeps_view and not sees_newest(tx, self.select.tables):
             return _ConcurrentCommitError("the tables changed after the read view was opened")
         return None
 
@@ -341,7 +351,7 @@ class SelectPlan:
                 relation.keys = keys
         relations = await load_system_tables(select.relations, ctx, self.services, params)
         latest = self.latest or self.lock is not None
-        find = partial(tx.query, select.sql, tables=select.tables, latest=latest, relations=relations)
+        find = partial(run_query, tx, select.sql, tables=select.tables, latest=latest, relations=relations)
         fetched = await StoredCallRunner(select, ctx, tx, self.services).run_until_resolved(params, find)
         if self._has_stale_assumptions():
             raise StalePlanError("the plan's assumptions about table values no longer hold")
@@ -378,7 +388,7 @@ async def _call(
     """Compute the arguments of a call such as GET_LOCK(), then run the function, which may wait."""
     arguments = []
     for sql, sources in call.arguments:
-        rows = (await tx.query(sql, bind_sources(sources, ctx, tx, params), tables=[])).rows
+        rows = (await run_query(tx, sql, bind_sources(sources, ctx, tx, params), tables=[])).rows
         arguments.append(rows[0][0])
     ctx.call_results[call.number] = await call.run(services.engine, ctx, arguments)
 

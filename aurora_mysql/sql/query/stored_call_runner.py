@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 import duckdb
 
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -29,7 +30,7 @@ class StoredCallRunner:
         self._select, self._ctx, self._tx, self._services = select, ctx, tx, services
         self._results: CallResults | None = None
         if select.stored_calls:
-            tx.hold_view()
+            hold_view(tx)
             per_row = [call.per_row for call in select.stored_calls]
             self._results = CallResults(per_row, one_by_one=select.recursive)
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import datetime as dt
 import time
 from collections.abc import Iterator
-from typing import Any
 
+from aurora_mysql.core.types import LockEntry
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.locks.manager import Resource
+from aurora_mysql.engine.locks.report import count_held, get_latest_deadlock, list_waits
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.show.information_schema.innodb_metrics import measure_history_length
-from aurora_mysql.sql.show.information_schema.locks import describe_resource
+from aurora_mysql.sql.show.information_schema.locks import describe_resource, find_session, name_mode
 
 _LOCK_KINDS = {"m": "metadata lock", "t": "table lock", "r": "record lock", "u": "record lock", "g": "gap lock"}
 
@@ -19,25 +19,23 @@ _LOCK_KINDS = {"m": "metadata lock", "t": "table lock", "r": "record lock", "u":
 def innodb_status(services: InstanceServices) -> str:
     """Return the report, with InnoDB's section layout."""
     engine = services.engine
-    engine.native.recall_all()
+    engine.native.refresh_activity()
     services.statements.flush()
     lines = ["", _rule("="), _format_timestamp(time.time()) + " INNODB MONITOR OUTPUT", _rule("=")]
-    deadlock = engine.locks.latest_deadlock
+    deadlock = get_latest_deadlock(engine.locks)
     if deadlock is not None:
-        lines += [*_heading("LATEST DETECTED DEADLOCK"), _format_timestamp(deadlock.at_s)]
-        for number, (owner, resource, mode) in enumerate(deadlock.cycle, 1):
-            lines.append(
-                f"*** ({number}) TRANSACTION {owner} WAITING FOR {_describe_lock(engine, resource)} mode {mode}"
-            )
-        victim = next((n for n, (owner, _, _) in enumerate(deadlock.cycle, 1) if owner == deadlock.victim_id), 0)
+        lines += [*_heading("LATEST DETECTED DEADLOCK"), _format_timestamp(deadlock.time_s)]
+        for number, request in enumerate(deadlock.cycle, 1):
+            lines.append(f"*** ({number}) TRANSACTION {request.owner_id} WAITING FOR {_describe_lock(engine, request)}")
+        victim = [request.owner_id for request in deadlock.cycle].index(deadlock.victim_id) + 1
         lines.append(f"*** WE ROLL BACK TRANSACTION ({victim})")
-    lines += [*_heading("TRANSACTIONS"), f"Trx id counter {max(engine.transactions, default=0) + 1}"]
+    lines += [*_heading("TRANSACTIONS"), f"Trx id counter {engine.locks.native.allocate_owner_id() + 1}"]
     lines.append(f"History list length {measure_history_length(services)}")
     lines += ["LIST OF TRANSACTIONS FOR EACH SESSION:", *_transaction_lines(engine)]
-    locks = engine.locks
+    locks = engine.locks.statistics
     lines += [
         *_heading("LOCKS"),
-        f"{len(locks)} locked resources, {locks.waits} lock waits, {locks.timeouts} timeouts, "
+        f"{len(engine.locks)} locked resources, {locks.waits} lock waits, {locks.timeouts} timeouts, "
         f"{locks.deadlocks} deadlocks",
         *_heading("LOG"),
         f"Log sequence number          {engine.visible_lsn}",
@@ -56,30 +54,29 @@ def innodb_status(services: InstanceServices) -> str:
 
 
 def _transaction_lines(engine: Engine) -> Iterator[str]:
-    for transaction in engine.transactions.values():
-        owner = transaction.owner
-        session: Any = owner.session
-        yield (
-            f"---TRANSACTION {transaction.id}, ACTIVE {int(time.time() - transaction.started_s)} sec"
-            + (" read only" if transaction.read_only else "")
-        )
-        waiting = owner.waiting_for
-        if waiting is not None:
-            yield f"LOCK WAIT {int(time.time() - waiting.since_s)} sec"
-        yield f"{len(owner.held)} lock struct(s), undo log entries {transaction.rows_written}"
-        yield f"MySQL thread id {session.connection_id}, {transaction.isolation}, user {session.user.user}"
+    requests = {wait.request.owner_id: wait.request for wait in list_waits(engine.locks)}
+    for transaction in engine.transactions:
+        session_id, isolation, is_read_only, _, age_s = transaction.describe()
+        session, request = find_session(engine, session_id), requests.get(transaction.id)
+        yield f"---TRANSACTION {transaction.id}, ACTIVE {int(age_s)} sec" + (" read only" if is_read_only else "")
+        if request is not None:
+            yield f"LOCK WAIT {int(request.waited_s or 0)} sec"
+        lock_count = count_held(engine.locks, transaction.id).all
+        yield f"{lock_count} lock struct(s), undo log entries {transaction.rows_written}"
+        yield f"MySQL thread id {session.connection_id}, {isolation}, user {session.user.user}"
         if session.shown_info:
             yield str(session.shown_info)
-        if waiting is not None:
-            yield f"------- TRX HAS BEEN WAITING FOR {_describe_lock(engine, waiting.resource)} mode {waiting.mode}"
+        if request is not None:
+            yield f"------- TRX HAS BEEN WAITING FOR {_describe_lock(engine, request)}"
             yield "------------------"
 
 
-def _describe_lock(engine: Engine, resource: Resource) -> str:
-    table, _, index, data = describe_resource(resource, engine.catalog)
-    kind = _LOCK_KINDS.get(resource[0], "lock") if isinstance(resource, tuple) else "lock"
+def _describe_lock(engine: Engine, request: LockEntry) -> str:
+    table, _, index, data = describe_resource(request.resource, engine.catalog)
+    kind = _LOCK_KINDS.get(request.resource[0], "lock")
     where = "" if table is None else f" of table `{table.database}`.`{table.name}`"
-    return kind + where + (f" index {index}" if index else "") + (f" key {data}" if data else "")
+    where += (f" index {index}" if index else "") + (f" key {data}" if data else "")
+    return f"{kind}{where} mode {name_mode(request)}"
 
 
 def _heading(text: str) -> list[str]:

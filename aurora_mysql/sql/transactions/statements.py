@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.xa.branch import Branch, XaState
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
@@ -263,7 +264,7 @@ async def _start(services: InstanceServices, ctx: SessionContext, statement: Sta
     table_locks.unlock_tables(services.engine, ctx)
     begin(services, ctx, read_only=read_only)
     if snapshot and ctx.transaction is not None:
-        await ctx.transaction.start_snapshot()
+        await start_snapshot(ctx.transaction)
 
 
 #: Valid clauses after COMMIT and ROLLBACK. RELEASE ends the session, so it cannot be combined with AND CHAIN.

@@ -13,8 +13,10 @@ import sqlglot
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Catalog, Table, View
-from aurora_mysql.engine.engine import Engine, metadata_timeout_s
+from aurora_mysql.core.types import LockMode
+from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.manager import LockOwner, Resource
+from aurora_mysql.engine.locks.report import list_held
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.named_locks import session_owner
@@ -66,7 +68,7 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
     """
     unlock_tables(engine, ctx)
     owner = session_owner(engine, ctx)
-    timeout_s = metadata_timeout_s(ctx, engine.options)
+    timeout_s = engine.get_metadata_timeout_s(ctx)
     for _ in range(_MAX_ATTEMPTS):
         catalog = engine.catalog
         modes = _resolve_modes(catalog, ctx, requests)
@@ -78,7 +80,7 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
         acquired: list[tuple[str, int]] = []
         try:
             if "WRITE" in modes.values():
-                await engine.global_read_lock.acquire_write_intent(owner, ctx, timeout_s)
+                await engine.global_read_lock.acquire_write_intent(owner, timeout_s)
                 engine.check_write(ctx)
             for (_, _), (table, mode) in sorted(_tables(catalog, modes).items(), key=lambda item: item[1][0].id):
                 resources = _resources(table, mode)
@@ -110,7 +112,7 @@ def _release(engine: Engine, owner: LockOwner, acquired: Sequence[Resource]) -> 
     engine.global_read_lock.release_write_intent(owner)
 
 
-def _resources(table: Table, mode: str) -> list[tuple[tuple[str, int], str]]:
+def _resources(table: Table, mode: str) -> list[tuple[tuple[str, int], LockMode]]:
     if mode == "WRITE":
         return [(("m", table.id), "X")]
     return [(("m", table.id), "S"), (("t", table.id), "S")]
@@ -181,7 +183,9 @@ def unlock_tables(engine: Engine, ctx: SessionContext) -> None:
     """Release the session's table locks, but not its global read lock."""
     if ctx.table_locks:
         owner = session_owner(engine, ctx)
-        _release(engine, owner, [r for r in owner.held if isinstance(r, tuple) and r[0] in ("m", "t")])
+        _release(
+            engine, owner, [one.resource for one in list_held(engine.locks, owner.id) if one.resource[0] in ("m", "t")]
+        )
         ctx.table_locks.clear()
         engine.locks.table_lockers.discard(ctx.connection_id)
 
@@ -192,7 +196,7 @@ async def acquire_global_read_lock(engine: Engine, ctx: SessionContext) -> None:
     Raises:
         MySQLError: 1205, 1213, 1317.
     """
-    await engine.global_read_lock.acquire(session_owner(engine, ctx), metadata_timeout_s(ctx, engine.options))
+    await engine.global_read_lock.acquire(session_owner(engine, ctx), engine.get_metadata_timeout_s(ctx))
     if engine.is_writer:
         await engine.commit_log.settled()
 

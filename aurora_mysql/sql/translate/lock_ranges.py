@@ -113,10 +113,8 @@ class SearchedRanges:
                 return [leading.between(prefix, prefix)]
             if last.points is not None:
                 points = [bound(params, ctx) for bound in last.points]
-                if len(points) > _MAX_POINTS:
-                    points.sort()
-                    return [leading.between([*prefix, points[0]], [*prefix, points[-1]])]
-                return [leading.between([*prefix, p], [*prefix, p]) for p in points]
+                ranges = [leading.between(key, key) for key in ([*prefix, point] for point in points)]
+                return KeyRange.enclosing(ranges) if len(ranges) > _MAX_POINTS else ranges
             low = prefix if last.low is None else [*prefix, last.low(params, ctx)]
             high = prefix if last.high is None else [*prefix, last.high(params, ctx)]
         except (MySQLError, ValueError, TypeError):

@@ -19,7 +19,7 @@ from pathlib import Path
 import pymysql
 
 from tests.support.mysql_server import MySqlServer
-from tests.support.sessions_script import Case, Step, load, render_ok, render_rows
+from tests.support.sessions_script import Case, Step, load, run_on_connection
 
 HERE = Path(__file__).parent
 _POLL_S = 0.02
@@ -48,13 +48,7 @@ class Connection:
         self.thread.start()
 
     def _run(self, sql: str) -> None:
-        try:
-            with self.connection.cursor() as cursor:
-                affected = cursor.execute(sql)
-                rows = cursor.description is not None
-                self.outcome = render_rows(cursor.fetchall(), sql) if rows else render_ok(affected)
-        except pymysql.MySQLError as error:
-            self.outcome = f"error {error.args[0]}"
+        self.outcome = run_on_connection(self.connection, sql)
 
     def ids(self, sql: str) -> set[int]:
         """Run `sql` in the calling thread and return its first column."""

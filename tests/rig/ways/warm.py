@@ -31,7 +31,6 @@ _TRANSIENT_REASONS = frozenset(
         PythonReason.WARM_UP,
         PythonReason.NOT_IN_ROW_STORE,
         PythonReason.JUST_LEFT_CORE,
-        PythonReason.TRANSACTION_IN_PYTHON,
         PythonReason.INSTANCE_STATE,
     )
 )

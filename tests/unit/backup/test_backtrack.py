@@ -13,6 +13,8 @@ import pytest
 from aurora_mysql.backup.backtrack import Backtrack, BacktrackState
 from aurora_mysql.backup.history import BackupHistory
 from aurora_mysql.catalog.model import CatalogDelta, User
+from aurora_mysql.engine.transaction.locking import get_for_update
+from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.record import Commit, TableChange
 from aurora_mysql.sql.context.session import SessionContext
@@ -38,7 +40,7 @@ async def write(node: Node, **rows: str | None) -> None:
     assert table is not None
     for name, value in rows.items():
         key = int(name[1:])
-        old = await transaction.get_for_update(table, (key,))
+        old = await get_for_update(transaction, table, (key,))
         if value is None:
             assert old is not None
             transaction.delete(table, old)
@@ -113,7 +115,7 @@ def test_repeated_backtracks_move_in_both_directions(tmp_path: Path, checkpoint:
             assert state.state == "done" and state.filled_tables == 0
         # A point read from the row store returns the same row.
         transaction = writer.engine.begin(CTX)
-        assert await transaction.get(TABLE, (2,)) == (2, "again")
+        assert await read_row(transaction, TABLE, (2,)) == (2, "again")
         await transaction.rollback()
 
     with_nodes(tmp_path, work)

@@ -16,7 +16,11 @@ from pathlib import Path
 import pytest
 
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.transaction.locking import get_for_update
+from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.codec import CommitAssembler, encode_commit
 from aurora_mysql.redo.record import Commit, Row
@@ -99,13 +103,13 @@ class Client:
         what = dice.choice(["add", "add", "add", "insert", "delete", "recode", "get", "scan", "two"])
         if what == "get":
             key = dice.randrange(KEYS)
-            row = await tx.get(ITEMS, (key,))
+            row = await read_row(tx, ITEMS, (key,))
             if key not in own:
                 done.points.append((tx.snapshot_lsn, key, row))
             else:
                 assert row == own[key], "own writes are seen"
         elif what == "scan":
-            rows = (await tx.query("SELECT id, code, v FROM t1 ORDER BY id", tables=[ITEMS])).rows
+            rows = (await run_query(tx, "SELECT id, code, v FROM t1 ORDER BY id", tables=[ITEMS])).rows
             done.scans.append((tx.snapshot_lsn, rows))
             done.own.append(dict(own))
         elif what == "two":
@@ -119,7 +123,7 @@ class Client:
     async def _locked(
         self, tx: Transaction, done: TransactionRecord, own: dict[int, Row | None], key: int
     ) -> Row | None:
-        row = await tx.get_for_update(ITEMS, (key,))
+        row = await get_for_update(tx, ITEMS, (key,))
         if key in own:
             assert row == own[key]
         else:
@@ -148,7 +152,7 @@ class Client:
         if what == "recode" and row is None:
             return
         code = self.dice.choice([*CODES, *[c.upper() for c in CODES], None])
-        other = None if code is None else await tx.find_unique(ITEMS, CODE, (code,))
+        other = None if code is None else await find_unique(tx, ITEMS, CODE, (code,))
         if other is not None and other[0] != key:
             raise MySQLError(1062, "23000", "code")
         own[key] = new = (key, code, 0 if row is None else row[2])

@@ -33,6 +33,9 @@ class RunTable:
         self._starts = array("q", np.cumsum(runs[0]).tolist())
         self._lengths, self._offsets = array("q", runs[1].tolist()), array("q", runs[2].tolist())
 
+    def describe(self) -> tuple[list[int], list[int], list[int]]:
+        return self._starts.tolist(), self._lengths.tolist(), self._offsets.tolist()
+
     def get(self, key: int) -> int | None:
         run = bisect_right(self._starts, key) - 1
         return key + self._offsets[run] if run >= 0 and key - self._starts[run] < self._lengths[run] else None

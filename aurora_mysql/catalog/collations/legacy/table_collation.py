@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import cache
+from typing import Any
 
 from aurora_mysql.catalog.collations.legacy.run_table import CODE_POINT_BITS, load_table, to_bytes
 from aurora_mysql.util.translation_table import TranslationTable
@@ -29,6 +30,10 @@ class TableCollation:
         text = bytes(range(128)).decode()
         #: The key of an ASCII string is the string itself, in lower case unless case matters.
         self.has_plain_ascii = self.fold_characters(text) == (text.lower() if name.endswith("_ci") else text)
+
+    def describe(self) -> tuple[Any, ...]:
+        """Return the collation's rules in the form that the core accepts."""
+        return self._weight_table.describe(), self._fold_table and self._fold_table.describe(), self._is_thai
 
     def _weigh_character(self, point: int) -> str:
         weight = self._weight_table.get(point)

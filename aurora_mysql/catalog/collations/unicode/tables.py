@@ -47,7 +47,8 @@ class WeightTable:
 
     def __init__(self, entry: Entry, base: WeightTable | None) -> None:
         content: dict[str, Any] = msgpack.unpackb(zlib.decompress(entry.content))
-        self.levels, self._base = entry.levels, base
+        self.levels, self.base = entry.levels, base
+        self._packed_contractions = content["contractions"]
         self._starts = list(accumulate(content["starts"]))
         self._counts, self._steps = content["counts"], content["steps"]
         self._offsets = [0, *accumulate(content["lengths"])]
@@ -56,12 +57,17 @@ class WeightTable:
         self._spellings = list(accumulate(content["spellings"]))
         self.contractions = {text: split_levels(found, self.levels) for text, found in content["contractions"].items()}
 
+    def describe(self) -> tuple[Any, ...]:
+        """Return the arguments of the core's `WeightTable`, apart from the base."""
+        runs = self._starts, self._counts, self._steps, self._offsets
+        return self.levels, runs, self._weights, (self._spelled_weights, self._spellings), self._packed_contractions
+
     def get_weights(self, code: int) -> Weights:
         """Return the weights of a code point."""
         run = bisect_right(self._starts, code) - 1
         if run < 0 or code - self._starts[run] >= self._counts[run]:
-            assert self._base is not None, "a table without a base covers all code points"
-            return self._base.get_weights(code)
+            assert self.base is not None, "a table without a base covers all code points"
+            return self.base.get_weights(code)
         weights = split_levels(self._weights[self._offsets[run] : self._offsets[run + 1]], self.levels)
         if not self._steps[run]:
             return weights
@@ -72,7 +78,7 @@ class WeightTable:
         """Return the code point that stands for a primary weight in keys, or None if there is none."""
         at = bisect_right(self._spelled_weights, weight) - 1
         if at < 0 or self._spelled_weights[at] != weight:
-            return None if self._base is None else self._base.get_spelling(weight)
+            return None if self.base is None else self.base.get_spelling(weight)
         code: int = self._spellings[at]
         return None if code < 0 else code
 

@@ -1,11 +1,16 @@
 //! The interface between a plan and the transaction in which it runs.
 
-use std::collections::BTreeMap;
+use std::any::Any;
 use std::sync::Arc;
 
-use crate::store::record::Bytes;
+use crate::ids::{Lsn, TableId};
+use crate::locks::mode::Mode;
 use crate::store::{Store, Table};
+use crate::transaction::write_set::{RowChange, TableWrites};
 use crate::value::Value;
+
+/// An object of Python's that the core only passes back to it.
+pub type Tag = Arc<dyn Any + Send + Sync>;
 
 /// Why the core can't run the statement now. The transaction undoes the statement, and then retries it or passes it to
 /// Python, which reports all errors and warnings. A plan must propagate this error from every method of `Context`.
@@ -13,6 +18,8 @@ use crate::value::Value;
 pub enum Declined {
     /// The core has no statement for the command. Python knows why.
     NotCompiled,
+    /// The transaction has rows in Arrow batches, which Python must expand first.
+    BulkRows,
     ChangedLiteral,
     Constraint,
     GapLock,
@@ -31,6 +38,7 @@ impl Declined {
     pub fn name(self) -> Option<&'static str> {
         Some(match self {
             Self::NotCompiled => return None,
+            Self::BulkRows => "bulk_rows",
             Self::ChangedLiteral => "literal",
             Self::Constraint => "constraint",
             Self::GapLock => "gap_lock",
@@ -52,40 +60,21 @@ pub fn require(condition: bool, reason: Declined) -> Attempt<()> {
     if condition { Ok(()) } else { Err(reason) }
 }
 
-/// The catalog's id of a table.
-pub type TableId = u64;
-
 /// A table's committed rows as of an LSN.
 #[derive(Clone)]
 pub struct TableSnapshot {
     pub store: Arc<Store>,
     pub table: Arc<Table>,
-    pub lsn: u64,
-}
-
-/// Holds a row's encoded before-image and after-image. An insert has no `before`, and a delete no `after`.
-#[derive(Clone)]
-pub struct RowChange {
-    pub before: Option<Bytes>,
-    pub after: Option<Bytes>,
-}
-
-/// A transaction's uncommitted changes to a table, by the store's encoding of the primary key.
-pub type TableWrites = BTreeMap<Bytes, RowChange>;
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum LockMode {
-    Shared,
-    Exclusive,
+    pub lsn: Lsn,
 }
 
 pub struct LockRequest<'a> {
     pub table: TableId,
     /// The name of the unique index whose value is locked, or `None` for a row.
     pub index: Option<&'a str>,
-    /// The values as `engine/keys.py` normalizes them. Only integers, text and bytes can be locked.
+    /// The values as `engine/keys.py` normalizes them.
     pub key: &'a [Value<'a>],
-    pub mode: LockMode,
+    pub mode: Mode,
     /// False if a conflict must decline at once, as for NOWAIT or a generated key.
     pub may_wait: bool,
 }
@@ -98,8 +87,9 @@ pub struct SessionFlags {
     pub checks_foreign_keys: bool,
     /// False if `SET timestamp` has fixed the session's time.
     pub uses_real_time: bool,
-    /// True at REPEATABLE READ, where a search also locks absent keys. False at READ COMMITTED.
-    pub is_repeatable_read: bool,
+    /// The catalog has changed while a command waited for a lock. Only that command may still run, and only on the
+    /// tables whose metadata locks it has.
+    pub has_old_catalog: bool,
 }
 
 pub trait Context {
@@ -115,17 +105,17 @@ pub trait Context {
     fn lock(&mut self, request: LockRequest) -> Attempt<TableSnapshot>;
 
     /// Takes the table's intention lock, and returns its newest committed rows. Unlocked rows may change afterwards.
-    fn read_latest(&mut self, table: TableId, mode: LockMode) -> Attempt<TableSnapshot>;
+    fn read_latest(&mut self, table: TableId, mode: Mode) -> Attempt<TableSnapshot>;
 
-    /// Declines if a gap lock may cover the new encoded `row`. Call this after `lock`, before a row is inserted or an
-    /// indexed value changes.
-    fn check_no_gap_locks(&mut self, table: TableId, row: &Bytes) -> Attempt<()>;
+    /// Declines if a gap lock covers the encoded `row`, which replaces `before`. Call this after `lock`, before a row is
+    /// inserted or an indexed value changes.
+    fn check_no_gap_locks(&mut self, table: TableId, row: &[u8], before: Option<&[u8]>) -> Attempt<()>;
 
     /// Returns the transaction's own changes, which every read must overlay on its snapshot.
-    fn writes(&self, table: TableId) -> Option<&TableWrites>;
+    fn writes(&mut self, table: TableId) -> Option<&mut TableWrites>;
 
     /// Buffers a change of a locked row. `change.before` is the row that the statement found, committed or not.
-    fn write(&mut self, table: TableId, key: Bytes, change: RowChange) -> Attempt<()>;
+    fn write(&mut self, table: TableId, key: &[u8], change: RowChange) -> Attempt<()>;
 
     /// Reserves `count` consecutive values of the table's AUTO_INCREMENT counter, and returns the first.
     fn generate_ids(&mut self, table: TableId, count: u64) -> Attempt<u64>;

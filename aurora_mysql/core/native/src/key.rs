@@ -1,10 +1,12 @@
 //! Keys as byte strings that sort like their values.
 //!
 //! No encoded value is a prefix of another, so a key of several columns is their concatenation. NULL sorts first.
-//! Floats and decimals support only equality. The caller has already replaced text with its collation key.
 
+use std::sync::Arc;
+
+use crate::collation::Collation;
 use crate::error::{Error, Result};
-use crate::value::{DAY_US, Kind, Value};
+use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value, Values};
 
 /// No encoded value starts with this byte, so `prefix + END` sorts after every key that starts with `prefix`.
 pub const END: u8 = 0xff;
@@ -13,21 +15,79 @@ pub const AFTER_NULL: u8 = NULL + 1;
 const NULL: u8 = 0;
 const STRING: u8 = 1;
 const ZERO: u8 = 0x40;
+const DECIMAL_ZERO: u8 = 0x60;
+/// Stands for a value that is assigned later and will be above all others, as a new row's hidden key is.
+const UNASSIGNED: u8 = END - 1;
 
-/// Appends a value of a column of type `kind`. A date may also be given in microseconds since 1970.
+/// The day numbers from which `catalog/values/zero_date.py` counts the dates of year 0, and the other zero dates.
+const YEAR_ZERO_DAY: i64 = *CALENDAR_DAYS.start() - 1000;
+const IRREGULAR_BASE_DAY: i64 = *CALENDAR_DAYS.end() + 100_000;
+const EPOCH_JULIAN_DAY: i64 = 2_440_588;
+
+/// Appends a value of a column of type `kind`. The caller has already replaced text with one of its collation's keys.
+///
+/// A date may also be given as its ordinal, which `engine/rowstore/ordinals.py` computes as `rank_time` does.
 pub fn append(key: &mut Vec<u8>, kind: Kind, value: Value) -> Result<()> {
     match (kind, value) {
-        (_, Value::Null) => key.push(NULL),
-        (Kind::Int | Kind::Unsigned | Kind::Date | Kind::DateTime, Value::Int(number)) => append_int(key, number),
-        (Kind::Date, Value::Date(days)) => append_int(key, i128::from(days) * i128::from(DAY_US)),
-        (Kind::DateTime, Value::DateTime(us)) | (Kind::Time, Value::Time(us)) => append_int(key, us.into()),
-        // Adding zero turns -0.0 into 0.0.
-        (Kind::Float, Value::Float(number)) => append_int(key, (number + 0.0).to_bits().into()),
-        (Kind::Text, Value::Text(data)) | (Kind::Bytes, Value::Bytes(data)) => append_string(key, data),
-        (Kind::Decimal, Value::Decimal(digits)) => append_string(key, normalize_decimal(digits)),
+        (_, Value::Null)
+        | (Kind::Int | Kind::Unsigned | Kind::Date | Kind::DateTime, Value::Int(_))
+        | (Kind::Date, Value::Date(_))
+        | (Kind::DateTime, Value::DateTime(_))
+        | (Kind::Time, Value::Time(_))
+        | (Kind::Float, Value::Float(_))
+        | (Kind::Decimal, Value::Decimal(_))
+        | (Kind::Text, Value::Text(_))
+        | (Kind::Bytes, Value::Bytes(_)) => append_unchecked(key, value),
         _ => return Err(Error::Unstorable("a key value does not have its column's type")),
     }
     Ok(())
+}
+
+/// Appends a value of any type. Only values of one type are in order among each other.
+pub fn append_unchecked(key: &mut Vec<u8>, value: Value) {
+    match value {
+        Value::Null => key.push(NULL),
+        Value::Int(number) => append_int(key, number),
+        Value::Date(days) => append_int(key, rank_time(days, 0)),
+        Value::DateTime(us) => append_int(key, rank_time(us.div_euclid(DAY_US), us.rem_euclid(DAY_US))),
+        Value::Time(us) => append_int(key, us.into()),
+        Value::Float(number) => {
+            let magnitude = i128::from(number.abs().to_bits());
+            append_int(key, if number < 0.0 { -magnitude } else { magnitude });
+        }
+        Value::Text(data) | Value::Bytes(data) => append_string(key, data),
+        Value::Decimal(digits) => append_decimal(key, digits),
+    }
+}
+
+/// Calls `visit` with the one form that all equal numbers share: an integer if possible, else a decimal.
+pub fn with_canonical<T>(value: Value, visit: impl FnOnce(Value) -> T) -> T {
+    let text;
+    let digits = match value {
+        Value::Decimal(digits) => digits,
+        Value::Float(number) if number.is_finite() => {
+            text = number.to_string();
+            text.as_bytes()
+        }
+        _ => return visit(value),
+    };
+    let digits = if digits.contains(&b'.') { trim_end(trim_end(digits, b'0'), b'.') } else { digits };
+    let whole = str::from_utf8(digits).ok().and_then(|text| text.parse().ok());
+    visit(whole.map_or(Value::Decimal(digits), Value::Int))
+}
+
+fn trim_end(data: &[u8], byte: u8) -> &[u8] {
+    &data[..data.iter().rposition(|&other| other != byte).map_or(0, |last| last + 1)]
+}
+
+/// Numbers dates by year, month and day, which also gives '2024-00-15' and '2024-02-31' their places.
+fn rank_time(days: i64, clock_us: i64) -> i128 {
+    let date = CALENDAR_DAYS.contains(&days).then(|| time::Date::from_julian_day((days + EPOCH_JULIAN_DAY) as i32));
+    let rank = match date {
+        Some(Ok(date)) => (i128::from(date.year()) * 13 + date.month() as i128) * 32 + i128::from(date.day()),
+        _ => i128::from(days) - i128::from(if days < 0 { YEAR_ZERO_DAY } else { IRREGULAR_BASE_DAY }),
+    };
+    rank * i128::from(DAY_US) + i128::from(clock_us)
 }
 
 fn append_int(key: &mut Vec<u8>, number: i128) {
@@ -48,14 +108,79 @@ fn append_string(key: &mut Vec<u8>, data: &[u8]) {
     key.extend_from_slice(&[0, 0]);
 }
 
-fn normalize_decimal(mut digits: &[u8]) -> &[u8] {
-    if digits.contains(&b'.') {
-        while let Some(shorter) = digits.strip_suffix(b"0") {
-            digits = shorter;
-        }
-        digits = digits.strip_suffix(b".").unwrap_or(digits);
+/// Appends the sign, the exponent and the significant digits. For a negative number, the last two are inverted.
+fn append_decimal(key: &mut Vec<u8>, text: &[u8]) {
+    let (is_negative, text) = text.strip_prefix(b"-").map_or((false, text), |rest| (true, rest));
+    let is_significant = |byte: &u8| !matches!(byte, b'0' | b'.');
+    let (Some(first), Some(last)) = (text.iter().position(is_significant), text.iter().rposition(is_significant))
+    else {
+        return key.push(DECIMAL_ZERO);
+    };
+    let point = text.iter().position(|&byte| byte == b'.').unwrap_or(text.len());
+    key.push(if is_negative { DECIMAL_ZERO - 1 } else { DECIMAL_ZERO + 1 });
+    let start = key.len();
+    append_int(key, point as i128 - first as i128);
+    key.extend(text[first..=last].iter().filter(|&&byte| byte != b'.'));
+    key.push(0);
+    if is_negative {
+        key[start..].iter_mut().for_each(|byte| *byte = !*byte);
     }
-    if digits == b"-0" { b"0" } else { digits }
+}
+
+pub struct OrderedColumn {
+    pub position: usize,
+    pub kind: Kind,
+    pub collation: Option<Arc<Collation>>,
+    /// The column is the hidden key, which a new row doesn't have yet.
+    pub is_hidden_key: bool,
+}
+
+impl OrderedColumn {
+    /// Appends a value, and returns false without a change if it has no place among the column's values.
+    fn append(&self, key: &mut Vec<u8>, value: Value) -> bool {
+        match (self.kind, value, &self.collation) {
+            (_, Value::Text(text), Some(collation)) => {
+                let mut sort_key = Vec::with_capacity(text.len());
+                collation.append_sort_key(&mut sort_key, text);
+                append_string(key, &sort_key);
+            }
+            (Kind::Decimal, Value::Int(number), _) => append_decimal(key, number.to_string().as_bytes()),
+            (Kind::Date | Kind::DateTime, Value::Date(_) | Value::DateTime(_), _) => append_unchecked(key, value),
+            (Kind::Date | Kind::DateTime, Value::Int(_), _) => return false,
+            _ => return append(key, self.kind, value).is_ok(),
+        }
+        true
+    }
+}
+
+/// The leading columns of an index, in MySQL's order.
+pub struct OrderedIndex(pub Vec<OrderedColumn>);
+
+impl OrderedIndex {
+    /// Returns bytes that tell this index from the table's others.
+    pub fn compute_name(&self) -> Vec<u8> {
+        self.0.iter().flat_map(|column| (column.position as u16).to_le_bytes()).collect()
+    }
+
+    /// Returns the key of an encoded row.
+    pub fn encode_row(&self, row: &[u8]) -> Vec<u8> {
+        let mut key = Vec::with_capacity(32);
+        for column in &self.0 {
+            let value = Values(row).nth(column.position).unwrap_or(Value::Null);
+            if (column.is_hidden_key && value.is_null()) || !column.append(&mut key, value) {
+                key.push(UNASSIGNED);
+            }
+        }
+        key
+    }
+
+    /// Returns the key of values of the first columns, and whether it has all of them. It ends before a value that has
+    /// no place in its column.
+    pub fn encode_prefix<'a>(&self, values: impl Iterator<Item = Value<'a>>) -> (Vec<u8>, bool) {
+        let mut key = Vec::with_capacity(32);
+        let is_complete = self.0.iter().zip(values).all(|(column, value)| column.append(&mut key, value));
+        (key, is_complete)
+    }
 }
 
 #[cfg(test)]
@@ -78,19 +203,39 @@ mod tests {
         }
     }
 
+    fn decimal(digits: &str) -> Value<'_> {
+        Value::Decimal(digits.as_bytes())
+    }
+
     #[test]
     fn keys_sort_like_values() {
         assert_ascending(Kind::Int, &[i128::MIN, -257, -256, -2, -1, 0, 1, 255, 256, i128::MAX].map(Value::Int));
         let strings: [&[u8]; 8] = [b"", b"\0", b"\0\0", b"\0\x01", b"\x01", b"a", b"a\0", b"a\xff"];
         assert_ascending(Kind::Bytes, &strings.map(Value::Bytes));
+        assert_ascending(Kind::Float, &[f64::MIN, -1.5, -1e-300, 0.0, 1e-300, 1.0, 1.5, f64::MAX].map(Value::Float));
+        let decimals = "-100 -99.9 -10.01 -10 -1 -0.11 -0.1 -0.09 0 0.001 0.01 0.1 0.11 1 1.01 9.9 10 10.5 100";
+        assert_ascending(Kind::Decimal, &decimals.split(' ').map(decimal).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn zero_dates_sort_among_real_dates() {
+        let irregular = |month: i64, day: i64| IRREGULAR_BASE_DAY + (1970 * 13 + month) * 32 + day;
+        let (first, last) = (*CALENDAR_DAYS.start(), *CALENDAR_DAYS.end());
+        let days = [YEAR_ZERO_DAY, YEAR_ZERO_DAY + 33, first, -1, irregular(0, 15), 0, 58, irregular(2, 31), 59, last];
+        assert_ascending(Kind::Date, &days.map(Value::Date));
+        assert_ascending(Kind::DateTime, &days.map(|day| Value::DateTime(day * DAY_US + 1)));
     }
 
     #[test]
     fn equal_numbers_have_one_key() {
-        let decimal = |digits: &str| encode(Kind::Decimal, Value::Decimal(digits.as_bytes()));
-        assert_eq!(decimal("10.00"), decimal("10"));
-        assert_eq!(decimal("-0.0"), decimal("0"));
-        assert_ne!(decimal("10"), decimal("1"));
+        assert_eq!(encode(Kind::Decimal, decimal("10.00")), encode(Kind::Decimal, decimal("10")));
+        assert_eq!(encode(Kind::Decimal, decimal("-0.0")), encode(Kind::Decimal, decimal("0")));
         assert_eq!(encode(Kind::Float, Value::Float(-0.0)), encode(Kind::Float, Value::Float(0.0)));
+        for value in [decimal("-10.00"), Value::Float(-10.0)] {
+            with_canonical(value, |canonical| assert_eq!(canonical, Value::Int(-10)));
+        }
+        for value in [decimal("0.50"), Value::Float(0.5)] {
+            with_canonical(value, |canonical| assert_eq!(canonical, decimal("0.5")));
+        }
     }
 }

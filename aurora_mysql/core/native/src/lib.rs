@@ -1,15 +1,18 @@
 //! The native core of aurora-mysql, which Python imports as `aurora_mysql.core._native`.
 //!
-//! Only the `python` module uses the interpreter. Everything else can run on any thread without the GIL.
+//! Only the `python` module calls the interpreter. Everything else can run on any thread without the GIL.
 
 mod collation;
 mod columns;
 mod context;
 mod error;
 mod exec;
+mod ids;
+mod inline_key;
 mod journal;
 mod key;
 mod literals;
+mod locks;
 mod packet;
 mod python;
 mod rows;

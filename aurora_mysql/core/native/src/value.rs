@@ -71,7 +71,12 @@ impl Value<'_> {
         }
     }
 
-    /// Appends the value to an encoded row. Of a huge string, it copies only enough to make the row too large.
+    /// Returns the length of a string or a decimal, and 0 for other values.
+    pub fn count_bytes(&self) -> usize {
+        if let Self::Text(data) | Self::Bytes(data) | Self::Decimal(data) = self { data.len() } else { 0 }
+    }
+
+    /// Appends the value to an encoded row.
     pub fn write(self, row: &mut Vec<u8>) {
         let (tag, number, data): (u8, i128, &[u8]) = match self {
             Self::Null => (0, 0, &[]),
@@ -80,9 +85,9 @@ impl Value<'_> {
             Self::Date(days) => (3, days.into(), &[]),
             Self::DateTime(time_us) => (4, time_us.into(), &[]),
             Self::Time(time_us) => (5, time_us.into(), &[]),
-            Self::Text(data) => (6, data.len().min(MAX_ROW_BYTES) as i128, data),
-            Self::Bytes(data) => (7, data.len().min(MAX_ROW_BYTES) as i128, data),
-            Self::Decimal(data) => (8, data.len().min(MAX_ROW_BYTES) as i128, data),
+            Self::Text(data) => (6, data.len() as i128, data),
+            Self::Bytes(data) => (7, data.len() as i128, data),
+            Self::Decimal(data) => (8, data.len() as i128, data),
         };
         row.push(tag);
         let mut zigzag = ((number << 1) ^ (number >> 127)) as u128;
@@ -91,7 +96,7 @@ impl Value<'_> {
             zigzag >>= 7;
         }
         row.push(zigzag as u8);
-        row.extend_from_slice(&data[..data.len().min(MAX_ROW_BYTES)]);
+        row.extend_from_slice(data);
     }
 }
 

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from aurora_mysql.catalog.model import Catalog, Check, Column, ColumnType, Index, IndexPart, Table
 from aurora_mysql.catalog.values.converters import converter, render_key
 from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.context.plan import PlanContext
@@ -67,7 +68,7 @@ async def evaluate(
         transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
         try:
             values = bind_sources(select.sources, ctx, None, [])
-            result = await transaction.query(select.sql, values, tables=select.tables)
+            result = await run_query(transaction, select.sql, values, tables=select.tables)
         finally:
             await transaction.rollback()
     return [tuple(int(v) if isinstance(v, bool) else v for v in row) for row in result.rows]

@@ -16,8 +16,17 @@ import pyarrow.compute as pc
 from aurora_mysql.catalog.duckdb_schema import key_collations
 from aurora_mysql.catalog.model import Column, ForeignKey, Table
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
+from aurora_mysql.engine.transaction.bulk_rows import (
+    are_unique,
+    change_columns,
+    delete_columns,
+    find_child_columns,
+    insert_columns,
+)
+from aurora_mysql.engine.transaction.locking import get_last_lsn, has_whole_table, lock_table_now
 from aurora_mysql.engine.transaction.row_needs import checks_parents
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
 from aurora_mysql.redo.record import KeyValues
 from aurora_mysql.sql.context.plan import PlanContext
@@ -44,11 +53,11 @@ class BulkConstraintChecker:
     async def delete(self, table: Table, rows: ColumnRows, depth: int = 0) -> bool:
         """Delete the locked `rows` and cascade to their children. `depth` counts the cascades so far."""
         self._visited.add(table.id)
-        if await self._tx.find_duplicated_keys(table) or not await self._cascade_to_children(
+        if await find_duplicated_keys(self._tx, table) or not await self._cascade_to_children(
             table, rows, None, (), depth
         ):
             return False
-        self._tx.delete_columns(table, rows)
+        delete_columns(self._tx, table, rows)
         return True
 
     async def change(
@@ -64,7 +73,7 @@ class BulkConstraintChecker:
         self._visited.add(table.id)
         tx, changing = self._tx, set(before.positions)
         old = ColumnRows(_replace_columns(rows.table, before))
-        if await tx.find_duplicated_keys(table) or not await self._stays_unique(table, rows, old, changing):
+        if await find_duplicated_keys(tx, table) or not await self._stays_unique(table, rows, old, changing):
             return False
         moved = await self._run_in_thread(_find_changed, rows, old, changing.intersection(table.key_positions))
         # InnoDB checks every foreign key when the primary key changes.
@@ -83,14 +92,14 @@ class BulkConstraintChecker:
         if auto is not None and cascading is None and (position := table.position[auto.name.lower()]) in changing:
             tx.engine.auto_increment.bump(table, pc.max(rows.column(position)).as_py())
         if moved is None:
-            tx.change_columns(table, rows, before)
+            change_columns(tx, table, rows, before)
             return True
         stay = pc.invert(moved)
-        tx.delete_columns(table, ColumnRows(old.table.filter(moved)))
-        tx.insert_columns(table, ColumnRows(rows.table.filter(moved)))
+        delete_columns(tx, table, ColumnRows(old.table.filter(moved)))
+        insert_columns(tx, table, ColumnRows(rows.table.filter(moved)))
         if pc.any(stay).as_py():
             rest = ColumnsBefore(before.positions, before.table.filter(stay))
-            tx.change_columns(table, ColumnRows(rows.table.filter(stay)), rest)
+            change_columns(tx, table, ColumnRows(rows.table.filter(stay)), rest)
         return True
 
     async def _stays_unique(self, table: Table, rows: ColumnRows, old: ColumnRows, changing: set[int]) -> bool:
@@ -98,13 +107,13 @@ class BulkConstraintChecker:
         unique = [
             index for index in table.indexes if index.unique and changing & _column_positions(table, index.columns)
         ]
-        if unique and not (self._tx.has_table(table) or self._tx.lock_table_now(table)):
+        if unique and not (has_whole_table(self._tx, table) or lock_table_now(self._tx, table)):
             return False
         for index in unique:
             changed = await self._run_in_thread(_find_changed, rows, old, _column_positions(table, index.columns))
             if changed is None:
                 continue
-            if not await self._tx.are_unique(table, index, ColumnRows(rows.table.filter(changed))):
+            if not await are_unique(self._tx, table, index, ColumnRows(rows.table.filter(changed))):
                 return False
         return True
 
@@ -166,13 +175,13 @@ class BulkConstraintChecker:
         parent = self._plan_ctx.engine.catalog.tables[fk.ref_database, fk.ref_table]
         for _ in range(_MAX_ATTEMPTS):
             await self._tx.use_table(child)
-            seen_lsn = self._tx.last_lsn(child)
-            matches = await self._tx.find_child_columns(
-                child, fk.columns, values, key_collations(parent, fk.ref_columns)
+            seen_lsn = get_last_lsn(self._tx, child)
+            matches = await find_child_columns(
+                self._tx, child, fk.columns, values, key_collations(parent, fk.ref_columns)
             )
             if matches is None or not len(matches[0]):
                 return matches
-            if await lock_columns(child, matches[0], self._tx, locked) or self._tx.last_lsn(child) == seen_lsn:
+            if await lock_columns(child, matches[0], self._tx, locked) or get_last_lsn(self._tx, child) == seen_lsn:
                 rows = await self._run_in_thread(to_storage_rows, child, matches[0])
                 return None if rows is None else (rows, matches[1])
         return None

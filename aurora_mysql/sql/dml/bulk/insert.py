@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any, Protocol
 
 import pyarrow as pa
@@ -12,6 +13,14 @@ import pyarrow.compute as pc
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.catalog.values.wide_decimal import has_wide
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
+from aurora_mysql.engine.transaction.bulk_rows import (
+    are_unique,
+    change_columns,
+    has_only_bulk_writes,
+    insert_columns,
+    try_insert_columns,
+)
+from aurora_mysql.engine.transaction.locking import lock_keys
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.dml.bulk.conversion import Repeated, try_convert_array, try_convert_values
@@ -79,7 +88,7 @@ class ColumnInserter(RowInserter):
                 raise mysql_error(1467)
             arrays[auto] = pa.array(ids, type=arrow_type(writer.columns[auto].type))
         rows = ColumnRows(pa.table(arrays, names=[c.name for c in writer.columns]))
-        put_columns = self.put_columns or self.tx.try_insert_columns
+        put_columns = self.put_columns or partial(try_insert_columns, self.tx)
         parents = await foreign_keys.columns_have_parents(self.plan_ctx, self.ctx, self.tx, writer.table, rows)
         if not parents or not await put_columns(writer.table, rows, writer.unique):
             self._reserved.extend(reversed(ids))
@@ -134,9 +143,9 @@ class ColumnInserter(RowInserter):
                 array = pa.array(ids, type=arrow_type(column.type))
                 new = ColumnRows(new.table.set_column(auto, column.name, array))
             if ids and self._auto_is_key:
-                await self.tx.lock_keys(table, [(number,) for number in ids])
+                await lock_keys(self.tx, table, [(number,) for number in ids])
                 assert table.key_index is not None, "the AUTO_INCREMENT column is the key"
-                if not await self.tx.are_unique(table, table.key_index, new):
+                if not await are_unique(self.tx, table, table.key_index, new):
                     self._reserved.extend(reversed(ids))
                     return False
             self.first_id = self.first_id or (ids[0] if ids else 0)
@@ -145,12 +154,12 @@ class ColumnInserter(RowInserter):
             # A row that updates another one does not store its own value.
             self._skip_past(pc.max(new.column(auto)).as_py() or 0)
             self._skip_past(pc.max(upsert.changed.column(auto)).as_py() or 0)
-        if not self.tx.has_only_bulk_writes(table):
+        if not has_only_bulk_writes(self.tx, table):
             return False
         if len(new):
-            self.tx.insert_columns(table, new)
+            insert_columns(self.tx, table, new)
         if len(upsert.changed):
-            self.tx.change_columns(table, upsert.changed, upsert.before)
+            change_columns(self.tx, table, upsert.changed, upsert.before)
             has_explicit_key = not generates_ids and conflict_index is table.key_index
             if auto is not None and self.rules.update is not None and not has_explicit_key:
                 self.last_id = upsert.changed.column(auto)[-1].as_py()

@@ -21,6 +21,7 @@ from aurora_mysql.catalog.values.converters import Converter
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.engine.rows.bulk_checks import sort_by_key
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
@@ -159,7 +160,7 @@ class BulkUpdate:
             if isinstance(error, MySQLError) and ctx.kill_query:
                 raise
             changed = None
-        if changed is None or not tx.can_bulk_change(self._writer.table):  # the answer can change while awaiting
+        if changed is None or not can_bulk_change(tx, self._writer.table):  # the answer can change while awaiting
             del ctx.warnings[warnings:]
             return None
         rows, before = changed

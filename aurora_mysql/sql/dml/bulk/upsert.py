@@ -12,6 +12,7 @@ import pyarrow.compute as pc
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Index
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.bulk_rows import try_lock_conflicts
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
@@ -62,7 +63,7 @@ class BulkUpsert:
     ) -> UpsertChanges | None:
         """Lock the rows that conflict with `rows` in `index` and compute the changes. None selects the row path."""
         table = self._writer.table
-        conflicts = await tx.try_lock_conflicts(table, rows, index)
+        conflicts = await try_lock_conflicts(tx, table, rows, index)
         if conflicts is None:
             return None
         run_in_executor, executor = asyncio.get_running_loop().run_in_executor, tx.engine.executor

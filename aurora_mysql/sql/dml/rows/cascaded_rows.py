@@ -9,6 +9,7 @@ from aurora_mysql.catalog.model import Column, ForeignKey, Table
 from aurora_mysql.catalog.values.converters import Converter, converter, render_key
 from aurora_mysql.catalog.values.zero_date import ANY_DATE
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.plan import PlanContext
@@ -108,7 +109,7 @@ class ChildUpdate:
             values = writer.get_index_values(index, image)
             if values == writer.get_index_values(index, row):
                 continue
-            conflict = await tx.find_unique(self._child, index, values)
+            conflict = await find_unique(tx, self._child, index, values)
             if conflict is not None and conflict != row:
                 record = render_key([parent_row[at] for at in parent.key_positions])
                 error = mysql_error(1761, parent.name, record, self._child.name, index.name)

@@ -9,8 +9,12 @@ from functools import partial
 from aurora_mysql.catalog.duckdb_schema import key_collations
 from aurora_mysql.catalog.model import ForeignKey, Table
 from aurora_mysql.engine.keys import make_normalizer
+from aurora_mysql.engine.locks.gaps import Leading
 from aurora_mysql.engine.rows.bulk_checks import foreign_key_values
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.bulk_rows import try_lock_parents
+from aurora_mysql.engine.transaction.locking import enter_gap, get_for_update, get_last_lsn, lock_incoming, lock_table
+from aurora_mysql.engine.transaction.queries import find_by_columns
 from aurora_mysql.engine.transaction.row_needs import checks_parents
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -153,7 +157,7 @@ async def columns_have_parents(
         if parent is None or parent.id == table.id:
             return False
         values = await asyncio.to_thread(foreign_key_values, table, fk.columns, rows)
-        if values.num_rows and not await tx.try_lock_parents(parent, fk.ref_columns, values):
+        if values.num_rows and not await try_lock_parents(tx, parent, fk.ref_columns, values):
             return False
     return True
 
@@ -162,12 +166,19 @@ async def _lock_parent(tx: Transaction, parent: Table, fk: ForeignKey, values: t
     by_name = dict(zip((c.lower() for c in fk.ref_columns), values, strict=True))
     key = [c.lower() for c in parent.key_columns]
     if set(key) == set(by_name):
-        return await tx.get_for_update(parent, tuple(by_name[c] for c in key), mode="S")
-    rows = await tx.find_by_columns(parent, fk.ref_columns, values, key_collations(parent, fk.ref_columns))
-    for row in rows:
-        locked = await tx.get_for_update(parent, _get_values(parent, parent.key_columns, row), mode="S")
-        if locked is not None and _has_values(parent, fk.ref_columns, locked, values):
-            return locked
+        return await get_for_update(tx, parent, tuple(by_name[c] for c in key), mode="S")
+    # As in InnoDB, a reference to another index leaves the rest of the parent free to change.
+    for is_first in (True, False):
+        seen_lsn = get_last_lsn(tx, parent)
+        for row in await find_by_columns(tx, parent, fk.ref_columns, values, key_collations(parent, fk.ref_columns)):
+            locked = await get_for_update(tx, parent, _get_values(parent, parent.key_columns, row), mode="KS")
+            if locked is not None and _has_values(parent, fk.ref_columns, locked, values):
+                return locked
+        if is_first:  # another transaction may have written the parent, but not committed it
+            await lock_table(tx, parent, "IS")
+            searched = Leading(parent, fk.ref_columns).between(values, values)
+            if not await lock_incoming(tx, parent, [searched], "KS") and get_last_lsn(tx, parent) == seen_lsn:
+                break
     return None
 
 
@@ -196,13 +207,13 @@ async def cascade_to_children(
         values = _get_values(table, fk.ref_columns, old)
         if None in values or (new is not None and _get_values(table, fk.ref_columns, new) == values):
             continue
-        rows = await tx.find_by_columns(child, fk.columns, values, key_collations(table, fk.ref_columns))
+        rows = await find_by_columns(tx, child, fk.columns, values, key_collations(table, fk.ref_columns))
         time_slice = TimeSlice(ctx)
         update: ChildUpdate | None = None
         for candidate in rows:
             if time_slice.is_over():
                 await time_slice.yield_now()
-            row = await tx.get_for_update(child, _get_values(child, child.key_columns, candidate))
+            row = await get_for_update(tx, child, _get_values(child, child.key_columns, candidate))
             if row is None or not _has_values(table, fk.ref_columns, old, _get_values(child, fk.columns, row)):
                 continue
             action = fk.on_delete if new is None else fk.on_update
@@ -225,5 +236,5 @@ async def cascade_to_children(
             image = await update.apply(ctx, tx, old, row, new_values)
             await require_parents(plan_ctx, ctx, tx, child, image, row, cascading=fk)
             await cascade_to_children(plan_ctx, ctx, tx, child, row, image, path)
-            await tx.enter_gap(child, image, row)
+            await enter_gap(tx, child, image, row)
             tx.update(child, row, image)

@@ -8,8 +8,19 @@ from functools import partial
 import duckdb
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.columnstore.snapshot import QueryResult
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.bulk_rows import wait_until_applied
+from aurora_mysql.engine.transaction.locking import (
+    get_for_update,
+    get_last_lsn,
+    has_whole_table,
+    lock_keys,
+    lock_ranges,
+    lock_table_now,
+)
+from aurora_mysql.engine.transaction.queries import convert_to_rows, query_columns, run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
 from aurora_mysql.errors import mysql_error
@@ -40,6 +51,7 @@ async def find_and_lock_rows(
     access: Access | None = None,
     *,
     as_columns: bool = False,
+    mode: LockMode = "X",
 ) -> list[Row] | ColumnRows:
     """Return the rows of `query`, with every target row locked and unchanged since it was read.
 
@@ -48,18 +60,18 @@ async def find_and_lock_rows(
     waits for its lock, so the condition holds for every row written.
     """
     if query.searched is not None:
-        await tx.lock_ranges(query.searched.table, query.searched.bind(params, ctx), mode="X")
+        await lock_ranges(tx, query.searched.table, query.searched.bind(params, ctx), mode="X")
     calls = StoredCallRunner(query, ctx, tx, services)
     locked: set[KeyValues] = set()
     for _ in range(_MAX_ATTEMPTS):
-        seen_lsns = [tx.last_lsn(target.table) for target in query.targets]
+        seen_lsns = [get_last_lsn(tx, target.table) for target in query.targets]
         rows: Sequence[Row] | None = None if access is None else await access.rows(ctx, tx, params, latest=True)
         if rows is None:
             try:
                 relations = await load_system_tables(query.relations, ctx, services)
                 columnar = as_columns and not query.stored_calls and await _is_large_table(query.targets[0].table, tx)
-                read = tx.query_columns if columnar else tx.query
-                find = partial(read, query.sql, tables=query.tables, latest=True, relations=relations)
+                read = query_columns if columnar else run_query
+                find = partial(read, tx, query.sql, tables=query.tables, latest=True, relations=relations)
                 result: QueryResult | ColumnRows = await calls.run_until_resolved(params, find)
             except duckdb.InterruptException:
                 raise mysql_error(1317) from None
@@ -67,25 +79,25 @@ async def find_and_lock_rows(
                 raise map_duckdb_error(error) from None
             if isinstance(result, ColumnRows) and len(result) >= COLUMNAR_THRESHOLD:
                 were_locked = await lock_columns(query.targets[0].table, result, tx, locked)
-                if were_locked or seen_lsns == [tx.last_lsn(target.table) for target in query.targets]:
+                if were_locked or seen_lsns == [get_last_lsn(tx, target.table) for target in query.targets]:
                     return result
                 continue
-            rows = await tx.rows_of(result) if isinstance(result, ColumnRows) else result.rows
+            rows = await convert_to_rows(tx, result) if isinstance(result, ColumnRows) else result.rows
         stable = True
         rows = query.in_key_order(rows)
         # A table lock makes row locks unnecessary.
-        row_locked = [target for target in query.targets if not tx.has_table(target.table)]
+        row_locked = [target for target in query.targets if not has_whole_table(tx, target.table)]
         if row_locked and len(rows) > _BATCH_LOCK_THRESHOLD:
             for target in row_locked:
-                await _lock_all(target.table, [row[target.start :] for row in rows], tx)
-            if seen_lsns == [tx.last_lsn(target.table) for target in query.targets]:
+                await _lock_all(target.table, [row[target.start :] for row in rows], tx, mode)
+            if seen_lsns == [get_last_lsn(tx, target.table) for target in query.targets]:
                 return list(rows)  # no transaction has written to the tables
         time_slice = TimeSlice(ctx)
         for row in rows if row_locked else ():
             if time_slice.is_over():
                 await time_slice.yield_now()
             for target in row_locked:
-                stable = await _lock_and_verify(target.table, row[target.start :], tx) and stable
+                stable = await _lock_and_verify(target.table, row[target.start :], tx, mode) and stable
         if stable:
             return list(rows)
     raise mysql_error(1205)
@@ -93,35 +105,35 @@ async def find_and_lock_rows(
 
 async def _is_large_table(table: Table, tx: Transaction) -> bool:
     """Return True if the table is large enough for a columnar result."""
-    await tx.wait_until_applied(table)  # the size estimate counts only applied rows, and the query waits anyway
+    await wait_until_applied(tx, table)  # the size estimate counts only applied rows, and the query waits anyway
     return await tx.engine.table_sizes.rows(table) >= COLUMNAR_THRESHOLD
 
 
 async def lock_columns(table: Table, rows: ColumnRows, tx: Transaction, locked: set[KeyValues]) -> bool:
     """Lock `rows`. Return True if all were locked before they were read; `locked` has the keys from earlier calls."""
-    if tx.has_table(table):
+    if has_whole_table(tx, table):
         return True
-    if (tx.autocommit or len(rows) > ESCALATION_LOCKS) and tx.lock_table_now(table):
+    if (tx.autocommit or len(rows) > ESCALATION_LOCKS) and lock_table_now(tx, table):
         return False
     row_keys = zip(*(rows.column(position).to_pylist() for position in table.key_positions), strict=True)
     keys = [key for key in dict.fromkeys(row_keys) if None not in key]  # NULL: unmatched outer join
     if locked.issuperset(keys):
         return True
-    await tx.lock_keys(table, keys)
+    await lock_keys(tx, table, keys)
     locked.update(keys)
     return False
 
 
-async def _lock_all(table: Table, images: Sequence[Row], tx: Transaction) -> None:
+async def _lock_all(table: Table, images: Sequence[Row], tx: Transaction, mode: LockMode) -> None:
     keys = dict.fromkeys(zip(*([image[p] for image in images] for p in table.key_positions), strict=True))
-    await tx.lock_keys(table, [key for key in keys if None not in key])
+    await lock_keys(tx, table, [key for key in keys if None not in key], mode=mode)
 
 
-async def _lock_and_verify(table: Table, image: Row, tx: Transaction) -> bool:
+async def _lock_and_verify(table: Table, image: Row, tx: Transaction, mode: LockMode) -> bool:
     """Lock the row and return True if it is unchanged since it was read."""
     width = len(table.columns)
     key = tuple(image[p] for p in table.key_positions)
     if None in key:
         return True  # unmatched row of an outer join
-    current = await tx.get_for_update(table, key)
+    current = await get_for_update(tx, table, key, mode=mode)
     return current is not None and tuple(current[:width]) == tuple(image[:width])

@@ -13,7 +13,10 @@ from aurora_mysql.catalog.model import UNIQUE_MULTI_VALUED, Index, Table
 from aurora_mysql.catalog.values.converters import render_key
 from aurora_mysql.catalog.values.multi_valued import is_multi_valued
 from aurora_mysql.engine.keys import Key, make_normalizer
+from aurora_mysql.engine.transaction.locking import get_for_update
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import lock_unique_values
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 
@@ -42,10 +45,10 @@ class MultiValuedKey:
         wanted = set(entries).difference(() if old is None else self.entries(old))
         if not wanted:
             return None
-        await tx.lock_unique_values(self._table, self.index, [entry for entry in entries if entry in wanted])
+        await lock_unique_values(tx, self._table, self.index, [entry for entry in entries if entry in wanted])
         while (found := await self._search(tx, row, wanted)) is not None:
             # Another transaction may be deleting that row or changing its elements.
-            locked = await tx.get_for_update(self._table, tuple(found[at] for at in self._table.key_positions))
+            locked = await get_for_update(tx, self._table, tuple(found[at] for at in self._table.key_positions))
             if locked is not None and wanted.intersection(self.entries(locked)):
                 return locked
         return None
@@ -55,7 +58,7 @@ class MultiValuedKey:
         stored, sought = (f"json_extract_string({array}, '$[*]')" for array in (quote(table.columns[at].name), "$1"))
         names = ", ".join(quote(column.name) for column in table.columns)
         sql = f"SELECT {names} FROM {table.physical_name} WHERE list_has_any({stored}, {sought})"
-        result = await tx.query(sql, [row[at]], tables=[table], latest=True)
+        result = await run_query(tx, sql, [row[at]], tables=[table], latest=True)
         return next((other for other in result.rows if wanted.intersection(self.entries(other))), None)
 
     def duplicate_error(self, row: Row) -> MySQLError:

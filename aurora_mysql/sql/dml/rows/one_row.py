@@ -1,9 +1,7 @@
-"""Writes of one row: named by its full key, or inserted into a plain table. The commonest writes, without leaving the
-loop.
+"""The fast path for writes of one row, which is named by its full key or inserted into a plain table.
 
-Made with the plan. Each has two ways, both of which give None whenever anything is not as usual (a lock is taken, the
-row is not in memory, a warning or an error to judge), and the long way then does all of it: :meth:`OneRowWrite.inside`
-puts the row into an open transaction, :meth:`OneRowWrite.alone` is a transaction of its own.
+The fast path is built with the plan, and runs without leaving the event loop. It returns None for anything unusual,
+such as a lock that is taken, a row that is not in memory, or a warning. The general path then runs the statement.
 """
 
 from __future__ import annotations
@@ -16,15 +14,19 @@ from typing import Any
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.values.converters import Converter
 from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT
-from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.keys import Key
-from aurora_mysql.engine.rowstore.table_rows import TableRows
-from aurora_mysql.engine.transaction.row_needs import RowNeeds, checks_parents
-from aurora_mysql.engine.transaction.row_write import Images, RowWrite, is_writable_now, newest_in_memory
+from aurora_mysql.engine.transaction.fast_path import (
+    insert_now,
+    insertable_now,
+    lock_row_now,
+    needs_met_now,
+    update_now,
+)
+from aurora_mysql.engine.transaction.locking import unlock_absent
+from aurora_mysql.engine.transaction.row_needs import RowNeeds
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.redo.record import Row, RowsBefore, TableChange, diff_rows, is_same_row
+from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import LATER, Later, ResultCallback
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.rows.large_json import decline_large_json
@@ -58,29 +60,27 @@ class OneRowWrite(ABC):
         transaction = ctx.transaction
         if transaction is not None:
             return self.inside(ctx, transaction, params)
-        return self.alone(ctx, params, isolation, told) if ctx.autocommit else None
+        return self._run_autocommit(ctx, params, isolation, told) if ctx.autocommit and engine.can_commit_now else None
 
     @abstractmethod
     def inside(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Ok | None:
         """Lock and buffer the row. What was locked when it gives None is so on the long way, too."""
 
-    @abstractmethod
-    def alone(
+    def _run_autocommit(
         self, ctx: SessionContext, params: Sequence[Value], isolation: str, told: ResultCallback
     ) -> Ok | Later | None:
-        """Lock the row and send it to the commit log; `told` is called when it is durable, or failed."""
-
-    def _log(
-        self,
-        ctx: SessionContext,
-        key: Key,
-        images: Images,
-        change: TableChange,
-        isolation: str,
-        done: Done,
-    ) -> Later | None:
-        write = RowWrite.entering(self._engine, ctx, self._table, isolation)
-        return LATER if write is not None and write.begin(key, images, change, done) else None
+        """Run the write in a transaction of its own. `told` is called when the commit is durable or has failed."""
+        tx = self._engine.begin(ctx, isolation=isolation, autocommit=True)
+        is_over: bool | None = None
+        try:
+            done = self.inside(ctx, tx, params)
+            if done is None:
+                return None
+            is_over = tx.commit_at_once(partial(told, done))
+            return None if is_over is None else done if is_over else LATER
+        finally:
+            if is_over is None:
+                tx.discard()
 
 
 #: Where the values of a full key come from: a literal's index, or the value in a tuple.
@@ -115,49 +115,21 @@ class OneRowUpdate(OneRowWrite):
             return None
         table = self._table
         key = _key_of(self._keys, params)
-        known, old = tx.lock_row_now(table, key)
+        known, old = lock_row_now(tx, table, key, "U")
         if not known:
             return None
         ids = ctx.last_insert_id
         ctx.id_from_function = 0
         if old is None:
-            tx.unlock_absent(table, key)
+            unlock_absent(tx, table, key)
             return updated(ctx, 0, 0)
         new = self._image(old, params, ctx)
         if new is not None and is_same_row(old, new):
             return updated(ctx, 1, 0)
-        if new is None or not tx.update_now(table, old, new, moves=self._moves):
+        if new is None or not update_now(tx, table, old, new, moves=self._moves):
             ctx.last_insert_id = ids
             return None
         return updated(ctx, 1, 1)
-
-    def alone(
-        self, ctx: SessionContext, params: Sequence[Value], isolation: str, told: ResultCallback
-    ) -> Ok | Later | None:
-        engine, table = self._engine, self._table
-        stored = engine.row_store.table(table.id)
-        if stored is None or self._writer.checks:
-            return None
-        key = stored.keys.values_key(_key_of(self._keys, params))
-        known, old = newest_in_memory(stored, key)
-        if not known:
-            return None
-        ids = ctx.last_insert_id
-        ctx.id_from_function = 0
-        if old is None:
-            return updated(ctx, 0, 0) if is_writable_now(engine, table, key) else None
-        new = self._image(old, params, ctx)
-        done: Ok | Later | None
-        if new is None:
-            done = None
-        elif not (before := diff_rows(old, new)):
-            done = updated(ctx, 1, 0) if is_writable_now(engine, table, key) else None
-        else:
-            change = TableChange(table.id, (new,), (), RowsBefore((before,), ()))
-            done = self._log(ctx, key, (old, new), change, isolation, partial(told, updated(ctx, 1, 1)))
-        if done is None:
-            ctx.last_insert_id = ids
-        return done
 
     def _image(self, old: Row, params: Sequence[Value], ctx: SessionContext) -> Row | None:
         """`old` after the assignments."""
@@ -193,30 +165,14 @@ class OneRowDelete(OneRowWrite):
             return None
         table = self._table
         key = _key_of(self._keys, params)
-        known, row = tx.lock_row_now(table, key)
+        known, row = lock_row_now(tx, table, key)
         if not known:
             return None
         if row is None:
-            tx.unlock_absent(table, key)
+            unlock_absent(tx, table, key)
             return Ok(0)
         tx.delete(table, row)
         return Ok(1)
-
-    def alone(
-        self, ctx: SessionContext, params: Sequence[Value], isolation: str, told: ResultCallback
-    ) -> Ok | Later | None:
-        engine, table = self._engine, self._table
-        stored = engine.row_store.table(table.id)
-        if stored is None:
-            return None
-        key = stored.keys.values_key(_key_of(self._keys, params))
-        known, row = newest_in_memory(stored, key)
-        if not known:
-            return None
-        if row is None:
-            return Ok(0) if is_writable_now(engine, table, key) else None
-        change = TableChange(table.id, (), (stored.keys.key_values(row),), RowsBefore(None, (row,)))
-        return self._log(ctx, key, (row, None), change, isolation, partial(told, Ok(1)))
 
 
 #: Which of the statement's literals a column gets, or what computes its value.
@@ -292,67 +248,19 @@ class OneRowInsert(OneRowWrite):
         if row is None:
             return None
         table, needs = self._table, self._needs
-        if self._writer.auto is not None and tx.insertable_now(table) is None:
+        if self._writer.auto is not None and insertable_now(tx, table) is None:
             return None  # before it takes a number
         numbered = self._number(ctx, params, row)
         if numbered is None:
             return None
         if numbered[1] and needs is not None:
             # These come first: giving up must not leave a lock on a number that another session may get.
-            if not tx.needs_met_now(table, needs, row):
+            if not needs_met_now(tx, table, needs, row):
                 return None
             needs = None
-        if not tx.insert_now(table, tuple(row), needs=needs):
+        if not insert_now(tx, table, tuple(row), needs=needs):
             return None
         return self._inserted(ctx, *numbered)
-
-    def alone(
-        self, ctx: SessionContext, params: Sequence[Value], isolation: str, told: ResultCallback
-    ) -> Ok | Later | None:
-        engine, table = self._engine, self._table
-        stored = engine.row_store.table(table.id)
-        row = self._values(ctx, params)
-        if stored is None or row is None:
-            return None
-        # Before it takes a number.
-        write = RowWrite.entering(engine, ctx, table, isolation)
-        if write is None:
-            return None
-        logged, needs = False, self._needs
-        try:
-            if needs is not None and not needs.are_met(engine, write, row, None, parents=checks_parents(ctx)):
-                return None
-            logged = self._begin(write, stored, ctx, params, row, told)
-        finally:
-            if not logged:
-                write.leave()
-        return LATER if logged else None
-
-    def _begin(
-        self,
-        write: RowWrite,
-        stored: TableRows,
-        ctx: SessionContext,
-        params: Sequence[Value],
-        row: list[Any],
-        told: ResultCallback,
-    ) -> bool:
-        """Number, lock and log the row; False for the long way."""
-        engine, table, keys = self._engine, self._table, stored.keys
-        numbered = self._number(ctx, params, row)
-        if numbered is None:
-            return False
-        if keys.has_hidden_key:
-            row.append(engine.auto_increment.next_hidden_key(table))
-        new = tuple(row)
-        key = keys.row_key(new)
-        if not keys.has_hidden_key and newest_in_memory(stored, key) != (True, None):
-            return False
-        change = TableChange(table.id, (new,), (), RowsBefore(None, ()))
-        if not engine.locks.try_acquire(write, ("r", table.id, key), "X"):
-            return False
-        # The counter moves first, because the commit logs it.
-        return write.begin(key, (None, new), change, partial(told, self._inserted(ctx, *numbered)))
 
     def _values(self, ctx: SessionContext, params: Sequence[Value]) -> list[Any] | None:
         """The row without its AUTO_INCREMENT value."""

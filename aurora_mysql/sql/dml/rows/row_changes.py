@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.transaction.locking import enter_gap, wait_for_gap
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys, find_unique
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import PlanContext
@@ -49,7 +51,7 @@ async def delete_row(
         await triggers.fire("BEFORE", "DELETE", old, None, ctx, tx)
     with _undo_on_error(tx) if ignore else _NO_UNDO:
         await foreign_keys.cascade_to_children(plan_ctx, ctx, tx, table, old, None)
-    await tx.find_duplicated_keys(table)
+    await find_duplicated_keys(tx, table)
     tx.delete(table, old)
     if triggers:
         await triggers.fire("AFTER", "DELETE", old, None, ctx, tx)
@@ -93,20 +95,28 @@ async def check_and_update(
 ) -> None:
     """Write `new` in place of the locked row `old`, enforcing constraints but firing no triggers."""
     table = writer.table
-    for index in writer.unique:
-        values = writer.get_index_values(index, new)
-        if values == writer.get_index_values(index, old):
-            continue
-        conflict = await tx.find_unique(table, index, values)
-        if conflict is not None and conflict != old:
-            raise writer.build_duplicate_error(index, new)
+    mark = tx.statement_mark()
+    await _refuse_duplicates(writer, tx, old, new)
+    while await wait_for_gap(tx, table, new, old, mark):
+        await _refuse_duplicates(writer, tx, old, new)
     if writer.multi_valued:
         await refuse_shared_elements(writer.multi_valued, tx, old, new)
     if writer.checks:
         await writer.check(new, ctx, tx)
     await foreign_keys.require_parents(plan_ctx, ctx, tx, table, new, old)
     await foreign_keys.cascade_to_children(plan_ctx, ctx, tx, table, old, new)
-    await tx.find_duplicated_keys(table)
-    await tx.enter_gap(table, new, old)
+    await find_duplicated_keys(tx, table)
+    await enter_gap(tx, table, new, old)
     tx.update(table, old, new)
     writer.advance_counter(old, new)
+
+
+async def _refuse_duplicates(writer: TableWriter, tx: Transaction, old: Row, new: Row) -> None:
+    """Lock the unique values in which `new` differs from `old`, and raise 1062 if another row has one."""
+    for index in writer.unique:
+        values = writer.get_index_values(index, new)
+        if values == writer.get_index_values(index, old):
+            continue
+        conflict = await find_unique(tx, writer.table, index, values, for_insert=True)
+        if conflict is not None and conflict != old:
+            raise writer.build_duplicate_error(index, new)

@@ -10,8 +10,11 @@ from typing import Any
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.locking import enter_gap, lock_table, wait_for_gap
+from aurora_mysql.engine.transaction.read_view import sees_newest
 from aurora_mysql.engine.transaction.row_needs import checks_parents
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import check_counters, put_new
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import PlanContext
@@ -135,7 +138,7 @@ class RowInserter:
 
     async def _check_counters(self) -> None:
         if not self.writer.engine.auto_increment.is_checked(self.writer.table):
-            await self.tx.check_counters(self.writer.table)
+            await check_counters(self.tx, self.writer.table)
 
     async def insert_rows(self, inputs: Sequence[Sequence[Value]]) -> None:
         """Insert a batch of rows, with the same outcome as :meth:`insert_row` for each."""
@@ -164,7 +167,7 @@ class RowInserter:
         if (
             not self.writer.multi_valued
             and await self._all_have_parents(rows)
-            and await self.tx.put_new(self.writer.table, rows, self.writer.unique)
+            and await put_new(self.tx, self.writer.table, rows, self.writer.unique)
         ):
             self._skip_past(self._pending_explicit)
             self.affected += len(rows)
@@ -398,9 +401,13 @@ class RowInserter:
         rules, writer, ctx, tx = self.rules, self.writer, self.ctx, self.tx
         table = writer.table
         self._pending_explicit = 0  # only a row that is written moves the counter
+        mark = tx.statement_mark()
         while True:
             conflict = await writer.find_conflict(tx, row, shared=rules.update is None and not rules.replace)
             if conflict is None:
+                # After REPLACE has deleted a row, the locks on the new row's values also cover that deletion.
+                if mark[0] == tx.statement_mark()[0] and await wait_for_gap(tx, table, row, None, mark):
+                    continue
                 break
             index, other = conflict
             # A generated value that is a duplicate neither replaces a row nor is reused for the next one.
@@ -426,8 +433,8 @@ class RowInserter:
             raise
         if not writer.unique:
             # No row lock was taken, so wait explicitly for any transaction that holds the table lock.
-            await tx.lock_table(table, "IX")
-        await tx.enter_gap(table, row)
+            await lock_table(tx, table, "IX")
+        await enter_gap(tx, table, row)
         tx.insert(table, row)
         if not new_id and writer.auto_position is not None:
             self._skip_past(row[writer.auto_position])
@@ -439,7 +446,7 @@ class RowInserter:
 
     def _has_stale_view(self) -> bool:
         """Return whether the table has committed changes that the transaction's read view doesn't show."""
-        return bool(self.tx.snapshot_lsn) and not self.tx.sees_newest([self.writer.table])
+        return bool(self.tx.snapshot_lsn) and not sees_newest(self.tx, [self.writer.table])
 
     async def _replace_identical(self, row: Row) -> None:
         """Replace `row` with itself, which MySQL treats as one inserted row."""

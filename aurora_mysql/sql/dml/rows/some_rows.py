@@ -4,45 +4,20 @@ those of one row (one_row.py), as long as their locks are free and they are in m
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.transaction.fast_path import enters_now, update_now
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row, is_same_row
-from aurora_mysql.sql.context.plan import LATER, Later, ResultCallback
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.dml.rows.one_row import OneRowDelete, OneRowUpdate, OneRowWrite, updated
+from aurora_mysql.sql.dml.rows.one_row import OneRowDelete, OneRowUpdate, updated
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter
 from aurora_mysql.sql.evaluator.compiler import RowFunction
 from aurora_mysql.sql.query.memory.key_access import Access
 from aurora_mysql.sql.query.memory.select import locked_now
 from aurora_mysql.sql.result import Ok, Value
 from aurora_mysql.sql.translate.lock_ranges import SearchedRanges
-
-
-def _by_itself(
-    write: OneRowWrite,
-    engine: Engine,
-    ctx: SessionContext,
-    params: Sequence[Value],
-    isolation: str,
-    told: ResultCallback,
-) -> Ok | Later | None:
-    """`write` in a transaction of its own, see :meth:`OneRowWrite.alone`."""
-    tx = engine.begin(ctx, isolation=isolation, autocommit=True)
-    mark = tx.statement_mark()
-    over: bool | None = None
-    try:
-        done = write.inside(ctx, tx, params)
-        if done is None:
-            return None
-        over = tx.commit_at_once(partial(told, done))
-        return None if over is None else done if over else LATER
-    finally:
-        if over is None:
-            tx.rollback_to_mark(mark)
-            tx.end_at_once()
 
 
 class SomeRowsUpdate(OneRowUpdate):
@@ -62,7 +37,7 @@ class SomeRowsUpdate(OneRowUpdate):
         if self._writer.checks or ctx.busy_tables:
             return None
         table = self._table
-        rows = locked_now(table, self._access, self._searched, ctx, tx, params)
+        rows = locked_now(table, self._access, self._searched, ctx, tx, params, "U")
         if rows is None:
             return None
         ids = ctx.last_insert_id
@@ -75,17 +50,12 @@ class SomeRowsUpdate(OneRowUpdate):
                 return None
             if not is_same_row(old, new):
                 changes.append((old, new))
-        if self._moves and not all(tx.enters_now(table, new, old) for old, new in changes):
+        if self._moves and not all(enters_now(tx, table, new, old) for old, new in changes):
             ctx.last_insert_id = ids
             return None
         for old, new in changes:
-            tx.update_now(table, old, new, moves=False)
+            update_now(tx, table, old, new, moves=False)
         return updated(ctx, len(rows), len(changes))
-
-    def alone(
-        self, ctx: SessionContext, params: Sequence[Value], isolation: str, told: ResultCallback
-    ) -> Ok | Later | None:
-        return _by_itself(self, self._engine, ctx, params, isolation, told)
 
 
 class SomeRowsDelete(OneRowDelete):
@@ -104,8 +74,3 @@ class SomeRowsDelete(OneRowDelete):
         for row in rows:
             tx.delete(self._table, row)
         return Ok(len(rows))
-
-    def alone(
-        self, ctx: SessionContext, params: Sequence[Value], isolation: str, told: ResultCallback
-    ) -> Ok | Later | None:
-        return _by_itself(self, self._engine, ctx, params, isolation, told)

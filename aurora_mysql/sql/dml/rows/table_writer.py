@@ -14,6 +14,7 @@ from aurora_mysql.catalog.values.converters import Converter, converter, render_
 from aurora_mysql.catalog.values.implicit_default import implicit_default, replace_null
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
 from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import PlanContext
@@ -191,7 +192,7 @@ class TableWriter:
         """Lock the row's unique values and return the first conflict. `shared` locks the existing row read-only."""
         for index in self.unique:
             values = self.get_index_values(index, row)
-            existing = await tx.find_unique(self.table, index, values, for_insert=shared)
+            existing = await find_unique(tx, self.table, index, values, for_insert=shared)
             if existing is not None:
                 return index, existing
         for key in self.multi_valued:

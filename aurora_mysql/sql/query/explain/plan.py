@@ -14,6 +14,7 @@ import duckdb
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import ColumnType, Table
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -102,14 +103,14 @@ class ExplainPlan:
     async def _estimate_rows(self, step: Step, table: Table, tx: Transaction) -> int:
         """Estimate the number of rows that the step's scan or index lookup returns."""
         name = table.physical_name
-        result = await tx.query(f"SELECT count(*) FROM {name}", tables=[table])
+        result = await run_query(tx, f"SELECT count(*) FROM {name}", tables=[table])
         rows = int(result.rows[0][0])
         if step.key is None or not rows:
             return rows
         if step.access == "range":
             return max(1, rows // 3)  # the customary selectivity estimate for a range
         column = '"' + step.key.columns[0].replace('"', '""') + '"'
-        result = await tx.query(f"SELECT stats({column}) FROM {name} LIMIT 1", tables=[table])
+        result = await run_query(tx, f"SELECT stats({column}) FROM {name} LIMIT 1", tables=[table])
         distinct_count = dict(result.rows[0][0] or {}).get("approx_unique") if result.rows else None
         return max(1, rows // int(distinct_count)) if distinct_count else rows
 
@@ -120,8 +121,8 @@ class ExplainPlan:
         relations = await load_system_tables(select.relations, ctx, self.services)
 
         async def explained(option: str) -> str:
-            result = await tx.query(
-                f"EXPLAIN ({option}FORMAT JSON) {select.sql}", values, tables=select.tables, relations=relations
+            result = await run_query(
+                tx, f"EXPLAIN ({option}FORMAT JSON) {select.sql}", values, tables=select.tables, relations=relations
             )
             return str(result.rows[-1][-1])
 

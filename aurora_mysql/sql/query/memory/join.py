@@ -18,6 +18,7 @@ from aurora_mysql.engine.rowstore.lookup import (
 )
 from aurora_mysql.engine.rowstore.ordered_scan import MAX_FILTERED_ROWS, OrderedScan
 from aurora_mysql.engine.state import EngineState
+from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
@@ -88,7 +89,7 @@ class JoinAccess(Access):
         for step in self._steps:
             view = None
             if step.rows is None:
-                view = await tx.open_table(step.table, latest=latest, only_if_small=step.all_rows)
+                view = await open_table(tx, step.table, latest=latest, only_if_small=step.all_rows)
                 if view is None:
                     return None
             views.append(view)

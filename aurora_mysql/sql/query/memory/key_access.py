@@ -25,6 +25,7 @@ from aurora_mysql.engine.rowstore.lookup import (
     ValueLookup,
 )
 from aurora_mysql.engine.state import EngineState
+from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
@@ -134,7 +135,7 @@ class TableAccess(Access):
     async def _rows(
         self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], latest: bool, enough: int | None
     ) -> Sequence[Row] | None:
-        view = await tx.open_table(self.table, latest=latest, only_if_small=self.is_full_scan and enough is None)
+        view = await open_table(tx, self.table, latest=latest, only_if_small=self.is_full_scan and enough is None)
         return None if view is None else self.find(view, ctx, params, enough)
 
     def now(

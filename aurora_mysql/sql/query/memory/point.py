@@ -11,6 +11,9 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.fast_reads import try_open_table
+from aurora_mysql.engine.transaction.fast_path import lock_row_now
+from aurora_mysql.engine.transaction.locking import get_for_update, unlock_absent
+from aurora_mysql.engine.transaction.row_reads import duplicates_of, read_row
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.plan import EncoderFactory, FastRead, PlanContext
 from aurora_mysql.sql.context.required_privileges import STARRED
@@ -53,11 +56,11 @@ class PointSelect:
             if transaction is None:
                 return None
             key = tuple([params[k] if isinstance(k, int) else k[0] for k in keys])
-            known, row = transaction.lock_row_now(table, key)
+            known, row = lock_row_now(transaction, table, key)
             if row is not None:
                 return (encode(row),)
             if known and lock is not None and not lock.skip_locked:
-                transaction.unlock_absent(table, key)
+                unlock_absent(transaction, table, key)
             return () if known else None
 
         def read(ctx: SessionContext, params: Sequence[Value]) -> Sequence[Any] | None:
@@ -78,17 +81,17 @@ class PointSelect:
         if lock is not None and lock.implied and not tx.locks_ranges:
             lock = None
         if lock is None:
-            row = await tx.get(self.table, key)
+            row = await read_row(tx, self.table, key)
         else:
-            row = await tx.get_for_update(
-                self.table, key, mode=lock.mode, nowait=lock.nowait, skip_locked=lock.skip_locked
+            row = await get_for_update(
+                tx, self.table, key, mode=lock.mode, nowait=lock.nowait, skip_locked=lock.skip_locked
             )
         if row is None:
             if lock is not None and not lock.skip_locked:
-                tx.unlock_absent(self.table, key)
+                unlock_absent(tx, self.table, key)
             ctx.found_rows = 0
             return ResultSet(self.columns, [])
-        rows = tx.duplicates_of(self.table, key) or (row,)
+        rows = duplicates_of(tx, self.table, key) or (row,)
         ctx.found_rows = len(rows)
         return ResultSet(self.columns, [tuple([found[at] for at in self.positions]) for found in rows])
 

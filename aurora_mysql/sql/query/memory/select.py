@@ -9,9 +9,13 @@ from time import thread_time
 from typing import Any
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.fast_reads import PLAIN_LEVELS
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.fast_path import keep_ranges_now, lock_rows_now, memory_now
+from aurora_mysql.engine.transaction.locking import lock_keys, lock_ranges
+from aurora_mysql.engine.transaction.read_view import may_have_mixed_states
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.column_rows import ColumnRows
@@ -110,7 +114,7 @@ class MemorySelect(MemoryFirst):
         for _ in range(_MAX_ASKED):
             try:
                 values = await self._answered(ctx, tx, params)
-                if tx.may_have_mixed_states(start_lsn) and self.constants.has_subqueries:
+                if may_have_mixed_states(tx, start_lsn) and self.constants.has_subqueries:
                     # A commit arrived while rows were loaded, so the subqueries may have seen an earlier state.
                     return None
             except Lacking as lacking:
@@ -222,7 +226,7 @@ class MemorySelect(MemoryFirst):
         table, wish = locking.table, locking.wish
         if locking.searched is not None:
             ranges = locking.searched.bind(params, ctx)
-            await tx.lock_ranges(table, ranges, mode=wish.mode, nowait=wish.nowait)
+            await lock_ranges(tx, table, ranges, mode=wish.mode, nowait=wish.nowait)
         targets = [(target, start, set[Row]()) for target, start in ((table, 0), *locking.joined)]
         for _ in range(MAX_ROUNDS):
             rows = await self.access.rows(ctx, tx, params, latest=True, enough=self._enough(params))
@@ -237,7 +241,7 @@ class MemorySelect(MemoryFirst):
                 keys = dict.fromkeys([tuple([row[start + at] for at in target.key_positions]) for row in rows])
                 # The key is NULL where an outer join found no match.
                 if fresh := [key for key in keys if key not in locked and None not in key]:
-                    await tx.lock_keys(target, fresh, mode=wish.mode, nowait=wish.nowait)
+                    await lock_keys(tx, target, fresh, mode=wish.mode, nowait=wish.nowait)
                     locked.update(fresh)
                     were_locked = False
             if were_locked:
@@ -256,16 +260,16 @@ class MemorySelect(MemoryFirst):
                 return None
             if self.limit is None:
                 return locked_now(table, self.access, searched, ctx, transaction, params)
-            memory = transaction.memory_now(table)
+            memory = memory_now(transaction, table)
             if memory is None:
                 return None
-            if searched is not None and not transaction.keep_ranges_now(table, searched.bind(params, ctx)):
+            if searched is not None and not keep_ranges_now(transaction, table, searched.bind(params, ctx)):
                 return None
             found = self.access.now(memory, ctx, params, enough)
             if found is None:
                 return None
             wanted = self._arranged(found, list, params)
-            if not transaction.lock_rows_now(table, wanted):
+            if not lock_rows_now(transaction, table, wanted):
                 return None
             # As they were found: they are arranged when they are encoded.
             kept = set(map(id, wanted))
@@ -359,15 +363,16 @@ def locked_now(
     ctx: SessionContext,
     tx: Transaction,
     params: Sequence[Value],
+    mode: LockMode = "X",
 ) -> list[Row] | None:
     """The rows that `access` finds, locked for writing, with what was `searched` kept free of new ones; None when
     something must be waited for or is not in memory. Locks may have been taken then, which the long way wants as well.
     """
-    memory = tx.memory_now(table)
-    if memory is None or (searched is not None and not tx.keep_ranges_now(table, searched.bind(params, ctx))):
+    memory = memory_now(tx, table)
+    if memory is None or (searched is not None and not keep_ranges_now(tx, table, searched.bind(params, ctx))):
         return None
     try:
         rows = access.now(memory, ctx, params)
     except _UNSURE:
         return None
-    return rows if rows is not None and tx.lock_rows_now(table, rows) else None
+    return rows if rows is not None and lock_rows_now(tx, table, rows, mode) else None

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from aurora_mysql.engine.state import EngineState
+from aurora_mysql.engine.transaction.read_view import may_have_mixed_states
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.plan import EncoderFactory, FastRead, ReadPlan
@@ -47,7 +48,7 @@ class MemoryUnion(MemoryFirst):
                 rows += found.rows
         except FallbackToDuckDB:
             return None
-        if tx.may_have_mixed_states(start_lsn):
+        if may_have_mixed_states(tx, start_lsn):
             return None
         rows = self._told_apart(rows)
         ctx.found_rows = len(rows)

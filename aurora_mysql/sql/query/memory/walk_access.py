@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import Any
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.keys import make_normalizer
@@ -20,8 +21,8 @@ from aurora_mysql.sql.query.memory.key_access import TableAccess
 from aurora_mysql.sql.query.memory.key_sets import Bound
 from aurora_mysql.sql.result import Value
 
-#: Returns the lowest and the highest ordinal of one execution.
-Span = Callable[[Sequence[Value], SessionContext], tuple[int, int]]
+#: Returns the lowest and the highest ordinal of one execution. The lowest is None if NULL is included.
+Span = Callable[[Sequence[Value], SessionContext], tuple[Any, Any]]
 #: The position of each sort column, and whether it is descending.
 Order = Sequence[tuple[int, bool]]
 
@@ -79,7 +80,7 @@ class KeyWalk(WalkAccess):
         if self._span is None:
             return scan.by_key(offset=offset)
         low, high = self._span(params, ctx)
-        return scan.by_key((low,), (high,), offset)
+        return scan.by_key(() if low is None else (low,), (high,), offset)
 
 
 class IndexWalk(WalkAccess):

@@ -12,18 +12,10 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.keys import is_accent_sensitive, list_contraction_starts
-from aurora_mysql.catalog.collations.sort_keys import SORT_PREFIX_BYTES, sort_prefix, text_sort_key
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.engine.keys import HASHED_TYPES, INTEGER_TYPES, is_scannable
 from aurora_mysql.engine.rowstore.layout import list_stored_columns
-from aurora_mysql.engine.rowstore.ordinals import (
-    MAX_ORDINAL,
-    NULL_ORDINAL,
-    NoOrderError,
-    has_order,
-    is_coarse,
-    ordinal_of,
-)
+from aurora_mysql.engine.rowstore.ordinals import AFTER_STRINGS, get_ordinal_limits, has_order, is_coarse, ordinal_of
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.evaluator.comparisons import as_temporal_operand
@@ -116,7 +108,7 @@ def walk_access(
         return None
     rank, way, tests, order, is_rough = best
     rest_test = all_true(tests) if tests else None
-    span = partial(_span, tuple(way.bounds), most is not None)
+    span = partial(_span, get_ordinal_limits(way.by), tuple(way.bounds), most is not None)
     if way.is_key:
         walk = KeyWalk(table, span if way.bounds else None, order or [], rest_test, None if order is None else most)
         return Walk(walk, rank[0] and rank[1])
@@ -140,8 +132,8 @@ def small_table_access(where: exp.Expression | None, c: RowCompiler) -> KeyWalk 
     tests = [test for part in rest if (test := c.try_compile_condition(part)) is not None]
     if len(tests) < len(rest):
         return None
-    span = partial(_span, tuple(bounds), False)
-    return KeyWalk(table, span if bounds else None, [], all_true(tests) if tests else None)
+    span = partial(_span, get_ordinal_limits(key), tuple(bounds), False) if key and bounds else None
+    return KeyWalk(table, span, [], all_true(tests) if tests else None)
 
 
 def _walked_key(table: Table) -> Column | None:
@@ -153,18 +145,19 @@ def _walked_key(table: Table) -> Column | None:
 
 
 def _span(
+    limits: tuple[Any, Any],
     bounds: Sequence[_Bound],
     without_null: bool,
     params: Sequence[Value],
     ctx: SessionContext,
-) -> tuple[int, int]:
-    low, high = NULL_ORDINAL + (1 if bounds or without_null else 0), MAX_ORDINAL
+) -> tuple[Any, Any]:
+    low, high = limits
     for bound in bounds:
         ordinal: Any = bound.ordinal((), params, ctx)
         if ordinal is None:
             raise FallbackToDuckDB  # nothing is greater or less than NULL
         low, high = (max(low, ordinal), high) if bound.side == "low" else (low, min(high, ordinal))
-    return low, high
+    return low if bounds or without_null else None, high
 
 
 def _extreme(ast: exp.Select, c: RowCompiler) -> tuple[Place, bool] | None:
@@ -255,19 +248,17 @@ def _beginning(part: exp.Like, column: Column, c: RowCompiler) -> list[_Bound]:
                 raise FallbackToDuckDB
             beginning = _WILDCARD.split(found, maxsplit=1)[0]
             # The last character may form a contraction with the one that follows it in a row.
-            return _end_of(beginning.rstrip(list_contraction_starts(collation)), collation, last=last)
+            return _end_of(beginning.rstrip(list_contraction_starts(collation)), column, last=last)
 
         return c.once(CompiledExpr(types.INT, ordinal, constant=True))
 
     return [_Bound(part, side, end(last=side == "high").run, False) for side in ("low", "high")]
 
 
-def _end_of(beginning: str, collation: str, *, last: bool) -> int:
-    """The least ordinal of a text that begins so, or the greatest one."""
-    key = text_sort_key(beginning.rstrip(" "), collation)
-    size = min(len(key if isinstance(key, bytes) else key.encode("utf-8", "surrogateescape")), SORT_PREFIX_BYTES)
-    low = sort_prefix(beginning.rstrip(" "), collation)
-    return low | (1 << 8 * (SORT_PREFIX_BYTES - size)) - 1 if last else low
+def _end_of(beginning: str, column: Column, *, last: bool) -> bytes:
+    """Return the least ordinal of a text that starts with `beginning`, or with `last` a bound above all of them."""
+    ordinal: bytes = ordinal_of(column)(beginning.rstrip(" "))
+    return ordinal + AFTER_STRINGS if last else ordinal
 
 
 def _ordinal(
@@ -286,18 +277,15 @@ def _ordinal(
         if value.t.kind not in ("date", "datetime"):
             raise UnsupportedExpression
 
-        def place(found: Any) -> int:
-            try:
-                return ordinal(found) + more
-            except NoOrderError:
-                raise FallbackToDuckDB from None
+        def place(found: Any) -> Any:
+            return ordinal(found) + more
 
     else:
         if value.t.kind not in ("int", "decimal") or value.t.display_scale is not None:
             raise UnsupportedExpression
         scale = column.type.scale or 0 if column.type.name == "decimal" else 0
 
-        def place(found: Any) -> int:
+        def place(found: Any) -> Any:
             exact = Decimal(found).scaleb(scale, EXACT)
             return int(exact.to_integral_value(rounding, EXACT)) + more
 

@@ -13,6 +13,7 @@ from typing import Protocol
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table, View
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import attach_view_context
 from aurora_mysql.sql.query.locking import reads_all_rows
@@ -39,7 +40,7 @@ class Source:
     node: exp.Expression | None
     outer_joins: OuterJoins
     table: Table | None = None
-    mode: str | None = None
+    mode: LockMode | None = None
     written_alias: str = ""
 
 
@@ -84,7 +85,7 @@ class QueryPlanner(Protocol):
 
     plan_ctx: PlanContext
     #: The lock mode within subqueries and derived tables.
-    inner_mode: str | None
+    inner_mode: LockMode | None
 
     def next_number(self) -> int: ...
 
@@ -114,14 +115,14 @@ class BlockBuilder:
         self.block = Block()
         self._depth = 0
 
-    def build(self, select: exp.Select, outer: Names, mode: str | None) -> tuple[Names, list[Output]]:
+    def build(self, select: exp.Select, outer: Names, mode: LockMode | None) -> tuple[Names, list[Output]]:
         """Return the names that are visible in `select`, and its columns."""
         result = self._select(select, outer, (), mode)
         self._simplify_outer_joins()
         return result
 
     def _select(
-        self, select: exp.Select, outer: Names, joins: OuterJoins, mode: str | None
+        self, select: exp.Select, outer: Names, joins: OuterJoins, mode: LockMode | None
     ) -> tuple[Names, list[Output]]:
         self._depth += 1
         names = outer.with_ctes(select).nested()
@@ -139,7 +140,7 @@ class BlockBuilder:
     # --- FROM ------------------------------------------------------------------------------------------------
 
     def _add_joins(
-        self, first: exp.Expression, joined: Sequence[exp.Join], names: Names, joins: OuterJoins, mode: str | None
+        self, first: exp.Expression, joined: Sequence[exp.Join], names: Names, joins: OuterJoins, mode: LockMode | None
     ) -> None:
         """Add `first` and the tables that are joined to it."""
         joined = [*(first.args.get("joins") or []), *joined]
@@ -158,7 +159,7 @@ class BlockBuilder:
             for equality in names.merge_columns(join, start, middle):
                 self._require(equality, restricted)
 
-    def _factor(self, node: exp.Expression, names: Names, joins: OuterJoins, mode: str | None) -> None:
+    def _factor(self, node: exp.Expression, names: Names, joins: OuterJoins, mode: LockMode | None) -> None:
         if isinstance(node, exp.Table):
             self._table(node, names, joins, mode)
             return
@@ -175,7 +176,7 @@ class BlockBuilder:
         outputs = self._derived(unwrap(query), outer, joins, self._planner.inner_mode)
         names.add(node.alias, outputs, node.alias_column_names)
 
-    def _table(self, node: exp.Table, names: Names, joins: OuterJoins, mode: str | None) -> None:
+    def _table(self, node: exp.Table, names: Names, joins: OuterJoins, mode: LockMode | None) -> None:
         alias, plan_ctx = node.alias_or_name, self._planner.plan_ctx
         bare = node.copy()
         bare.set("joins", None)
@@ -209,7 +210,7 @@ class BlockBuilder:
         all_rows = exp.Select(expressions=[exp.Star()], from_=exp.From(this=exp.table_(cte.name, quoted=True)))
         return self._add_materialized(all_rows, cte.names, cte.column_names or cte.seed_names(), joins)
 
-    def _derived(self, query: exp.Expression, outer: Names, joins: OuterJoins, mode: str | None) -> list[Output]:
+    def _derived(self, query: exp.Expression, outer: Names, joins: OuterJoins, mode: LockMode | None) -> list[Output]:
         if isinstance(query, exp.Select) and is_mergeable(query):
             return self._select(query, outer, joins, mode)[1]
         return self._add_materialized(query, outer, self._planner.plan_inner(query, outer), joins)

@@ -9,6 +9,7 @@ from itertools import count
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.locks.gaps import Leading
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.plan import PlanContext
@@ -47,9 +48,9 @@ class LockRules:
         written: the tables that the statement writes to.
     """
 
-    mode: str | None
-    inner_mode: str | None
-    modes: Mapping[str, str] = field(default_factory=dict)
+    mode: LockMode | None
+    inner_mode: LockMode | None
+    modes: Mapping[str, LockMode] = field(default_factory=dict)
     own_aliases: frozenset[str] = frozenset()
     nowait: bool = False
     at_read_committed: bool = False

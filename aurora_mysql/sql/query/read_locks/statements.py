@@ -8,6 +8,7 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.context.plan import PlanContext, ReadPlan
@@ -76,7 +77,7 @@ def needs_more_than_matching_rows(select: exp.Expression, plan_ctx: PlanContext)
 def explicit_rules(query: exp.Expression, clause: LockClause, *, locks_subqueries: bool) -> LockRules:
     """Return the rules for a query with a locking clause, which locks the matching rows of its own tables itself."""
     own = clause.of or [table.alias_or_name for table in query.find_all(exp.Table) if table.parent_select is query]
-    inner_mode = "S" if locks_subqueries else None
+    inner_mode: LockMode | None = "S" if locks_subqueries else None
     return LockRules(
         inner_mode if clause.of else clause.mode,
         inner_mode,

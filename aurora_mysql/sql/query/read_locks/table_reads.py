@@ -10,8 +10,21 @@ from typing import TYPE_CHECKING
 import duckdb
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.locks.gaps import KeyRange, Leading
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.locking import (
+    count_locks,
+    get_for_update,
+    get_last_lsn,
+    has_whole_table,
+    lock_keys,
+    lock_ranges,
+    lock_table_now,
+    queue_for_ranges,
+    unlock_absent,
+)
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -31,7 +44,7 @@ if TYPE_CHECKING:
 
 #: A table that is searched for more values, or scanned further for a LIMIT, is locked by its whole range.
 MAX_LOOKUPS = 50_000
-#: Every INSERT is compared with every gap, so more gaps than this are merged into one.
+#: More gaps than this are merged into one, so that taking them does not block the event loop.
 _MAX_GAPS = 1000
 #: Up to this many keys are read one by one, to lock only the gap of those that have no row.
 _MAX_POINT_LOOKUPS = 64
@@ -61,7 +74,9 @@ class Execution:
         else:
             relations = await load_system_tables(query.relations, ctx, self.services)
             try:
-                result = await self.tx.query(query.sql, values, tables=query.tables, latest=True, relations=relations)
+                result = await run_query(
+                    self.tx, query.sql, values, tables=query.tables, latest=True, relations=relations
+                )
             except duckdb.InterruptException as error:
                 raise map_duckdb_error(error) from error
             except duckdb.Error:
@@ -101,7 +116,7 @@ class TableRead:
     """
 
     table: Table
-    mode: str
+    mode: LockMode
     nowait: bool
     searches: list[SearchedRanges] = field(default_factory=list)
     values: SelectSql | None = None
@@ -115,7 +130,7 @@ class TableRead:
         tx, table = run.tx, self.table
         if self.scan is not None:
             run.params[self.scan.slot] = 2**62
-        if table.temporary or tx.has_whole_table(table, self.mode):
+        if table.temporary or has_whole_table(tx, table, self.mode):
             return
         if not tx.locks_ranges:
             if self.matching is not None:
@@ -124,13 +139,13 @@ class TableRead:
         lookups = [()] if self.values is None else await run.rows(self.values)
         ranges, keys = (None, None) if lookups is None else await self._bind_ranges(run, lookups)
         if self.precedes_write:
-            await tx.queue_for_ranges(table, ranges)
+            await queue_for_ranges(tx, table, ranges)
         if self.scan is not None and await self._lock_scan(run, self.scan, ranges):
             return
         if keys is not None:
             await self._lock_by_key(tx, keys)
         elif ranges is None or not await self._lock_in_ranges(run, ranges):
-            await tx.lock_ranges(table, None, mode=self.mode, nowait=self.nowait)
+            await lock_ranges(tx, table, None, mode=self.mode, nowait=self.nowait)
 
     async def _bind_ranges(
         self, run: Execution, lookups: Sequence[Row]
@@ -160,13 +175,13 @@ class TableRead:
             await self._lock_keys(tx, keys)
             return
         for key in _sort_keys(keys):
-            if await tx.get_for_update(self.table, key, mode=self.mode, nowait=self.nowait) is None:
-                tx.unlock_absent(self.table, key)
+            if await get_for_update(tx, self.table, key, mode=self.mode, nowait=self.nowait) is None:
+                unlock_absent(tx, self.table, key)
 
     async def _lock_keys(self, tx: Transaction, keys: Sequence[KeyValues]) -> None:
-        if len(keys) > ESCALATION_LOCKS and tx.lock_table_now(self.table, self.mode):
+        if len(keys) > ESCALATION_LOCKS and lock_table_now(tx, self.table, self.mode):
             return
-        await tx.lock_keys(self.table, _sort_keys(keys), mode=self.mode, nowait=self.nowait)
+        await lock_keys(tx, self.table, _sort_keys(keys), mode=self.mode, nowait=self.nowait)
 
     async def _lock_in_ranges(self, run: Execution, ranges: list[KeyRange]) -> bool:
         """Lock the rows and the gaps of `ranges`. Return False if the rows can't be found.
@@ -177,12 +192,12 @@ class TableRead:
         if not ranges:
             return True
         tx = run.tx
-        seen_lsn = tx.last_lsn(self.table)
+        seen_lsn = get_last_lsn(tx, self.table)
         if not await self._lock_rows_in_ranges(run):
             return False
         gaps = ranges if len(ranges) <= _MAX_GAPS else KeyRange.enclosing(ranges)
-        await tx.lock_ranges(self.table, gaps, mode=self.mode, nowait=self.nowait)
-        return tx.last_lsn(self.table) == seen_lsn or await self._lock_rows_in_ranges(run)
+        await lock_ranges(tx, self.table, gaps, mode=self.mode, nowait=self.nowait)
+        return get_last_lsn(tx, self.table) == seen_lsn or await self._lock_rows_in_ranges(run)
 
     async def _lock_rows_in_ranges(self, run: Execution) -> bool:
         rows = await self._from_memory(run)
@@ -202,11 +217,11 @@ class TableRead:
         """Lock the rows that match, and no gaps."""
         locked: set[KeyValues] = set()
         for _ in range(_MAX_ROUNDS):
-            seen_lsn = run.tx.last_lsn(self.table)
+            seen_lsn = get_last_lsn(run.tx, self.table)
             keys = [key for key in await run.rows(query) or () if key not in locked]
             await self._lock_keys(run.tx, keys)
             locked.update(keys)
-            if not keys or run.tx.last_lsn(self.table) == seen_lsn:
+            if not keys or get_last_lsn(run.tx, self.table) == seen_lsn:
                 return
         raise mysql_error(1205)
 
@@ -220,7 +235,7 @@ class TableRead:
         key_at = [scan.columns.index(name.lower()) for name in table.key_columns]
         locked: list[Row] | None = None
         for _ in range(_MAX_ROUNDS):
-            seen_lsn = tx.last_lsn(table)
+            seen_lsn = get_last_lsn(tx, table)
             scanned = await self._read_scan(run, scan, needed) if needed else ([], True)
             run.params[scan.slot] = 2**62 if scanned is None else len(scanned[0])
             if scanned is None:
@@ -229,14 +244,14 @@ class TableRead:
             if rows == locked or not needed:
                 return True
             keys = [tuple([row[at] for at in key_at]) for row in rows]
-            waits = tx.engine.locks.waits
-            await tx.lock_keys(table, keys, mode=self.mode, nowait=self.nowait)
-            if tx.engine.locks.waits != waits and tx.last_lsn(table) != seen_lsn and locked is None:
+            waits = tx.engine.locks.statistics.waits
+            await lock_keys(tx, table, keys, mode=self.mode, nowait=self.nowait)
+            if tx.engine.locks.statistics.waits != waits and get_last_lsn(tx, table) != seen_lsn and locked is None:
                 locked = [()]  # the scan may end elsewhere now, so its gaps are not known yet
                 continue
             gaps = scan.leading.cut(ranges, rows[-1], descending=scan.descending) if hit_limit else ranges
-            await tx.lock_ranges(table, gaps, mode=self.mode, nowait=self.nowait)
-            if tx.last_lsn(table) == seen_lsn:
+            await lock_ranges(tx, table, gaps, mode=self.mode, nowait=self.nowait)
+            if get_last_lsn(tx, table) == seen_lsn:
                 return True
             locked = rows
         raise mysql_error(1205)
@@ -298,12 +313,12 @@ class ReadLocks:
             return  # a reader has no locks; the query refuses a locking clause on its own tables
         run = Execution(self.services, ctx, tx, [*params[: self.param_count], *[0] * self.scan_count])
         for _ in range(_MAX_ROUNDS):
-            seen, held = self._versions(tx), tx.lock_count
+            seen, held = self._versions(tx), count_locks(tx)
             for read in self.reads:
                 await read.lock(run)
-            if not self.repeats or self._versions(tx) == seen or tx.lock_count == held:
+            if not self.repeats or self._versions(tx) == seen or count_locks(tx) == held:
                 return
         raise mysql_error(1205)
 
     def _versions(self, tx: Transaction) -> list[int]:
-        return [tx.last_lsn(read.table) for read in self.reads if not read.table.temporary]
+        return [get_last_lsn(tx, read.table) for read in self.reads if not read.table.temporary]

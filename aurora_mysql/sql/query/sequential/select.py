@@ -9,6 +9,7 @@ from functools import partial
 from sqlglot import exp
 
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import unsupported
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -73,7 +74,7 @@ class SequentialPlan:
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None and self.columns is not None
         if self.is_buffered:
-            tx.hold_view()
+            hold_view(tx)
         result = await self.source.run(ctx, tx, params)
         assert isinstance(result, ResultSet)
         loop = _Loop(self, Execution(ctx, tx, params, self.busy))

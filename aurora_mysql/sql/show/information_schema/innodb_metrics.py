@@ -45,7 +45,7 @@ def _list_metrics(ctx: SessionContext, services: InstanceServices) -> list[tuple
     commits = 0 if engine.log is None else engine.log.commits
     metrics: list[tuple[Any, ...]] = [
         *[(*metric, int(status[source]), f"The status variable {source}") for *metric, source in _FROM_STATUS],
-        ("lock_timeouts", "lock", "counter", engine.locks.timeouts, "Lock waits that timed out"),
+        ("lock_timeouts", "lock", "counter", engine.locks.statistics.timeouts, "Lock waits that timed out"),
         ("buffer_pool_size", "server", "value", engine.options.row_store_bytes, "The row store's memory in bytes"),
         ("log_write_requests", "log", "status_counter", commits, "Commits that were written to the redo log"),
         ("trx_rseg_history_len", "transaction", "value", measure_history_length(services),

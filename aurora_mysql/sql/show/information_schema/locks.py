@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import datetime as dt
+import time
 from collections.abc import Iterator
 from typing import Any
 
 from aurora_mysql.catalog.model import Catalog, ColumnType, Table
 from aurora_mysql.catalog.values.converters import to_text
-from aurora_mysql.engine.locks.manager import LockOwner, Waiter
+from aurora_mysql.core.types import LockEntry
+from aurora_mysql.engine.client_session import NoSession
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.locks.manager import Resource
+from aurora_mysql.engine.locks.report import count_held, list_locks, list_waits
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.show.system_table_builders import (
@@ -23,51 +28,50 @@ from aurora_mysql.sql.show.system_table_builders import (
 
 Row = tuple[Any, ...]
 
+_GAP_MODES = {"G": "X,GAP", "I": "X,INSERT_INTENTION"}
+
 
 def _to_datetime(seconds: float) -> dt.datetime:
     return dt.datetime.fromtimestamp(int(seconds), dt.UTC).replace(tzinfo=None)
 
 
+def find_session(engine: Engine, session_id: int) -> Any:
+    """Return the session that holds a lock, or a stand-in if it has ended."""
+    return engine.locks.sessions.get(session_id) or NoSession()
+
+
 def _transactions(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    locked_tables: dict[int, set[Any]] = {}
-    rows_locked: dict[int, int] = {}
-    for resource, owner, _, waiter in services.engine.locks.listed():
-        if waiter is None and isinstance(resource, tuple):
-            locked_tables.setdefault(owner.id, set()).add(resource[1] if len(resource) > 1 else resource)
-            rows_locked[owner.id] = rows_locked.get(owner.id, 0) + (resource[0] == "r")
-    rows: list[Row] = []
-    for transaction in services.engine.transactions.values():
-        waiting = transaction.owner.waiting_for
-        session: Any = transaction.owner.session
+    engine, rows, now_s = services.engine, list[Row](), time.time()
+    engine.native.refresh_activity()
+    requests = {wait.request.owner_id: wait.request for wait in list_waits(engine.locks)}
+    for transaction in engine.transactions:
+        session_id, isolation, is_read_only, _, age_s = transaction.describe()
+        session, request = find_session(engine, session_id), requests.get(transaction.id)
+        counts, written = count_held(engine.locks, transaction.id), transaction.rows_written
         rows.append(
             (
-                transaction.id, "RUNNING" if waiting is None else "LOCK WAIT", _to_datetime(transaction.started_s),
-                None if waiting is None else _lock_id(transaction.owner, waiting.resource),
-                None if waiting is None else _to_datetime(waiting.since_s), transaction.owner.weight,
-                getattr(session, "connection_id", 0), getattr(session, "shown_info", None), None, 0,
-                len(locked_tables.get(transaction.id, ())), len(transaction.owner.held), 0,
-                rows_locked.get(transaction.id, 0), transaction.rows_written, 0,
-                transaction.isolation.replace("-", " "), 1, 1, None, 0, 0, 1 if transaction.read_only else 0, 0, None,
+                transaction.id, "RUNNING" if request is None else "LOCK WAIT", _to_datetime(now_s - age_s),
+                request and _lock_id(request), request and _to_datetime(now_s - (request.waited_s or 0)),
+                written + counts.all, session.connection_id, session.shown_info, None, 0,
+                counts.tables, counts.all, 0, counts.rows, written, 0,
+                isolation.replace("-", " "), 1, 1, None, 0, 0, int(is_read_only), 0, None,
             )
         )  # fmt: skip
     return rows
 
 
-def _lock_id(owner: LockOwner, resource: Any) -> str:
-    return f"{owner.id}:{abs(hash(resource)) % 10**12}"
+def _lock_id(entry: LockEntry) -> str:
+    return f"{entry.owner_id}:{abs(hash(entry.resource)) % 10**12}"
 
 
-def describe_resource(resource: Any, catalog: Catalog) -> tuple[Table | None, str, str | None, str | None]:
-    """Return (table, RECORD or TABLE, index name, key values) for a locked resource.
-
-    A resource starts with its kind: "r" for a row, "u" for a unique value, "t" for a table or "m" for a metadata lock.
-    """
-    if not isinstance(resource, tuple) or len(resource) < 2:
+def describe_resource(resource: Resource, catalog: Catalog) -> tuple[Table | None, str, str | None, str | None]:
+    """Return (table, RECORD or TABLE, index name, key values) for a locked resource."""
+    if len(resource) < 2:
         return None, "RECORD", None, None
     table = catalog.tables_by_id.get(resource[1]) if isinstance(resource[1], int) else None
     if resource[0] in ("t", "m") or table is None:
         return table, "TABLE", None, None
-    if resource[0] == "u" and len(resource) > 3:
+    if resource[0] == "u":
         return table, "RECORD", str(resource[2]), _format_key(resource[3])
     index = table.key_index.name if table.key_index is not None else "GEN_CLUST_INDEX"
     return table, "RECORD", index, _format_key(resource[2]) if len(resource) > 2 else None
@@ -79,75 +83,82 @@ def _format_key(values: Any) -> str:
     return ", ".join("NULL" if v is None else f"'{v}'" if isinstance(v, str) else to_text(v) for v in values)
 
 
-def _locks(services: InstanceServices, metadata: bool) -> Iterator[tuple[Any, LockOwner, str, Waiter | None]]:
-    for resource, owner, mode, waiter in services.engine.locks.listed():
-        if (isinstance(resource, tuple) and resource[0] == "m") == metadata:
-            yield resource, owner, mode, waiter
+def _list_locks(engine: Engine, *, is_metadata: bool) -> Iterator[LockEntry]:
+    return (entry for entry in list_locks(engine.locks) if (entry.resource[0] == "m") == is_metadata)
+
+
+def name_mode(entry: LockEntry) -> str:
+    """Return the mode of a lock as InnoDB would name it, which has only shared and exclusive locks on records."""
+    if entry.resource[0] != "r":
+        return entry.mode
+    return "S" if entry.mode in ("IS", "KS", "S") else "X"
 
 
 def _data_locks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    rows: list[Row] = []
-    for resource, owner, mode, waiter in _locks(services, False):
-        table, kind, index, data = describe_resource(resource, services.engine.catalog)
+    engine, rows = services.engine, list[Row]()
+    for entry in _list_locks(engine, is_metadata=False):
+        table, kind, index, data = describe_resource(entry.resource, engine.catalog)
         if table is None:
             continue
-        lock_mode = mode if kind == "TABLE" or mode in ("G", "I") else f"{mode},REC_NOT_GAP"
+        mode = name_mode(entry)
+        mode = mode if kind == "TABLE" else _GAP_MODES.get(mode, f"{mode},REC_NOT_GAP")
         rows.append(
             (
-                "INNODB", _lock_id(owner, resource), owner.id, getattr(owner.session, "connection_id", 0), 0,
-                table.database, table.name, None, None, index, id(owner), kind,
-                {"G": "X,GAP", "I": "X,INSERT_INTENTION"}.get(lock_mode, lock_mode),
-                "WAITING" if waiter else "GRANTED", data,
+                "INNODB", _lock_id(entry), entry.owner_id, find_session(engine, entry.session_id).connection_id, 0,
+                table.database, table.name, None, None, index, entry.owner_id, kind, mode,
+                "GRANTED" if entry.waited_s is None else "WAITING", data,
             )
         )  # fmt: skip
     return rows
 
 
 def _lock_waits(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    def describe(entry: LockEntry) -> Row:
+        connection_id = find_session(services.engine, entry.session_id).connection_id
+        return _lock_id(entry), entry.owner_id, connection_id, 0, entry.owner_id
+
     return [
-        (
-            "INNODB", _lock_id(waiter.owner, waiter.resource), waiter.owner.id,
-            getattr(waiter.owner.session, "connection_id", 0), 0, id(waiter.owner),
-            _lock_id(holder, waiter.resource), holder.id, getattr(holder.session, "connection_id", 0), 0, id(holder),
-        )
-        for waiter, holder in services.engine.locks.waits_for()
-        if isinstance(waiter.resource, tuple) and waiter.resource[0] != "m"
-    ]  # fmt: skip
+        ("INNODB", *describe(request), *describe(blocker))
+        for request, blockers in list_waits(services.engine.locks)
+        for blocker in blockers
+        if request.resource[0] != "m"
+    ]
 
 
 def _metadata_locks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    rows: list[Row] = []
-    for resource, owner, mode, waiter in _locks(services, True):
-        table = services.engine.catalog.tables_by_id.get(resource[1])
+    engine, rows = services.engine, list[Row]()
+    for entry in _list_locks(engine, is_metadata=True):
+        table = engine.catalog.tables_by_id.get(entry.resource[1])
         if table is not None:
-            kind = "EXCLUSIVE" if mode == "X" else "SHARED_WRITE"
             rows.append(
-                ("TABLE", table.database, table.name, None, id(owner), kind, "TRANSACTION",
-                 "PENDING" if waiter else "GRANTED", "", getattr(owner.session, "connection_id", 0), 0)
+                (
+                    "TABLE", table.database, table.name, None, entry.owner_id,
+                    "EXCLUSIVE" if entry.mode == "X" else "SHARED_WRITE", "TRANSACTION",
+                    "GRANTED" if entry.waited_s is None else "PENDING", "",
+                    find_session(engine, entry.session_id).connection_id, 0,
+                )
             )  # fmt: skip
     return rows
 
 
 def _waiting_sessions(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    rows: list[Row] = []
-    for waiter, holder in services.engine.locks.waits_for():
-        table, kind, index, _ = describe_resource(waiter.resource, services.engine.catalog)
-        blocked: Any = waiter.owner.session
-        blocking: Any = holder.session
-        since = _to_datetime(waiter.since_s)
-        age = dt.datetime.now(dt.UTC).replace(tzinfo=None) - since
-        rows.append(
-            (
-                since, dt.timedelta(seconds=int(age.total_seconds())), int(age.total_seconds()),
-                None if table is None else f"`{table.database}`.`{table.name}`",
-                None if table is None else table.database, None if table is None else table.name, index, kind,
-                waiter.owner.id, getattr(blocked, "connection_id", 0), getattr(blocked, "shown_info", None),
-                _lock_id(waiter.owner, waiter.resource), waiter.mode, holder.id, getattr(blocking, "connection_id", 0),
-                getattr(blocking, "shown_info", None), _lock_id(holder, waiter.resource),
-                holder.held.get(waiter.resource, waiter.mode), f"KILL QUERY {getattr(blocking, 'connection_id', 0)}",
-                f"KILL {getattr(blocking, 'connection_id', 0)}",
-            )
-        )  # fmt: skip
+    engine, rows = services.engine, list[Row]()
+    engine.native.refresh_activity()
+    for request, blockers in list_waits(engine.locks):
+        table, kind, index, _ = describe_resource(request.resource, engine.catalog)
+        blocked, age_s = find_session(engine, request.session_id), request.waited_s or 0
+        for blocker in blockers:
+            blocking = find_session(engine, blocker.session_id)
+            rows.append(
+                (
+                    _to_datetime(time.time() - age_s), dt.timedelta(seconds=int(age_s)), int(age_s),
+                    None if table is None else f"`{table.database}`.`{table.name}`",
+                    None if table is None else table.database, None if table is None else table.name, index, kind,
+                    request.owner_id, blocked.connection_id, blocked.shown_info, _lock_id(request), name_mode(request),
+                    blocker.owner_id, blocking.connection_id, blocking.shown_info, _lock_id(blocker),
+                    name_mode(blocker), f"KILL QUERY {blocking.connection_id}", f"KILL {blocking.connection_id}",
+                )
+            )  # fmt: skip
     return rows
 
 

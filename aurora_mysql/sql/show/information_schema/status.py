@@ -31,7 +31,7 @@ _PAGE_BYTES: int = VARIABLES["innodb_page_size"].default
 
 def _engine_status(engine: Engine) -> dict[str, int]:
     """Return InnoDB's counters. The row store takes the place of the buffer pool."""
-    locks, store, log = engine.locks, engine.row_store, engine.log
+    locks, store, log = engine.locks.statistics, engine.row_store, engine.log
     total_pages, used_pages = engine.options.row_store_bytes // _PAGE_BYTES, store.file.memory_bytes // _PAGE_BYTES
     return {
         "Innodb_page_size": _PAGE_BYTES,

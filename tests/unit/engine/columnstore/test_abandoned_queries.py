@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
+from aurora_mysql.engine.transaction.queries import query_projected, run_query
 from aurora_mysql.errors import MySQLError
 from tests.support.engine_world import ITEMS, World, insert, until, with_world
 
@@ -47,7 +48,7 @@ def with_blocking_function(path: Path, work: Callable[[World, BlockingFunction],
 async def start_and_kill(w: World, blocker: BlockingFunction, tx: Any, ctx: Any, **how: Any) -> asyncio.Task[Any]:
     """Start a statement of `tx` and kill it while DuckDB plans it."""
     before = blocker.calls
-    query = asyncio.create_task(tx.query(f"SELECT deaf({before}), id FROM t1", tables=[ITEMS], **how))
+    query = asyncio.create_task(run_query(tx, f"SELECT deaf({before}), id FROM t1", tables=[ITEMS], **how))
     await until(lambda: blocker.calls > before)
     ctx.interrupt(whole_connection=False)
     return query
@@ -68,7 +69,7 @@ def test_killed_query_does_not_wait_for_duckdb(tmp_path: Path, latest: bool) -> 
         relations = {"others": w.engine.layout_of(ITEMS).rows([(7, "c", 7)])}
         assert await await_errno(await start_and_kill(w, blocker, tx, ctx, latest=latest, relations=relations)) == 1317
         ctx.kill_query = False
-        assert (await tx.query(SELECT, tables=[ITEMS])).rows == [(1, "a", 1), (2, "own", 1)], (
+        assert (await run_query(tx, SELECT, tables=[ITEMS])).rows == [(1, "a", 1), (2, "own", 1)], (
             "the transaction is still usable"
         )
         await tx.rollback()
@@ -80,7 +81,7 @@ def test_killed_query_does_not_wait_for_duckdb(tmp_path: Path, latest: bool) -> 
 def test_a_time_limit_does_not_wait_for_duckdb(tmp_path: Path) -> None:
     async def work(w: World, blocker: BlockingFunction) -> None:
         tx = w.begin()
-        query = asyncio.create_task(tx.query("SELECT deaf(1)", tables=[]))
+        query = asyncio.create_task(run_query(tx, "SELECT deaf(1)", tables=[]))
         await until(lambda: blocker.calls)
         query.cancel()
         with pytest.raises(asyncio.CancelledError):
@@ -95,8 +96,8 @@ def test_streamed_query_is_abandoned_too(tmp_path: Path) -> None:
         ctx = w.session()
         tx = w.begin(ctx)
         sql = "SELECT CASE WHEN range < 500000 THEN range ELSE deaf(range) END FROM range(1000000)"
-        stream = await tx.query_projected(
-            sql, tables=[], project=lambda _: [], finish=len, batch_rows=2048, sql_cache={}
+        stream = await query_projected(
+            tx, sql, tables=[], project=lambda _: [], finish=len, batch_rows=2048, sql_cache={}
         )  # fmt: skip
         assert stream is not None
 
@@ -117,6 +118,7 @@ def test_abandoned_queries_are_limited(tmp_path: Path) -> None:
 
     async def work(w: World, blocker: BlockingFunction) -> None:
         w.engine.abandoned_queries = AbandonedQueries(w.engine.executor, limit=1)
+        w.engine.read_views.abandoned_queries = w.engine.abandoned_queries
         first, second = w.session(), w.session()
         transactions = [w.begin(first), w.begin(second)]
         assert await await_errno(await start_and_kill(w, blocker, transactions[0], first)) == 1317

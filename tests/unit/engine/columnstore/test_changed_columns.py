@@ -10,14 +10,22 @@ import pytest
 from aurora_mysql.backup.redo_diff import RedoDiff
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
-from aurora_mysql.engine.rows.buffer import RedoBuffer
 from aurora_mysql.engine.rowstore import loader
+from aurora_mysql.engine.transaction.bulk_rows import (
+    can_bulk_change,
+    change_columns,
+    delete_columns,
+    has_only_bulk_writes,
+)
+from aurora_mysql.engine.transaction.locking import lock_table
+from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.codec import CommitAssembler, encode_commit
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
 from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
 from tests.support.column_rows import to_columns
 from tests.support.engine_world import ITEMS, World, with_world
+from tests.support.standalone_core import WriteSet
 
 KEYS = TableKeys(ITEMS)
 LAYOUT = ArrowLayout(ITEMS)
@@ -54,29 +62,30 @@ def test_columnar_before_images_read_like_row_before_images() -> None:
 
 @pytest.mark.parametrize("settles", [0, 1, 2])
 def test_savepoints_work_before_and_after_conversion_to_rows(settles: int) -> None:
-    buffer = RedoBuffer()
+    buffer = WriteSet(KEYS)
     start = buffer.mark()
     changes = change([1, 2], [3])
     for number, one in enumerate(changes):
         if settles != 1 or not number:  # columnar changes can't follow row changes
-            buffer.put_bulk(KEYS, one)
+            buffer.add_batch(one)
         if settles == 1 and not number:
-            assert buffer.find(1, (2,)) == (True, new(2))
+            buffer.expand()
+            assert buffer.find((2,)) == (True, new(2))
     if settles == 1:
-        buffer.delete(KEYS, old(3))
+        buffer.delete(old(3))
     middle = buffer.mark()
     if settles == 2:
-        assert dict(buffer.rows(1)) == {(1,): new(1), (2,): new(2), (3,): None}
-    buffer.put(KEYS, (1, "again", 0), new(1))
+        assert buffer.read_images() == {(1,): new(1), (2,): new(2), (3,): None}
+    buffer.put((1, "again", 0), new(1))
     buffer.rollback_to(middle)
-    logged = buffer.changes()
-    assert buffer.row_count() == 3
+    logged = buffer.list_changes()
+    assert buffer.handle.rows_written == 3
     assert [row for one in logged for row in one.upserts] == [new(1), new(2)]
     assert [key for one in logged for key in one.deletes] == [(3,)]
     assert [row for one in logged if one.before for row in one.before.old_rows(one.upserts)] == [old(1), old(2)]
     assert [row for one in logged if one.before for row in one.before.deletes] == [old(3)]
     buffer.rollback_to(start)
-    assert not buffer and not list(buffer.rows(1)) and buffer.find_unique(KEYS, "code", ("code 1",)) is None
+    assert not buffer.handle.has_writes and not buffer.read_images() and buffer.find_unique("code", ("code 1",)) is None
 
 
 def test_changes_stay_columnar_in_the_redo() -> None:
@@ -102,18 +111,18 @@ def test_changes_are_applied_isolated_and_reversible(tmp_path: Path) -> None:
     async def work(w: World) -> None:
         lsn = await w.put(ITEMS, *(old(key) for key in range(1, 9)))
         older, tx = w.begin(), w.begin()
-        assert await older.get(ITEMS, (1,)) == old(1)
-        assert tx.can_bulk_change(ITEMS)
-        await tx.lock_table(ITEMS, "X")
-        tx.change_columns(ITEMS, *changed(1, 2, 8))
-        assert not tx.can_bulk_change(ITEMS) and tx.has_only_bulk_writes(ITEMS)
-        tx.delete_columns(ITEMS, to_columns(LAYOUT, [old(3), old(4)]))
+        assert await read_row(older, ITEMS, (1,)) == old(1)
+        assert can_bulk_change(tx, ITEMS)
+        await lock_table(tx, ITEMS, "X")
+        change_columns(tx, ITEMS, *changed(1, 2, 8))
+        assert not can_bulk_change(tx, ITEMS) and has_only_bulk_writes(tx, ITEMS)
+        delete_columns(tx, ITEMS, to_columns(LAYOUT, [old(3), old(4)]))
         await tx.commit()
         expected = [new(1), new(2), old(5), old(6), old(7), new(8)]
         assert await w.rows() == expected
-        assert [await older.get(ITEMS, (key,)) for key in (2, 3)] == [old(2), old(3)], "its view is older"
+        assert [await read_row(older, ITEMS, (key,)) for key in (2, 3)] == [old(2), old(3)], "its view is older"
         late = w.begin()
-        assert [await late.get(ITEMS, (key,)) for key in (2, 3, 5)] == [new(2), None, old(5)]
+        assert [await read_row(late, ITEMS, (key,)) for key in (2, 3, 5)] == [new(2), None, old(5)]
         touched = RedoDiff(w.engine.catalog)
         for commit in w.commits:
             if commit.lsn > lsn:
@@ -140,8 +149,8 @@ def test_row_store_follows_columnar_changes(inline_rows: int, tmp_path: Path, mo
 
         async def change(rows: ColumnRows, before: ColumnsBefore) -> None:
             tx = w.begin()
-            await tx.lock_table(ITEMS, "X")
-            tx.change_columns(ITEMS, rows, before)
+            await lock_table(tx, ITEMS, "X")
+            change_columns(tx, ITEMS, rows, before)
             await tx.commit()
 
         named = to_columns(LAYOUT, [(key, f"other {key}", key) for key in (3, 4)])
@@ -160,12 +169,12 @@ def test_a_killed_statement_changes_nothing(tmp_path: Path) -> None:
         await w.put(ITEMS, old(1))
         ctx = w.session()
         tx = w.begin(ctx)
-        await tx.lock_table(ITEMS, "X")
+        await lock_table(tx, ITEMS, "X")
         ctx.kill_query = True
         with pytest.raises(MySQLError, match="interrupted"):
-            tx.change_columns(ITEMS, *changed(1))
+            change_columns(tx, ITEMS, *changed(1))
         with pytest.raises(MySQLError, match="interrupted"):
-            tx.delete_columns(ITEMS, to_columns(LAYOUT, [old(1)]))
+            delete_columns(tx, ITEMS, to_columns(LAYOUT, [old(1)]))
         assert not tx.has_writes
         await tx.rollback()
 

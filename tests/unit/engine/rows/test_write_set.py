@@ -3,22 +3,22 @@
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 
 import pytest
 
 from aurora_mysql.engine.keys import TableKeys, make_normalizer
-from aurora_mysql.engine.locks.gaps import KeyRange, key_range
-from aurora_mysql.engine.rows.buffer import RedoBuffer
-from aurora_mysql.engine.rows.own_rows import OwnRows
+from aurora_mysql.engine.locks.gaps import KeyRange, Leading
 from aurora_mysql.redo.record import Row
 from tests.support.engine_world import ITEMS
+from tests.support.standalone_core import WriteSet
 
 KEYS = TableKeys(ITEMS)
 CODE = make_normalizer(ITEMS, ["code"])
 
 
-def _compare(rows: OwnRows, chance: random.Random) -> None:
-    there = [row for _, row in rows.values() if row is not None]
+def _compare(rows: WriteSet, chance: random.Random) -> None:
+    there = [row for row in rows.read_images().values() if row is not None]
     low = chance.randrange(60)
     high = low + chance.randrange(20)
     found = rows.between((low,), (high,))
@@ -28,40 +28,48 @@ def _compare(rows: OwnRows, chance: random.Random) -> None:
     code = chance.choice("abcde")
     assert sorted(rows.having((1,), CODE, CODE((code,)))) == sorted(r for r in there if (r[1] or "").lower() == code)
     assert sorted(rows.valued(0, low, high)) == sorted(found)
-    searched = chance.choice(_ranges(chance.randrange(9)))
-    assert sorted(row for _, row in rows.within(searched)) == sorted(r for r in there if searched.has(r))
+    searched, has = chance.choice(_ranges(chance.randrange(9)))
+    incoming = rows.handle.find_incoming(ITEMS.id, searched.index, [(searched.start, searched.end)])
+    assert incoming is not None
+    assert sorted(incoming) == sorted(r for r in there if has(-1 if r[2] is None else r[2], r[0]))
 
 
-def _ranges(value: int) -> list[KeyRange]:
+def _ranges(value: int) -> list[tuple[KeyRange, Callable[[int, int], bool]]]:
+    """Return ranges, each with the same condition on `v` and `id`. NULL is passed to the condition as -1."""
+    one, two = Leading(ITEMS, ["v"]), Leading(ITEMS, ["v", "id"])
     return [
-        key_range(ITEMS, ["v", "id"], (value,), (value,)),
-        key_range(ITEMS, ["v", "id"], (value, 20), (value + 2,), low_open=True, high_open=True),
-        key_range(ITEMS, ["v"], (value,), None),
-        key_range(ITEMS, ["v"], None, (value,), high_open=True),
-        key_range(ITEMS, ["v"], (None,), (None,)),
+        (two.between((value,), (value,)), lambda v, _: v == value),
+        (
+            two.between((value, 20), (value + 2,), low_open=True, high_open=True),
+            lambda v, key: (v, key) > (value, 20) and v < value + 2,
+        ),
+        (one.between((value,), None), lambda v, _: v >= value),
+        (one.between(None, (value,), high_open=True), lambda v, _: v < value),
+        (one.between((None,), (None,)), lambda v, _: v == -1),
     ]
 
 
 @pytest.mark.parametrize("seed", range(5))
 def test_lookups_match_a_scan_after_writes_and_rollbacks(seed: int) -> None:
     chance = random.Random(seed)
-    buffer = RedoBuffer()
-    buffer.put(KEYS, (0, "a", 0))
-    rows = buffer.tables[ITEMS.id].rows
-    marks = [buffer.mark()]
+    rows = WriteSet(KEYS)
+    rows.put((0, "a", 0))
+    marks = [rows.mark()]
     for _ in range(400):
         key = chance.randrange(60)
         row: Row = (key, chance.choice([*"abcdeABCDE", None]), chance.choice([*range(9), None]))
         action = chance.randrange(12)
         if action < 8:
-            buffer.put(KEYS, row, (key, None, None))
+            rows.put(row)
         elif action < 10:
-            buffer.delete(KEYS, row)
+            if (key,) not in rows:
+                rows.put(row)  # without a committed image, every row counts as incoming
+            rows.delete(row)
         elif action == 10:
-            marks.append(buffer.mark())
+            marks.append(rows.mark())
         else:
             at = chance.randrange(len(marks))
-            buffer.rollback_to(marks[at])
+            rows.rollback_to(marks[at])
             del marks[at + 1 :]
         if chance.random() < 0.3:
             _compare(rows, chance)
@@ -69,7 +77,7 @@ def test_lookups_match_a_scan_after_writes_and_rollbacks(seed: int) -> None:
 
 def test_lookup_index_is_updated_incrementally(monkeypatch: pytest.MonkeyPatch) -> None:
     """A lookup indexes only the rows written since the previous lookup."""
-    buffer = RedoBuffer()
+    rows = WriteSet(KEYS)
     counted = 0
 
     def counting(values: object) -> object:
@@ -78,7 +86,6 @@ def test_lookup_index_is_updated_incrementally(monkeypatch: pytest.MonkeyPatch) 
         return CODE(values)  # type: ignore[arg-type]
 
     for key in range(1000):
-        buffer.put(KEYS, (key, f"code {key}", 0))
-        rows = buffer.tables[ITEMS.id].rows
+        rows.put((key, f"code {key}", 0))
         assert rows.having((1,), counting, CODE((f"code {key}",))) == [(key, f"code {key}", 0)]  # type: ignore[arg-type]
     assert counted < 2000

@@ -6,8 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from aurora_mysql.engine.locks.gaps import key_range
-from tests.support.engine_world import LINES, World, insert, with_world
+from aurora_mysql.engine.locks.gaps import Leading
+from aurora_mysql.engine.locks.manager import LockManager
+from aurora_mysql.engine.transaction.fast_path import insert_now, keep_ranges_now, lock_row_now, memory_now, update_now
+from aurora_mysql.engine.transaction.row_reads import read_row
+from tests.support.engine_world import LINES, World, insert, owner, with_world
+from tests.support.standalone_core import with_locks
+
+BY_A = Leading(LINES, ("a",))
 
 
 def test_range_lock_blocks_only_inserts_into_the_range(tmp_path: Path) -> None:
@@ -15,15 +21,15 @@ def test_range_lock_blocks_only_inserts_into_the_range(tmp_path: Path) -> None:
         await world.create(LINES)
         await world.put(LINES, (1, 1, 0), (1, 2, 0), (2, 1, 0))
         keeper, writer = world.begin(), world.begin()
-        await writer.get(LINES, (1, 1))
-        memory = keeper.memory_now(LINES)
-        assert memory is not None and keeper.keep_ranges_now(LINES, [key_range(LINES, ("a",), (1,), (1,))])
-        assert writer.insert_now(LINES, (2, 2, 0))
-        assert not writer.insert_now(LINES, (1, 3, 0)), "it would come into the range"
-        assert keeper.insert_now(LINES, (1, 4, 0)), "one's own range is not in the way"
-        known, row = writer.lock_row_now(LINES, (1, 2))
+        await read_row(writer, LINES, (1, 1))
+        memory = memory_now(keeper, LINES)
+        assert memory is not None and keep_ranges_now(keeper, LINES, [BY_A.between((1,), (1,))])
+        assert insert_now(writer, LINES, (2, 2, 0))
+        assert not insert_now(writer, LINES, (1, 3, 0)), "it would come into the range"
+        assert insert_now(keeper, LINES, (1, 4, 0)), "one's own range is not in the way"
+        known, row = lock_row_now(writer, LINES, (1, 2))
         assert known and row is not None
-        assert writer.update_now(LINES, row, (1, 2, 7)), "the row was there before"
+        assert update_now(writer, LINES, row, (1, 2, 7)), "the row was there before"
         await writer.rollback()
         await keeper.rollback()
 
@@ -35,14 +41,14 @@ def test_fast_range_lock_declines_if_the_range_has_uncommitted_rows(tmp_path: Pa
         await world.create(LINES)
         await world.put(LINES, (1, 1, 0))
         keeper, writer = world.begin(), world.begin()
-        await writer.get(LINES, (1, 1))
+        await read_row(writer, LINES, (1, 1))
         await insert(writer, LINES, (1, 3, 0))
-        assert keeper.memory_now(LINES) is not None
-        assert keeper.keep_ranges_now(LINES, [key_range(LINES, ("a",), (2,), (2,))])
-        assert not keeper.keep_ranges_now(LINES, [key_range(LINES, ("a",), (1,), (1,))])
-        assert not keeper.keep_ranges_now(LINES, None)
+        assert memory_now(keeper, LINES) is not None
+        assert keep_ranges_now(keeper, LINES, [BY_A.between((2,), (2,))])
+        assert not keep_ranges_now(keeper, LINES, [BY_A.between((1,), (1,))])
+        assert not keep_ranges_now(keeper, LINES, None)
         await writer.rollback()
-        assert keeper.keep_ranges_now(LINES, [key_range(LINES, ("a",), (1,), (1,))])
+        assert keep_ranges_now(keeper, LINES, [BY_A.between((1,), (1,))])
         await keeper.rollback()
 
     with_world(tmp_path, work)
@@ -70,6 +76,12 @@ def test_range_contains_the_expected_keys(
     high_open: bool,
     inside: set[tuple[int | None, int | None]],
 ) -> None:
-    wanted = key_range(LINES, ("a", "v"), low, high, low_open=low_open, high_open=high_open)
+    wanted = Leading(LINES, ("a", "v")).between(low, high, low_open=low_open, high_open=high_open)
     keys = {(None, 1), (1, None), (1, 1), (1, 2), (2, None), (2, 1)}
-    assert {key for key in keys if wanted.has((key[0], 0, key[1]))} == inside
+
+    async def work(locks: LockManager) -> None:
+        keeper, writer = owner(locks, 1), owner(locks, 2)
+        locks.add_gap(keeper, LINES.id, wanted)
+        assert {key for key in keys if not locks.may_insert(writer, LINES.id, (key[0], 0, key[1]), None)} == inside
+
+    with_locks(work)

@@ -15,6 +15,9 @@ from aurora_mysql.core._native import StoreError
 from aurora_mysql.engine.rowstore import load_policy, loader, store_file
 from aurora_mysql.engine.rowstore.lookup import KeyLookup
 from aurora_mysql.engine.rowstore.store_file import NEWEST
+from aurora_mysql.engine.transaction.locking import get_for_update
+from aurora_mysql.engine.transaction.row_reads import open_table, read_row
+from aurora_mysql.engine.transaction.unique_values import find_unique, put_new
 from aurora_mysql.sql.query.planner import plan_select
 from tests.support.engine_world import ITEMS, insert, until, with_world
 from tests.support.query_session import QuerySession, encoder, flush_constantly, parse, slow_queries
@@ -50,14 +53,14 @@ async def load(engine, table=ITEMS):
 async def update(w, rows):
     tx = w.begin()
     for row in rows:
-        tx.update(ITEMS, await tx.get_for_update(ITEMS, row[:1]), row)
+        tx.update(ITEMS, await get_for_update(tx, ITEMS, row[:1]), row)
     await tx.commit()
 
 
 async def get(w, key):
     tx = w.begin(autocommit=True)
     try:
-        return await tx.get(ITEMS, (key,))
+        return await read_row(tx, ITEMS, (key,))
     finally:
         await tx.rollback()
 
@@ -111,9 +114,9 @@ def test_unloaded_table_sees_keys_and_unique_values_that_duckdb_lacks(tmp_path):
         await update(w, [(2, "a", 1), (1, "c", 1)])
         for _ in ("unapplied", "applied"):
             tx = w.begin()
-            found = [await tx.find_unique(ITEMS, ITEMS.indexes[1], [code]) for code in "ABC"]
+            found = [await find_unique(tx, ITEMS, ITEMS.indexes[1], [code]) for code in "ABC"]
             assert found == [(2, "a", 1), None, (1, "c", 1)]
-            assert not await tx.put_new(ITEMS, [(3, "C", 0)], ITEMS.indexes)
+            assert not await put_new(tx, ITEMS, [(3, "C", 0)], ITEMS.indexes)
             assert await get(w, 2) == (2, "a", 1)
             await tx.rollback()
             await w.rows()
@@ -126,12 +129,12 @@ def test_old_snapshot_cannot_make_the_memtable_grow(tmp_path):
     async def work(w):
         await w.put(ITEMS, *items(range(500)))
         stored, old = await load(w.engine), w.begin()
-        assert await old.get(ITEMS, (1,)) == (1, "code 1", 0)
+        assert await read_row(old, ITEMS, (1,)) == (1, "code 1", 0)
         for v in range(1, 5):
             await update(w, items(range(500), v))
         await until(lambda: stored.native.memtable_bytes < 1 << 17, "the flush")
         assert stored.get((1,), old.snapshot_lsn) is None
-        assert await old.get(ITEMS, (1,)) == (1, "code 1", 0)
+        assert await read_row(old, ITEMS, (1,)) == (1, "code 1", 0)
 
     with_world(tmp_path, work, row_store_bytes=1 << 20)
 
@@ -253,7 +256,7 @@ def test_keys_with_enums_and_dates_support_prefix_and_index_searches(tmp_path):
         assert [await q.select(sql) for sql in queries] == [[(2,), (1,)], [(1,)]]
         tx, table = schema.engine.begin(schema.ctx), schema.engine.catalog.tables["d", "t"]
         await insert(tx, table, (1, ZeroDate(0, 0, 0), "y", 3))
-        view = await tx.open_table(table)
+        view = await open_table(tx, table)
         assert [row[3] for row in view.rows(KeyLookup([((1,), (1,))]))] == [3, 2, 1]
 
     with_session(tmp_path, work)

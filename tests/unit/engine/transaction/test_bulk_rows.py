@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
 import gc
-import threading
 import weakref
 from dataclasses import replace
 from pathlib import Path
@@ -16,14 +16,21 @@ from aurora_mysql.catalog.duckdb_schema import create_table_statements
 from aurora_mysql.catalog.model import Index, IndexPart
 from aurora_mysql.engine.commit_log import ENCODE_ASIDE_ROWS
 from aurora_mysql.engine.keys import TableKeys
-from aurora_mysql.engine.locks.gaps import key_range
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, collation_keys
-from aurora_mysql.engine.rows.buffer import CHANGE_ROWS, RedoBuffer
 from aurora_mysql.engine.rows.bulk_checks import foreign_key_values, has_missing_parent, sort_by_key
+from aurora_mysql.engine.rows.changes import CHANGE_ROWS
+from aurora_mysql.engine.rows.own_rows import SLICE_ROWS, OwnRows
+from aurora_mysql.engine.transaction.bulk_rows import try_insert_columns, try_lock_parents
+from aurora_mysql.engine.transaction.locking import get_for_update, lock_keys
+from aurora_mysql.engine.transaction.queries import query_columns, run_query
+from aurora_mysql.engine.transaction.row_reads import read_row
+from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.redo.record import RowsBefore, TableChange
 from tests.support.column_rows import to_columns
 from tests.support.engine_world import ITEMS, World, until, with_world
+from tests.support.standalone_core import WriteSet
 
 KEYS = TableKeys(ITEMS)
 LAYOUT = ArrowLayout(ITEMS)
@@ -32,6 +39,10 @@ UNIQUE = list(ITEMS.indexes)
 
 def columns(*keys: int) -> ColumnRows:
     return to_columns(LAYOUT, [(key, f"Code {key}" if key % 3 else None, key * 10) for key in keys])
+
+
+def insertion(*keys: int) -> TableChange:
+    return TableChange(ITEMS.id, columns(*keys), (), RowsBefore())
 
 
 def row(key: int) -> tuple[int, str | None, int]:
@@ -48,14 +59,15 @@ def test_columns_read_as_rows() -> None:
 
 
 def test_buffer_finds_columnar_rows_by_key() -> None:
-    buffer = RedoBuffer()
-    buffer.put_columns(KEYS, columns(1, 2))
-    buffer.put_columns(KEYS, columns(3))
-    assert buffer and [list(c.upserts) for c in buffer.changes()] == [[row(1), row(2)], [row(3)]]
-    assert buffer.find(1, (2,)) == (True, row(2))
-    assert buffer.find_unique(KEYS, "code", ("code 2",)) == row(2)
-    assert buffer.find(1, (9,)) == (False, None)
-    (change,) = buffer.changes()
+    buffer = WriteSet(KEYS)
+    buffer.add_batch(insertion(1, 2))
+    buffer.add_batch(insertion(3))
+    assert buffer.handle.has_writes and [list(c.upserts) for c in buffer.list_changes()] == [[row(1), row(2)], [row(3)]]
+    buffer.expand()
+    assert buffer.find((2,)) == (True, row(2))
+    assert buffer.find_unique("code", ("code 2",)) == row(2)
+    assert buffer.find((9,)) == (False, None)
+    (change,) = buffer.list_changes()
     assert list(change.upserts) == [row(1), row(2), row(3)] and change.before is not None
     assert change.before.upserts is None
 
@@ -63,32 +75,32 @@ def test_buffer_finds_columnar_rows_by_key() -> None:
 @pytest.mark.parametrize("settle_after", [0, 1, 2, 3])
 def test_savepoints_work_before_and_after_conversion_to_rows(settle_after: int) -> None:
     """A rollback gives the same result whenever the columns were converted to rows."""
-    buffer = RedoBuffer()
+    buffer = WriteSet(KEYS)
 
     def step(number: int) -> None:
         if number == settle_after:
-            buffer.find(1, (1,))
+            buffer.expand()
 
     empty = buffer.mark()
-    buffer.put_columns(KEYS, columns(1, 2))
+    buffer.add_batch(insertion(1, 2))
     step(0)
     first = buffer.mark()
     if settle_after != 0:
-        buffer.put_columns(KEYS, columns(3, 4))
+        buffer.add_batch(insertion(3, 4))
     step(1)
     second = buffer.mark()
-    buffer.put(KEYS, (2, "changed", 0), row(2))
-    buffer.delete(KEYS, row(1))
+    buffer.put((2, "changed", 0), row(2))
+    buffer.delete(row(1))
     step(2)
     buffer.rollback_to(second)
     kept = [1, 2] if settle_after == 0 else [1, 2, 3, 4]
-    assert {key: image for key, image in buffer.rows(1)} == {(k,): row(k) for k in kept}
+    assert buffer.read_images() == {(k,): row(k) for k in kept}
     buffer.rollback_to(first)
-    assert {key: image for key, image in buffer.rows(1)} == {(k,): row(k) for k in (1, 2)}
-    assert buffer.find_unique(KEYS, "code", ("code 4",)) is None
+    assert buffer.read_images() == {(k,): row(k) for k in (1, 2)}
+    assert buffer.find_unique("code", ("code 4",)) is None
     buffer.rollback_to(empty)
-    assert not buffer and not buffer.changes()
-    assert buffer.find_unique(KEYS, "code", ("code 1",)) is None
+    assert not buffer.handle.has_writes and not buffer.list_changes()
+    assert buffer.find_unique("code", ("code 1",)) is None
 
 
 def test_bulk_rows_are_logged_in_key_order(tmp_path: Path) -> None:
@@ -100,10 +112,10 @@ def test_bulk_rows_are_logged_in_key_order(tmp_path: Path) -> None:
 
     async def work(w: World) -> None:
         tx = w.begin()
-        assert await tx.try_insert_columns(ITEMS, columns(*range(CHANGE_ROWS + 10, 0, -1)), UNIQUE)
+        assert await try_insert_columns(tx, ITEMS, columns(*range(CHANGE_ROWS + 10, 0, -1)), UNIQUE)
         await tx.commit()
         tx = w.begin()
-        assert (await tx.query("SELECT id FROM t1 LIMIT 3", tables=[ITEMS])).rows == [(1,), (2,), (3,)]
+        assert (await run_query(tx, "SELECT id FROM t1 LIMIT 3", tables=[ITEMS])).rows == [(1,), (2,), (3,)]
         await tx.rollback()
 
     with_world(tmp_path, work)
@@ -124,19 +136,19 @@ def test_bulk_rows_reach_duckdb_and_other_sessions(tmp_path: Path) -> None:
     async def work(w: World) -> None:
         await w.put(ITEMS, (5, "five", 5))
         tx = w.begin()
-        assert await tx.try_insert_columns(ITEMS, columns(10, 11, 12), UNIQUE)
-        assert await tx.try_insert_columns(ITEMS, columns(13), UNIQUE)
+        assert await try_insert_columns(tx, ITEMS, columns(10, 11, 12), UNIQUE)
+        assert await try_insert_columns(tx, ITEMS, columns(13), UNIQUE)
         other = w.begin()
-        assert await other.get(ITEMS, (11,)) is None
-        assert await tx.get(ITEMS, (11,)) == row(11)
+        assert await read_row(other, ITEMS, (11,)) is None
+        assert await read_row(tx, ITEMS, (11,)) == row(11)
         await tx.commit()
-        assert await other.get(ITEMS, (11,)) is None, "its view is older"
+        assert await read_row(other, ITEMS, (11,)) is None, "its view is older"
         await other.rollback()
         late = w.begin()
-        assert await late.get(ITEMS, (13,)) == row(13)
-        found = await late.query("SELECT id, code FROM t1 ORDER BY id", tables=[ITEMS])
+        assert await read_row(late, ITEMS, (13,)) == row(13)
+        found = await run_query(late, "SELECT id, code FROM t1 ORDER BY id", tables=[ITEMS])
         assert [r[0] for r in found.rows] == [5, 10, 11, 12, 13]
-        assert await late.find_unique(ITEMS, ITEMS.indexes[1], ["CODE 11"], lock=False) == row(11)
+        assert await find_unique(late, ITEMS, ITEMS.indexes[1], ["CODE 11"], lock=False) == row(11)
         await late.rollback()
 
     with_world(tmp_path, work)
@@ -147,11 +159,11 @@ def test_bulk_insert_declines_duplicate_values(tmp_path: Path, keys: tuple[int, 
     async def work(w: World) -> None:
         await w.put(ITEMS, (5, "five", 5))
         tx = w.begin()
-        assert await tx.try_insert_columns(ITEMS, columns(10, 11), UNIQUE)
-        assert not await tx.try_insert_columns(ITEMS, columns(*keys), UNIQUE)
+        assert await try_insert_columns(tx, ITEMS, columns(10, 11), UNIQUE)
+        assert not await try_insert_columns(tx, ITEMS, columns(*keys), UNIQUE)
         code = to_columns(LAYOUT, [(30, {20: "code 11", 5: "FIVE", 10: "CODE 10"}[keys[-1]], 1)])
-        assert not await tx.try_insert_columns(ITEMS, code, UNIQUE)
-        assert await tx.try_insert_columns(ITEMS, columns(30), UNIQUE), "nothing of it was kept"
+        assert not await try_insert_columns(tx, ITEMS, code, UNIQUE)
+        assert await try_insert_columns(tx, ITEMS, columns(30), UNIQUE), "nothing of it was kept"
         await tx.commit()
 
     with_world(tmp_path, work)
@@ -160,16 +172,16 @@ def test_bulk_insert_declines_duplicate_values(tmp_path: Path, keys: tuple[int, 
 def test_bulk_insert_declines_with_concurrent_locks_or_earlier_row_writes(tmp_path: Path) -> None:
     async def work(w: World) -> None:
         other, tx = w.begin(), w.begin()
-        await other.lock_keys(ITEMS, [(1,)])
-        assert not await tx.try_insert_columns(ITEMS, columns(10), UNIQUE)
+        await lock_keys(other, ITEMS, [(1,)])
+        assert not await try_insert_columns(tx, ITEMS, columns(10), UNIQUE)
         await other.rollback()
-        await tx.lock_keys(ITEMS, [(1,)])
+        await lock_keys(tx, ITEMS, [(1,)])
         tx.insert(ITEMS, (1, "a", 1))
-        assert not await tx.try_insert_columns(ITEMS, columns(10), UNIQUE)
+        assert not await try_insert_columns(tx, ITEMS, columns(10), UNIQUE)
         await tx.rollback()
         reading = w.begin(read_only=True)
         with pytest.raises(MySQLError) as raised:
-            await reading.try_insert_columns(ITEMS, columns(10), UNIQUE)
+            await try_insert_columns(reading, ITEMS, columns(10), UNIQUE)
         assert raised.value.errno == 1792
         await reading.rollback()
 
@@ -183,33 +195,33 @@ def test_parents_are_found_and_locked(tmp_path: Path) -> None:
         for key in (5, 6):
             await w.put(ITEMS, (key, f"code {key}", 0))
         tx, other = w.begin(), w.begin()
-        assert await tx.try_insert_columns(ITEMS, columns(10, 11), UNIQUE)
+        assert await try_insert_columns(tx, ITEMS, columns(10, 11), UNIQUE)
         await tx.rollback()
         tx = w.begin()
 
         def wanted(*keys: int | None) -> Any:
             return foreign_key_values(ITEMS, ["v"], to_columns(LAYOUT, [(1, None, key) for key in keys]))
 
-        assert await tx.try_lock_parents(ITEMS, ["id"], wanted(5, 6, 5, None))
-        assert not await tx.try_lock_parents(ITEMS, ["id"], wanted(5, 7))
+        assert await try_lock_parents(tx, ITEMS, ["id"], wanted(5, 6, 5, None))
+        assert not await try_lock_parents(tx, ITEMS, ["id"], wanted(5, 7))
         with pytest.raises(MySQLError) as raised:
-            await other.lock_keys(ITEMS, [(6,)], nowait=True)
+            await lock_keys(other, ITEMS, [(6,)], nowait=True)
         assert raised.value.errno == 3572
         await tx.rollback()
         tx = w.begin()
-        await other.lock_keys(ITEMS, [(6,)])
-        assert await tx.try_lock_parents(ITEMS, ["id"], wanted(5))
-        assert not await tx.try_lock_parents(ITEMS, ["id"], wanted(6)), "it may be gone soon"
-        assert not await tx.try_lock_parents(ITEMS, ["code"], wanted(5)), "not its key"
+        await lock_keys(other, ITEMS, [(6,)])
+        assert await try_lock_parents(tx, ITEMS, ["id"], wanted(5))
+        assert not await try_lock_parents(tx, ITEMS, ["id"], wanted(6)), "it may be gone soon"
+        assert not await try_lock_parents(tx, ITEMS, ["code"], wanted(5)), "not its key"
         await other.rollback()
         await tx.rollback()
         tx = w.begin()
-        assert await tx.try_insert_columns(ITEMS, columns(10, 11), UNIQUE)
-        assert await tx.try_lock_parents(ITEMS, ["id"], wanted(5, 10, 11))
-        assert not await tx.try_lock_parents(ITEMS, ["id"], wanted(12))
-        await tx.get_for_update(ITEMS, (5,))
+        assert await try_insert_columns(tx, ITEMS, columns(10, 11), UNIQUE)
+        assert await try_lock_parents(tx, ITEMS, ["id"], wanted(5, 10, 11))
+        assert not await try_lock_parents(tx, ITEMS, ["id"], wanted(12))
+        await get_for_update(tx, ITEMS, (5,))
         tx.delete(ITEMS, (5, "code 5", 0))
-        assert not await tx.try_lock_parents(ITEMS, ["id"], wanted(5)), "single rows were written"
+        assert not await try_lock_parents(tx, ITEMS, ["id"], wanted(5)), "single rows were written"
         await tx.rollback()
 
     with_world(tmp_path, work)
@@ -235,8 +247,8 @@ def test_finished_transaction_frees_its_rows(tmp_path: Path) -> None:
 
     async def work(w: World) -> None:
         tx = w.begin()
-        assert await tx.try_insert_columns(ITEMS, columns(10, 11, 12), UNIQUE)
-        found = await tx.query_columns("SELECT id FROM t1", tables=[ITEMS])
+        assert await try_insert_columns(tx, ITEMS, columns(10, 11, 12), UNIQUE)
+        found = await query_columns(tx, "SELECT id FROM t1", tables=[ITEMS])
         assert isinstance(found, ColumnRows) and len(found) == 3
         await tx.commit()
         gone = [weakref.ref(tx), weakref.ref(found.table)]
@@ -251,27 +263,20 @@ def test_finished_transaction_frees_its_rows(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("as_columns", [True, False])
-def test_columnar_changes_are_collected_on_the_event_loop(
-    as_columns: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Other sessions convert columns to rows on the event loop, so columnar changes must be collected there too. Row
-    changes are collected in a worker thread.
-    """
-    threads: list[int] = []
-    changes = RedoBuffer.changes
-
-    def noting(self: RedoBuffer, *pause: Any) -> Any:
-        threads.append(threading.get_ident())
-        return changes(self, *pause)
+def test_commit_has_each_bulk_row_once(as_columns: bool, tmp_path: Path) -> None:
+    """Another session may convert the columns to rows while the transaction commits."""
+    count = max(ENCODE_ASIDE_ROWS, 3 * SLICE_ROWS) + 1
 
     async def work(w: World) -> None:
-        monkeypatch.setattr(RedoBuffer, "changes", noting)
         tx = w.begin()
-        assert await tx.try_insert_columns(ITEMS, columns(*range(ENCODE_ASIDE_ROWS + 1)), UNIQUE)
-        if not as_columns:
-            tx.coming_into(ITEMS, [key_range(ITEMS, ["id"], None, None)])
-        await tx.commit()
-        assert (threads == [threading.get_ident()]) == as_columns
-        assert len(await w.rows()) == ENCODE_ASIDE_ROWS + 1
+        assert await try_insert_columns(tx, ITEMS, columns(*range(count)), UNIQUE)
+        async with asyncio.TaskGroup() as group:
+            if not as_columns:
+                group.create_task(OwnRows(tx.handle, KEYS).expand_in_slices())
+                await asyncio.sleep(0)
+                await asyncio.sleep(0)
+            await tx.commit()
+        assert sum(len(change.upserts) for change in w.commits[-1].changes) == count
+        assert len(await w.rows()) == count
 
     with_world(tmp_path, work)

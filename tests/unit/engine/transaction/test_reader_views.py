@@ -9,6 +9,8 @@ import pytest
 
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from tests.support.engine_world import ITEMS, World, bootstrap, with_world
@@ -29,8 +31,8 @@ def test_view_opened_during_a_schema_change_reads_other_tables(tmp_path: Path, m
             async def wait_and_begin(lsn: int) -> None:
                 await wait(lsn)
                 begun.append(reader.begin(w.session(), read_only=True))
-                await begun[-1].start_snapshot()
-                await begun[-1].pin()
+                await start_snapshot(begun[-1])
+                await reader.read_views.pin_before(begun[-1].snapshot_lsn + 1)
 
             wider = await w.add_column(OTHER, Column("w", ColumnType("bigint")))
             with monkeypatch.context() as patch:
@@ -39,9 +41,9 @@ def test_view_opened_during_a_schema_change_reads_other_tables(tmp_path: Path, m
             await w.put(ITEMS, (2, "b", 1))
             await reader.ingest(w.commits, w.commits[-1].lsn)
             (tx,) = begun
-            assert (await tx.query("SELECT id FROM t1", tables=[ITEMS])).rows == [(1,)]
+            assert (await run_query(tx, "SELECT id FROM t1", tables=[ITEMS])).rows == [(1,)]
             with pytest.raises(MySQLError) as caught:
-                await tx.query("SELECT id FROM t2", tables=[wider])
+                await run_query(tx, "SELECT id FROM t2", tables=[wider])
             assert caught.value.errno == 1412
             await tx.rollback()
         finally:
@@ -68,14 +70,14 @@ def test_view_that_is_pinned_only_after_later_schema_changes_arrive(
             async def wait_and_begin(lsn: int) -> None:
                 await wait(lsn)
                 begun.append(reader.begin(w.session(), read_only=True))
-                await begun[-1].start_snapshot()
+                await start_snapshot(begun[-1])
 
             with monkeypatch.context() as patch:
                 patch.setattr(reader.apply_queue, "wait", wait_and_begin)
                 await reader.ingest(w.commits, w.commits[-1].lsn)
             counts = []
             for tx in begun:
-                counts += (await tx.query("SELECT count(*) FROM t1", tables=[ITEMS])).rows
+                counts += (await run_query(tx, "SELECT count(*) FROM t1", tables=[ITEMS])).rows
                 await tx.rollback()
             assert counts == [(1,), (2,), (3,), (4,)]
         finally:

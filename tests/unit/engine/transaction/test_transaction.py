@@ -12,8 +12,14 @@ import duckdb
 import pytest
 
 from aurora_mysql.catalog.model import Column, ColumnType
-from aurora_mysql.engine.transaction import rows as transaction_rows
+from aurora_mysql.engine.transaction import row_reads, unique_values
+from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
+from aurora_mysql.engine.transaction.locking import get_for_update, lock_keys
+from aurora_mysql.engine.transaction.queries import query_stream, run_query
+from aurora_mysql.engine.transaction.read_view import start_snapshot
+from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.errors import MySQLError, StalePlanError
 from tests.support.engine_world import ITEMS, World, insert, until, waiting, with_world
 
@@ -23,17 +29,17 @@ SELECT = "SELECT id, code, v FROM t1 ORDER BY id"
 
 
 async def select(tx: Transaction, *, latest: bool = False, sql: str = SELECT) -> list[tuple[Any, ...]]:
-    return (await tx.query(sql, tables=[ITEMS], latest=latest)).rows
+    return (await run_query(tx, sql, tables=[ITEMS], latest=latest)).rows
 
 
 async def change(tx: Transaction, key: int, v: int) -> None:
-    row = await tx.get_for_update(ITEMS, (key,))
+    row = await get_for_update(tx, ITEMS, (key,))
     assert row is not None
     tx.update(ITEMS, row, (row[0], row[1], v))
 
 
 async def remove(tx: Transaction, key: int) -> None:
-    row = await tx.get_for_update(ITEMS, (key,))
+    row = await get_for_update(tx, ITEMS, (key,))
     assert row is not None
     tx.delete(ITEMS, row)
 
@@ -52,9 +58,9 @@ def test_repeatable_read_sees_one_snapshot(tmp_path: Path) -> None:
             if applied:
                 await w.engine.apply_queue.wait(w.engine.visible_lsn)
             assert await select(reader) == [(1, "a", 1), (2, "b", 1)]
-            assert await reader.get(ITEMS, (1,)) == (1, "a", 1)
-            assert await reader.get(ITEMS, (2,)) == (2, "b", 1)
-            assert await reader.get(ITEMS, (3,)) is None
+            assert await read_row(reader, ITEMS, (1,)) == (1, "a", 1)
+            assert await read_row(reader, ITEMS, (2,)) == (2, "b", 1)
+            assert await read_row(reader, ITEMS, (3,)) is None
         assert await select(reader, latest=True) == [(1, "a", 2), (3, "c", 1)]
         await reader.rollback()
 
@@ -67,13 +73,13 @@ def test_snapshot_includes_unapplied_commits(tmp_path: Path) -> None:
         await w.put(ITEMS, (1, "a", 1))
         assert w.engine.applied_lsn < w.engine.visible_lsn
         reader = w.begin()
-        await reader.start_snapshot()
+        await start_snapshot(reader)
         assert reader.snapshot_lsn == w.engine.visible_lsn
         await w.put(ITEMS, (2, "b", 1))
         await w.engine.apply_queue.wait(w.engine.visible_lsn)
         assert await select(reader) == [(1, "a", 1)]
-        assert await reader.get(ITEMS, (1,)) == (1, "a", 1)
-        assert await reader.get(ITEMS, (2,)) is None
+        assert await read_row(reader, ITEMS, (1,)) == (1, "a", 1)
+        assert await read_row(reader, ITEMS, (2,)) is None
         await reader.rollback()
 
     with_world(tmp_path, work, apply_interval_s=100.0)
@@ -86,7 +92,7 @@ def test_read_committed_sees_the_latest_commit(tmp_path: Path) -> None:
         assert await select(reader) == [(1, "a", 1)]
         await w.put(ITEMS, (2, "b", 1))
         assert await select(reader) == [(1, "a", 1), (2, "b", 1)]
-        assert await reader.get(ITEMS, (2,)) == (2, "b", 1)
+        assert await read_row(reader, ITEMS, (2,)) == (2, "b", 1)
         await reader.rollback()
 
     with_world(tmp_path, work, apply_interval_s=100.0)
@@ -107,7 +113,7 @@ def test_own_writes_are_seen(tmp_path: Path, isolation: str) -> None:
         assert await select(tx) == [(1, "a", 5), (3, "c", 1), (4, "d", 9)]
         tx.rollback_to_mark(mark)
         assert await select(tx) == [(1, "a", 5), (3, "c", 1), (4, "d", 1)]
-        assert await tx.get(ITEMS, (2,)) is None
+        assert await read_row(tx, ITEMS, (2,)) is None
         await tx.rollback()
         assert await w.rows() == [(1, "a", 1), (2, "b", 1), (3, "c", 1)]
 
@@ -119,11 +125,11 @@ def test_uncommitted_writes_are_invisible_to_others(tmp_path: Path) -> None:
         tx = w.begin()
         await insert(tx, ITEMS, (1, "a", 1))
         other = w.begin(isolation="READ-COMMITTED")
-        assert await select(other) == [] and await other.get(ITEMS, (1,)) is None
+        assert await select(other) == [] and await read_row(other, ITEMS, (1,)) is None
         w.volume.holding = True
         commit = asyncio.create_task(tx.commit())
         await until(lambda: w.volume.next > w.volume.vdl)
-        assert await select(other) == [] and await other.get(ITEMS, (1,)) is None, "not durable, not visible"
+        assert await select(other) == [] and await read_row(other, ITEMS, (1,)) is None, "not durable, not visible"
         w.volume.make_durable()
         await commit
         assert await select(other) == [(1, "a", 1)]
@@ -140,7 +146,7 @@ def test_locks_last_until_the_commit_is_durable(tmp_path: Path) -> None:
         w.volume.holding = True
         commit = asyncio.create_task(first.commit())
         await until(lambda: w.volume.next > w.volume.vdl)
-        waiter = asyncio.create_task(second.get_for_update(ITEMS, (1,)))
+        waiter = asyncio.create_task(get_for_update(second, ITEMS, (1,)))
         await until(lambda: waiting(w.engine.locks) == {second.id})
         w.volume.make_durable()
         await commit
@@ -160,16 +166,16 @@ def test_unique_check_finds_unapplied_applied_and_own_rows(tmp_path: Path) -> No
         tx = w.begin()
         await insert(tx, ITEMS, (3, "Own", 1))
         for code, expected in (("OLD", 1), ("dirty", 2), ("oWN", 3)):
-            found = await tx.find_unique(ITEMS, CODE, (code,))
+            found = await find_unique(tx, ITEMS, CODE, (code,))
             assert found is not None and found[0] == expected
-        assert await tx.find_unique(ITEMS, CODE, ("other",)) is None
-        assert await tx.find_unique(ITEMS, CODE, (None,)) is None
-        row = await tx.get_for_update(ITEMS, (2,))
+        assert await find_unique(tx, ITEMS, CODE, ("other",)) is None
+        assert await find_unique(tx, ITEMS, CODE, (None,)) is None
+        row = await get_for_update(tx, ITEMS, (2,))
         assert row is not None
         tx.update(ITEMS, row, (2, "moved", 1))
-        assert await tx.find_unique(ITEMS, CODE, ("dirty",)) is None
+        assert await find_unique(tx, ITEMS, CODE, ("dirty",)) is None
         await remove(tx, 1)
-        assert await tx.find_unique(ITEMS, CODE, ("old",)) is None
+        assert await find_unique(tx, ITEMS, CODE, ("old",)) is None
         await tx.rollback()
 
     with_world(tmp_path, work, apply_interval_s=100.0)
@@ -183,14 +189,14 @@ def test_a_unique_value_is_found_again_after_a_savepoint(tmp_path: Path) -> None
         tx.update(ITEMS, (1, "a", 1), (1, "b", 1))
         await insert(tx, ITEMS, (2, "a", 1))
         await tx.rollback_to_savepoint("S")
-        found = await tx.find_unique(ITEMS, CODE, ("a",))
+        found = await find_unique(tx, ITEMS, CODE, ("a",))
         assert found == (1, "a", 1), "else another row could get the same value"
         await tx.rollback()
 
     with_world(tmp_path, work)
 
 
-def test_a_stale_unique_value_is_no_duplicate(tmp_path: Path) -> None:
+def test_a_stale_unique_value_is_no_duplicate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """DuckDB is read before a delete is applied, and the result arrives afterwards."""
 
     async def work(w: World) -> None:
@@ -200,15 +206,15 @@ def test_a_stale_unique_value_is_no_duplicate(tmp_path: Path) -> None:
         await remove(deleter, 1)
         await deleter.commit()
         tx = w.begin()
-        plain = tx._with_cursor
 
-        async def overtaken(read: Any) -> Any:
-            rows = await plain(read)
+        async def overtaken(tx: Transaction, read: Any) -> Any:
+            rows = await with_cursor(tx, read)
             await w.engine.apply_queue.wait(w.engine.visible_lsn)
             return rows
 
-        tx._with_cursor = overtaken  # type: ignore[method-assign]
-        assert await tx.find_unique(ITEMS, CODE, ("a",)) is None
+        for module in (row_reads, unique_values):
+            monkeypatch.setattr(module, "with_cursor", overtaken)
+        assert await find_unique(tx, ITEMS, CODE, ("a",)) is None
         await tx.rollback()
 
     with_world(tmp_path, work, apply_interval_s=100.0)
@@ -228,7 +234,7 @@ def test_point_read_discards_a_concurrently_deleted_row(
         if not is_loading:
             rows.suspend("test")
         reader = w.begin(isolation="READ-COMMITTED")
-        target = (rows.layout, "to_batch") if is_loading else (transaction_rows, "_fetch_key")
+        target = (rows.layout, "to_batch") if is_loading else (row_reads, "_fetch_key")
         plain, was_read, overtaken = getattr(*target), threading.Event(), threading.Event()
 
         def slow(*arguments: Any) -> Any:
@@ -238,16 +244,16 @@ def test_point_read_discards_a_concurrently_deleted_row(
             return found
 
         monkeypatch.setattr(*target, slow)
-        reading = asyncio.create_task(reader.get(ITEMS, (1,)))
+        reading = asyncio.create_task(read_row(reader, ITEMS, (1,)))
         await until(was_read.is_set, "the read")
         deleter = w.begin()
-        await deleter.lock_keys(ITEMS, [(1,)])
+        await lock_keys(deleter, ITEMS, [(1,)])
         deleter.delete(ITEMS, (1, "a", 1))
         await deleter.commit()
         await w.engine.apply_queue.wait(w.engine.visible_lsn)
         overtaken.set()
         assert await reading is None
-        assert await reader.get(ITEMS, (1,)) is None, "nor is the stale row kept"
+        assert await read_row(reader, ITEMS, (1,)) is None, "nor is the stale row kept"
         await reader.rollback()
 
     with_world(tmp_path, work, apply_interval_s=100.0)
@@ -282,14 +288,14 @@ def test_nowait_and_skip_locked(tmp_path: Path) -> None:
     async def work(w: World) -> None:
         await w.put(ITEMS, (1, "a", 1), (2, "b", 1))
         holder, other = w.begin(), w.begin()
-        await holder.get_for_update(ITEMS, (1,))
+        await get_for_update(holder, ITEMS, (1,))
         with pytest.raises(MySQLError) as caught:
-            await other.get_for_update(ITEMS, (1,), nowait=True)
+            await get_for_update(other, ITEMS, (1,), nowait=True)
         assert caught.value.errno == 3572
-        assert await other.get_for_update(ITEMS, (1,), skip_locked=True) is None
-        assert await other.lock_keys(ITEMS, [(1,), (2,)], skip_locked=True) == [(2,)]
+        assert await get_for_update(other, ITEMS, (1,), skip_locked=True) is None
+        assert await lock_keys(other, ITEMS, [(1,), (2,)], skip_locked=True) == [(2,)]
         await holder.rollback()
-        assert await other.get_for_update(ITEMS, (1,), nowait=True) == (1, "a", 1)
+        assert await get_for_update(other, ITEMS, (1,), nowait=True) == (1, "a", 1)
         await other.rollback()
 
     with_world(tmp_path, work)
@@ -299,9 +305,9 @@ def test_lock_wait_timeout(tmp_path: Path) -> None:
     async def work(w: World) -> None:
         await w.put(ITEMS, (1, "a", 1))
         holder, other = w.begin(), w.begin(w.session(innodb_lock_wait_timeout=0.05))
-        await holder.get_for_update(ITEMS, (1,))
+        await get_for_update(holder, ITEMS, (1,))
         with pytest.raises(MySQLError) as caught:
-            await other.get_for_update(ITEMS, (1,))
+            await get_for_update(other, ITEMS, (1,))
         assert caught.value.errno == 1205
         assert other.active
         await other.rollback()
@@ -316,8 +322,8 @@ def test_kill_during_a_wait_and_during_a_query(tmp_path: Path) -> None:
         await w.put(ITEMS, (1, "a", 1))
         holder, ctx = w.begin(), w.session()
         other = w.begin(ctx)
-        await holder.get_for_update(ITEMS, (1,))
-        task = asyncio.create_task(other.get_for_update(ITEMS, (1,)))
+        await get_for_update(holder, ITEMS, (1,))
+        task = asyncio.create_task(get_for_update(other, ITEMS, (1,)))
         await until(lambda: waiting(w.engine.locks) == {other.id})
         ctx.interrupt(whole_connection=False)
         with pytest.raises(MySQLError) as caught:
@@ -325,7 +331,7 @@ def test_kill_during_a_wait_and_during_a_query(tmp_path: Path) -> None:
         assert caught.value.errno == 1317
         ctx.kill_query = False
         heavy = "SELECT count(*) FROM range(100000) a, range(100000) b WHERE a.range + b.range = 7"
-        query = asyncio.create_task(other.query(heavy, tables=[]))
+        query = asyncio.create_task(run_query(other, heavy, tables=[]))
         await until(lambda: ctx.on_kill)
         ctx.interrupt(whole_connection=False)
         with pytest.raises(MySQLError) as caught:
@@ -340,7 +346,7 @@ def test_kill_during_a_wait_and_during_a_query(tmp_path: Path) -> None:
 
 
 def test_a_snapshot_survives_a_failed_query(tmp_path: Path) -> None:
-    """An error aborts DuckDB's transaction. The read view survives, except for tables that changed since."""
+    """An error aborts DuckDB's transaction. The read view survives, also for tables that changed since."""
 
     async def work(w: World) -> None:
         await w.create(OTHER)
@@ -359,10 +365,8 @@ def test_a_snapshot_survives_a_failed_query(tmp_path: Path) -> None:
         await w.put(OTHER, (2, "b", 1))
         await w.engine.apply_queue.wait(w.engine.visible_lsn)
         assert await select(tx) == [(1, "a", 1), (2, "own", 1)]
-        for read in (tx.query("SELECT id FROM t2", tables=[OTHER]), tx.get(OTHER, (2,))):
-            with pytest.raises(MySQLError) as caught:
-                await read
-            assert caught.value.errno == 1412
+        assert (await run_query(tx, "SELECT id FROM t2", tables=[OTHER])).rows == [(1,)]
+        assert await read_row(tx, OTHER, (2,)) is None
         await tx.commit()
         assert await w.rows() == [(1, "a", 1), (2, "own", 1)]
 
@@ -407,7 +411,7 @@ def test_read_only_transactions_take_no_row_locks(tmp_path: Path) -> None:
     async def work(w: World) -> None:
         tx = w.begin(read_only=True)
         with pytest.raises(MySQLError) as caught:
-            await tx.get_for_update(ITEMS, (1,))
+            await get_for_update(tx, ITEMS, (1,))
         assert caught.value.errno == 1792
         await tx.rollback()
 
@@ -435,10 +439,10 @@ def test_a_definition_does_not_change_under_a_transaction(tmp_path: Path) -> Non
 def test_a_snapshot_older_than_a_definition_is_1412(tmp_path: Path) -> None:
     async def work(w: World) -> None:
         tx = w.begin()
-        await tx.start_snapshot()
+        await start_snapshot(tx)
         wider = await w.add_column(ITEMS, Column("w", ColumnType("bigint")))
         with pytest.raises(MySQLError) as caught:
-            await tx.query("SELECT w FROM t1", tables=[wider])
+            await run_query(tx, "SELECT w FROM t1", tables=[wider])
         assert caught.value.errno == 1412
         await tx.rollback()
 
@@ -490,10 +494,10 @@ def test_streamed_query_returns_all_rows(tmp_path: Path) -> None:
             tx.insert(ITEMS, (n, f"c{n}", n))
         await tx.commit()
         reader = w.begin(autocommit=True)
-        stream = await reader.query_stream(SELECT, tables=[ITEMS])
+        stream = await query_stream(reader, SELECT, tables=[ITEMS])
         rows = [row async for batch in stream for row in batch]
         assert [r[0] for r in rows] == list(range(5000))
-        stream = await reader.query_stream(SELECT, tables=[ITEMS])
+        stream = await query_stream(reader, SELECT, tables=[ITEMS])
         await anext(aiter(stream))
         await stream.aclose()
         assert await select(reader, sql="SELECT count(*) FROM t1") == [(5000,)]

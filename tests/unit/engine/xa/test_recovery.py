@@ -52,7 +52,7 @@ async def prepare(sql: Accounts, xid: str, *statements: str) -> None:
 async def has_to_wait(sql: Accounts, statement: str) -> bool:
     """Return True if `statement` waits for a lock, and kill it then."""
     task = asyncio.create_task(sql.answer("admin", statement))
-    while not task.done() and not sql.engine.locks.waiting:
+    while not task.done() and not sql.engine.locks.statistics.waiting:
         await asyncio.wait([task], timeout=0.002)
     if not task.done():
         sql.context("admin").interrupt(whole_connection=False)

@@ -70,7 +70,7 @@ def run_natively(server, session, *statements):
 
 
 def wait_until_blocked(server):
-    wait_for(lambda: server.services.engine.locks.waiting, 10, "a lock wait")
+    wait_for(lambda: server.services.engine.locks.statistics.waiting, 10, "a lock wait")
 
 
 def start_held_commit(server, session, background):

@@ -14,6 +14,7 @@ from aurora_mysql.catalog.collations.keys import collation_key, evaluate_key_cal
 from aurora_mysql.catalog.duckdb_schema import has_old_keys
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.sql.ddl import create
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from tests.support.local_server import query, run_local_server
@@ -40,7 +41,7 @@ def test_old_keys_stay_until_the_rows_allow_new_ones(tmp_path: Path, monkeypatch
         assert await query.select("SELECT n FROM t WHERE s = 'Й'") == [(3,)]
 
         tx = session.engine.begin(session.ctx)
-        await tx.lock_table(table, "X")
+        await lock_table(tx, table, "X")
         tx.delete(table, rows[1])
         await tx.commit()
         await session.run("ALTER TABLE t FORCE")

@@ -12,10 +12,11 @@ import pytest
 
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.values.converters import converter
-from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
+from aurora_mysql.sql.ddl import populate
 from aurora_mysql.sql.dml.bulk import insert
+from aurora_mysql.sql.dml.bulk import insert as bulk_insert
 from aurora_mysql.sql.dml.bulk.conversion import try_convert_array
 from aurora_mysql.sql.execution.executor import Executor
 from aurora_mysql.sql.query.select_plan import SelectPlan
@@ -142,13 +143,13 @@ async def outcome(executor: Executor, session: SchemaSession, sql: str) -> Any:
 @pytest.mark.parametrize("name", STATEMENTS)
 def test_bulk_insert_select_matches_row_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     took_columns = []
-    put_columns = Transaction.try_insert_columns
+    put_columns = bulk_insert.try_insert_columns
 
     async def put(*arguments: Any, **named: Any) -> bool:
         took_columns.append(await put_columns(*arguments, **named))
         return took_columns[-1]
 
-    monkeypatch.setattr(Transaction, "try_insert_columns", put)
+    monkeypatch.setattr(bulk_insert, "try_insert_columns", put)
 
     async def work(session: SchemaSession) -> Any:
         session.services.variables = SystemVariables(session.services.cluster, session.engine, {})
@@ -186,13 +187,13 @@ TABLES_OF_SELECTS = {
 @pytest.mark.parametrize("name", TABLES_OF_SELECTS)
 def test_bulk_create_table_select_matches_row_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     took_columns = []
-    first_columns = Transaction.prepare_initial_rows
+    first_columns = populate.prepare_initial_rows
 
     async def first(*arguments: Any, **named: Any) -> Any:
         took_columns.append(await first_columns(*arguments, **named))
         return took_columns[-1]
 
-    monkeypatch.setattr(Transaction, "prepare_initial_rows", first)
+    monkeypatch.setattr(populate, "prepare_initial_rows", first)
 
     async def work(session: SchemaSession) -> Any:
         session.services.variables = SystemVariables(session.services.cluster, session.engine, {})

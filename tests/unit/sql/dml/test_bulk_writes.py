@@ -13,12 +13,12 @@ from typing import Any
 import pytest
 
 from aurora_mysql.engine.columnstore.table_sizes import TableSizes
-from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction import bulk_rows
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.dml import delete, update
-from aurora_mysql.sql.dml.bulk import insert
+from aurora_mysql.sql.dml.bulk import constraints, insert
 from aurora_mysql.sql.dml.rows import locked_rows
 from aurora_mysql.sql.execution import executor
 from aurora_mysql.sql.execution.executor import Executor
@@ -144,11 +144,13 @@ def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
         used: Counter[str] = Counter()
         for name in ("change_columns", "delete_columns", "insert_columns"):
 
-            def counted(*arguments: Any, name: str = name, real: Any = getattr(Transaction, name)) -> None:
+            def counted(*arguments: Any, name: str = name, real: Any = getattr(bulk_rows, name)) -> None:
                 used[name] += 1
                 real(*arguments)
 
-            monkeypatch.setattr(Transaction, name, counted)
+            monkeypatch.setattr(constraints, name, counted)
+            if name != "delete_columns":
+                monkeypatch.setattr(insert, name, counted)
         monkeypatch.setattr(TableSizes, "rows", many)
         monkeypatch.setattr(locked_rows, "COLUMNAR_THRESHOLD", 1)
         monkeypatch.setattr(insert, "BULK_ROW_THRESHOLDS", (1, 1))
@@ -227,7 +229,7 @@ def test_concurrently_changed_rows_are_rechecked(
             await run_sql(one, "UPDATE t SET n = 50 WHERE id = 2")
             await run_sql(one, "REPLACE INTO t VALUES (5, 5)")
             waiting = asyncio.create_task(run_sql(many, sql))
-            await until(lambda: schema.engine.locks.waiting, "a wait for locks")
+            await until(lambda: schema.engine.locks.statistics.waiting, "a wait for locks")
             await run_sql(one, "COMMIT")
             assert await waiting == 4
             assert await run_sql(one, "SELECT * FROM t ORDER BY id") == expected
@@ -253,7 +255,7 @@ def test_generated_key_inserted_concurrently_is_a_duplicate(rows: int, tmp_path:
         await run(one, "BEGIN")
         await run(one, "SELECT * FROM t FOR UPDATE")
         waiting = asyncio.create_task(run(other, f"INSERT INTO t (n) VALUES {', '.join(['(1)'] * rows)}"))
-        await until(lambda: schema.engine.locks.waiting, "a wait for the table")
+        await until(lambda: schema.engine.locks.statistics.waiting, "a wait for the table")
         await run(one, "INSERT INTO t VALUES (1, 9)")
         await run(one, "COMMIT")
         with pytest.raises(MySQLError) as caught:

@@ -46,7 +46,7 @@ def test_long_write_yields_to_event_loop(statement: str, tmp_path: Path, monkeyp
         before = await session.read("t")
 
         def turn() -> None:
-            if any(tx.rows_written > 50 for tx in session.engine.transactions.values()):
+            if any(tx.rows_written > 50 for tx in session.engine.transactions):
                 ctx.kill_query = True
             ticking[0] = loop.call_soon(turn)
 

@@ -10,11 +10,13 @@ from typing import Any
 import pytest
 
 from aurora_mysql.catalog.model import User
-from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction import fast_path, queries
+from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.query.memory import join, key_access
 from aurora_mysql.sql.result import Ok
 from tests.support.outcomes import Outcome, outcomes_of
 from tests.support.schema_session import SchemaSession, with_session
@@ -68,21 +70,22 @@ def outcomes(path: Path, seed: int) -> list[Outcome]:
 @pytest.mark.parametrize("seed", range(4))
 def test_row_store_writes_match_duckdb(seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     found: list[Any] = []
-    open_table = Transaction.open_table
 
     async def noting(*arguments: Any, **options: Any) -> Any:
         found.append(await open_table(*arguments, **options))
         return found[-1]
 
-    monkeypatch.setattr(Transaction, "open_table", noting)
+    for module in (join, key_access, queries):
+        monkeypatch.setattr(module, "open_table", noting)
     from_memory = outcomes(tmp_path / "memory", seed)
     assert len(found) - found.count(None) > 10
 
     async def nothing(*_: Any, **__: Any) -> None:
         return None
 
-    monkeypatch.setattr(Transaction, "open_table", nothing)
-    monkeypatch.setattr(Transaction, "writable_now", lambda *_: None)
+    for module in (join, key_access, queries):
+        monkeypatch.setattr(module, "open_table", nothing)
+    monkeypatch.setattr(fast_path, "writable_now", lambda *_: None)
     assert from_memory == outcomes(tmp_path / "duckdb", seed)
 
 

@@ -6,7 +6,6 @@ import pytest
 
 from aurora_mysql.backup.redo_diff import RedoDiff
 from aurora_mysql.binlog.row_reader import MISSING
-from aurora_mysql.engine.transaction.prefetching import PrefetchingTransaction
 from aurora_mysql.replication.replica.table_applier import TableApplier
 from aurora_mysql.replication.source.row_order import order_rows
 from aurora_mysql.sql.context.plan import make_runtime_context
@@ -120,7 +119,7 @@ def test_replica_tells_rows_without_a_key_apart_by_sign(tmp_path):
         )
         changes = [((0.0, 1, MISSING), (-0.0, 1, MISSING))] * 2 + [((0.0, 2, MISSING), None)]
         changes.append(((-0.0, 3, MISSING), None))  # the replica's copy has lost its sign
-        tx = PrefetchingTransaction(session.engine, session.ctx)
+        tx = session.engine.begin(session.ctx)
         await applier.prepare(tx, changes)
         for before, after in changes:
             await applier.apply(tx, before, after)

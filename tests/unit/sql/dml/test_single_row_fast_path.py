@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from aurora_mysql.engine.transaction import fast_path
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
@@ -87,7 +88,7 @@ def outcomes(path: Path) -> list[Outcome]:
 
 def test_fast_path_matches_general_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     short = outcomes(tmp_path / "short")
-    monkeypatch.setattr(Transaction, "writable_now", lambda *_: None)
+    monkeypatch.setattr(fast_path, "writable_now", lambda *_: None)
     long = outcomes(tmp_path / "long")
     assert short == long
 

@@ -14,7 +14,7 @@ import pytest
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import EncodedResult, LocalInfile, ResultSet
-from tests.support.engine_world import until
+from tests.support.engine_world import has_read_views, until
 from tests.support.sessions_script import Sessions
 
 ROWS = 3000
@@ -80,7 +80,7 @@ def _with_table(path: Path, work: Callable[[Sessions, Callable[[], Any]], Any]) 
             async def check() -> None:
                 await until(lambda: not engine.column_store._borrowed, "DuckDB's cursors")
                 await until(lambda: not len(engine.locks), "the locks")
-                assert not engine.transactions and not engine.read_views
+                assert not engine.transactions and not has_read_views(engine)
 
             async with asyncio.timeout(60):
                 await work(place, check)

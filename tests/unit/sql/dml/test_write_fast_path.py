@@ -11,7 +11,10 @@ from typing import Any
 import pytest
 
 from aurora_mysql.engine.commit_log import InFlight
-from aurora_mysql.engine.locks.gaps import key_range
+from aurora_mysql.engine.locks.gaps import Leading
+from aurora_mysql.engine.locks.report import list_locks
+from aurora_mysql.engine.rows.own_rows import OwnRows
+from aurora_mysql.engine.transaction import fast_path
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, QuorumLostError
 from aurora_mysql.sql.context.session import SessionContext
@@ -19,9 +22,10 @@ from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.execution.executor import Executor
 from aurora_mysql.sql.execution.fast_path import ShortcutTables
 from aurora_mysql.sql.result import Ok, ResultSet
-from tests.support.engine_world import until
+from tests.support.engine_world import until, waiting
 from tests.support.exhaustive import mark_seeds
 from tests.support.schema_session import SchemaSession, with_session
+from tests.support.standalone_core import read_images
 from tests.support.statement_scripts import run_text
 
 TABLES = (
@@ -97,7 +101,7 @@ def with_harness(path: Path, work: Callable[[Harness], Awaitable[Any]]) -> Any:
 def long_way(monkeypatch: pytest.MonkeyPatch) -> Callable[[], None]:
     def switch() -> None:
         monkeypatch.setattr(ShortcutTables, "of", lambda *_: None)
-        monkeypatch.setattr(Transaction, "writable_now", lambda *_: None)
+        monkeypatch.setattr(fast_path, "writable_now", lambda *_: None)
 
     return switch
 
@@ -182,7 +186,8 @@ def run_random_script(path: Path, seed: int, count: int) -> tuple[list[Any], lis
             said.append(
                 (
                     ctx.connection_id, sql, outcome, [(w.errno, w.message) for w in ctx.warnings], ctx.row_count,
-                    ctx.last_insert_id, transaction is not None and (transaction.isolation, transaction.rows_written),
+                    ctx.last_insert_id,
+                    transaction is not None and (transaction.isolation, transaction.handle.rows_written),
                 )
             )  # fmt: skip
         for ctx in sessions:
@@ -241,15 +246,16 @@ WRITES = (
 @pytest.mark.parametrize("sql", WRITES)
 def test_in_flight_write_is_listed_as_a_transaction(tmp_path: Path, sql: str, long_way: Callable[[], None]) -> None:
     def shown(world: Harness) -> Any:
-        (transaction,) = world.engine.transactions.values()
+        (transaction,) = world.engine.transactions
         table = world.engine.catalog.tables["d", "keyless" if "keyless" in sql else "t"]
         # Only one path locks a row without a primary key. That is harmless: no statement can name its hidden key.
-        locks = {(r[0], mode) for r, _, mode, waiter in world.engine.locks.listed() if waiter is None}  # type: ignore[index]
+        locks = {(one.resource[0], one.mode) for one in list_locks(world.engine.locks) if one.waited_s is None}
+        own, everything = OwnRows(transaction, world.engine.keys_of(table)), Leading(table, ["n"]).between(None, None)
+        _, isolation, is_read_only, _, _ = transaction.describe()
         return (
-            locks - {("r", "X")} if "keyless" in sql else locks, transaction.rows_written, transaction.read_only,
-            transaction.isolation, transaction.writes_to(table),
-            transaction.coming_into(table, [key_range(table, ["n"], None, None)]),
-            list(transaction.own_rows(table)), transaction.own_row(table, (1,)),
+            locks - {("r", "X")} if "keyless" in sql else locks, transaction.rows_written, is_read_only, isolation,
+            own.is_written, transaction.find_incoming(table.id, everything.index, [(everything.start, everything.end)]),
+            read_images(own), own.find((1,)),
         )  # fmt: skip
 
     async def work(world: Harness) -> Any:
@@ -283,7 +289,7 @@ def test_other_sessions_wait_for_in_flight_write(tmp_path: Path) -> None:
         await world.run(dirty, "SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED")
         write = await start_pending_write(world, ctx, "UPDATE t SET n = 3 WHERE id = 1")
         same_row = start(world, other, "UPDATE t SET n = n + 10 WHERE id = 1")
-        await until(lambda: bool([*world.engine.locks.waits_for()]))
+        await until(lambda: waiting(world.engine.locks))
         assert await world.run(world.session(4), "SELECT n FROM t WHERE id = 1") == [(2,)]
         assert await world.run(dirty, "SELECT n FROM t WHERE id = 1") == [(3,)]
         world.volume.holding = False
@@ -291,9 +297,9 @@ def test_other_sessions_wait_for_in_flight_write(tmp_path: Path) -> None:
         assert (await write)[0] == (await same_row)[0] == 1
         insert = await start_pending_write(world, ctx, "INSERT INTO t (id, n) VALUES (5, 1)")
         searched = start(world, other, "SELECT id FROM t WHERE id BETWEEN 4 AND 6 FOR UPDATE")
-        await until(lambda: bool([*world.engine.locks.waits_for()]))
+        await until(lambda: waiting(world.engine.locks))
         schema = start(world, dirty, "ALTER TABLE t ADD COLUMN more INT")
-        await until(lambda: len({id(waiter) for waiter, _ in world.engine.locks.waits_for()}) == 2)
+        await until(lambda: len(waiting(world.engine.locks)) == 2)
         world.volume.holding = False
         world.volume.make_durable()
         assert (await insert)[1] == 5 and await searched == [(5,)]
@@ -312,10 +318,10 @@ def test_blocked_write_falls_back_to_general_path(tmp_path: Path) -> None:
         for sql in (insert, update, update):
             assert (await world.run(ctx, sql))[0] == 1
         await world.run(other, "FLUSH TABLES WITH READ LOCK")
-        waiting = [start(world, ctx, update), start(world, world.session(3), "UPDATE t SET n = 1 WHERE id = 99")]
-        await until(lambda: world.engine.locks.waits >= 2)
+        blocked = [start(world, ctx, update), start(world, world.session(3), "UPDATE t SET n = 1 WHERE id = 99")]
+        await until(lambda: world.engine.locks.statistics.waits >= 2)
         await world.run(other, "UNLOCK TABLES")
-        assert [(await task)[0] for task in waiting] == [1, 0]
+        assert [(await task)[0] for task in blocked] == [1, 0]
         await world.run(other, "LOCK TABLES t READ")
         assert (await world.run(ctx, update))[0] == (await world.run(ctx, insert))[0] == 1205
         await world.run(other, "UNLOCK TABLES")
@@ -393,7 +399,7 @@ def test_fast_path_releases_locks_when_log_is_unavailable(tmp_path: Path, monkey
         asked: list[bool] = []
 
         def not_now(self: Transaction, done: Any) -> None:
-            asked.append(bool(self.rows_written))
+            asked.append(bool(self.handle.rows_written))
 
         with monkeypatch.context() as patch:
             patch.setattr(Transaction, "commit_at_once", not_now)

@@ -11,6 +11,8 @@ from typing import Any
 import pytest
 from sqlglot import exp
 
+from aurora_mysql.engine.transaction.locking import get_for_update
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.evaluator.compiler import compile_row_expression
@@ -119,7 +121,7 @@ def test_locking_reads_see_the_newest_rows_and_wait(tmp_path: Path) -> None:
     async def work(q: QuerySession) -> None:
         table = q.engine.catalog.tables["d", "t"]
         holder = q.engine.begin(SessionContext(9, q.ctx.user, database="d"))
-        row = await holder.get_for_update(table, (1,))
+        row = await get_for_update(holder, table, (1,))
         assert row is not None
         sql = "SELECT id, b FROM t WHERE a = 'ann' ORDER BY id FOR UPDATE"
         for suffix, expected in ((" SKIP LOCKED", [(3, None)]), (" NOWAIT", 3572)):
@@ -152,7 +154,7 @@ def test_row_query_for_dml_is_translated(tmp_path: Path) -> None:
         assert (made.targets[0].alias, made.targets[0].start, made.extra_start) == ("t", 0, 4)
         tx = q.engine.begin(q.ctx)
         values = bind_sources(made.sources, q.ctx, tx, [])
-        found = await tx.query(made.sql, values, tables=made.tables, latest=True)
+        found = await run_query(tx, made.sql, values, tables=made.tables, latest=True)
         await tx.rollback()
         assert found.rows == [(2, "bob", 20, None, 40)]
 

@@ -10,6 +10,7 @@ import pytest
 
 from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.engine.rows.case_stats import CaseStats, SingleCase
+from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.errors import MySQLError
 from tests.support.query_session import QuerySession
 from tests.support.schema_session import SchemaSession, with_session
@@ -126,7 +127,7 @@ def test_later_uppercase_value_is_found(tmp_path: Path) -> None:
         await q.schema.rows("w", [(1000, "zz", *[None] * 6)])
         table = q.engine.catalog.tables["d", "w"]
         tx = q.engine.begin(q.ctx)
-        await tx.lock_table(table, "X")
+        await lock_table(tx, table, "X")
         tx.insert(table, (1001, "Zz", *[None] * 6))
         for plan, expected in zip(own, [[2], [2]], strict=True):
             result = await plan.run(q.ctx, tx, ())

@@ -16,6 +16,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.execution.executor import Executor
+from tests.support.engine_world import has_read_views
 from tests.support.query_session import rows_in
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -107,7 +108,7 @@ def test_all_parts_of_a_query_see_the_same_commits(
             if first != second:
                 disagreeing[sql] = first, second
         assert not disagreeing
-        assert not sessions.engine.read_views
+        assert not has_read_views(sessions.engine)
 
     with_sessions(tmp_path, work)
 
@@ -142,7 +143,7 @@ def test_read_committed_sees_new_commits_after_a_statement_that_held_a_view(tmp_
         await sessions.add_entry()
         with pytest.raises(MySQLError, match="more than 1 row"):
             await sessions.run("SELECT read_total(), (SELECT id FROM entries)")
-        assert not sessions.engine.read_views
+        assert not has_read_views(sessions.engine)
         await sessions.add_entry()
         assert await sessions.run("SELECT n FROM total WHERE id = 1") == [(4,)]
         assert await sessions.run("SELECT COUNT(*), read_total() FROM entries") == [(4, 4)]

@@ -120,7 +120,6 @@ def test_reasons_of_a_statement(admin, session, sql, python, duckdb):
 @pytest.mark.parametrize(
     ("before", "sql", "reason"),
     [
-        (["BEGIN", "SAVEPOINT a"], READ, "transaction_in_python"),
         (["CREATE TEMPORARY TABLE own (id INT)"], READ, "session_state"),
         (["SET auto_increment_increment = 2"], READ, "session_state"),
         (["BEGIN"], UPDATE.replace("id = 1", "id = 0"), "gap_lock"),
@@ -139,7 +138,7 @@ def test_session_that_may_not_use_the_core(admin, session, monkeypatch):
     query(session, "DO 1")
     monkeypatch.setattr(Connection, "may_use_core", False)
     query(session, READ)
-    assert read_digest(admin, READ)[1] == {"endpoint": 1}
+    assert read_digest(admin, READ)[1] == {"instance_state": 1}
 
 
 def test_failing_statement(admin, session):
@@ -151,12 +150,13 @@ def test_failing_statement(admin, session):
 
 
 def test_lock_wait(server, admin, session):
+    query(session, "SET max_execution_time = 60000")  # without a time limit, the statement waits in the core
     warm(admin, session, UPDATE)
     with server.connect() as holder, ThreadPoolExecutor(1) as pool:
         query(holder, "BEGIN")
         query(holder, f"{READ} FOR UPDATE")
         pending = pool.submit(query, session, UPDATE)
-        wait_for(lambda: server.services.engine.locks.waiting, 10, "the lock wait")
+        wait_for(lambda: server.services.engine.locks.statistics.waiting, 10, "the lock wait")
         query(holder, "COMMIT")
         pending.result()
     assert read_digest(admin, UPDATE)[1] == {"lock_wait": 1}

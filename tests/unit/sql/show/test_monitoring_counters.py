@@ -7,9 +7,10 @@ import re
 
 import pytest
 
+from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
-from aurora_mysql.engine.xa.prepared import NoSession
+from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.manager.services.parameter_groups.definitions import check_name
 from tests.support.local_server import query, run_local_server
 
@@ -97,7 +98,7 @@ def test_a_sort_that_spills_is_counted(tmp_path):
         try:
             for rows in (10, 2_000_000):
                 transaction = engine.begin(NoSession(), autocommit=True)
-                await transaction.query(sort.format(rows, rows - 1), tables=())
+                await run_query(transaction, sort.format(rows, rows - 1), tables=())
                 await transaction.rollback()
                 counts.append(scans.spills)
         finally:

@@ -9,8 +9,10 @@ from typing import Any
 
 import pytest
 
+from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.query import select_plan
 from aurora_mysql.sql.query.memory.base import through_duckdb
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.select_plan import SelectPlan
@@ -86,17 +88,17 @@ def test_transaction_uses_64_bit_sums_while_its_snapshot_is_current(
         plan = planned(q, f"SELECT {PRODUCT} FROM line")
         assert plan.exact is not None
         ran: list[str] = []
-        query_stream = Transaction.query_stream
+        query_stream = select_plan.query_stream
 
-        async def noting(self: Transaction, sql: str, *args: Any, **options: Any) -> Any:
+        async def noting(tx: Transaction, sql: str, *args: Any, **options: Any) -> Any:
             ran.append("narrow" if sql == plan.select.sql else "exact")
-            stream = await query_stream(self, sql, *args, **options)
+            stream = await query_stream(tx, sql, *args, **options)
             if len(ran) == 2:
                 # Another session commits while the rows are streaming.
                 await q.schema.rows("line", [(4, Decimal(1), Decimal(0), Decimal(0), 1)])
             return stream
 
-        monkeypatch.setattr(Transaction, "query_stream", noting)
+        monkeypatch.setattr(select_plan, "query_stream", noting)
         tx = q.engine.begin(q.ctx, autocommit=False)
         for _ in range(3):
             assert await query_session.rows_of(plan, q.ctx, tx) == [(Decimal("4.812500"),)]
@@ -111,7 +113,7 @@ def test_transaction_uses_64_bit_sums_while_its_snapshot_is_current(
 def test_an_open_transaction_does_not_see_a_table_that_was_altered_since(tmp_path: Path) -> None:
     async def work(q: QuerySession) -> None:
         tx = q.engine.begin(q.ctx, autocommit=False)
-        await tx.start_snapshot()
+        await start_snapshot(tx)
         await q.schema.rows("line", [(4, Decimal(1), Decimal(0), Decimal(0), 1)])
         await q.schema.run("ALTER TABLE line MODIFY n VARCHAR(9)")
         with pytest.raises(MySQLError) as caught:

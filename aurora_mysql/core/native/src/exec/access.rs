@@ -1,19 +1,19 @@
 //! Finds rows through an index, and overlays the transaction's own changes on them.
 
-use std::ops::Bound::{Excluded, Included};
-
+use bumpalo::Bump;
 use bumpalo::collections::Vec as ArenaVec;
 
-use super::plan::{Expr, Index, KeyPart, Search, Source};
+use super::plan::{Expr, Index, Search, Source};
 use super::query::Sink;
 use super::{BYTES_PER_WORK, Execution, MAX_WORK, ROW_WORK, Row, SEARCH_WORK};
-use crate::context::{Attempt, Declined, TableSnapshot, TableWrites, require};
+use crate::context::{Attempt, Declined, TableSnapshot};
 use crate::key;
 use crate::store::scan::{KeyRange, Scan};
-use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value, Values};
+use crate::value::{Value, Values};
 
 /// If the first rows of a range were not enough, the range is read again with a limit that is this much larger.
 const LIMIT_GROWTH: usize = 8;
+const OWN_ROWS_PER_STEP: usize = 256;
 const SKIPPED_ENTRY_WORK: usize = 2;
 /// This allows a statement 20 ms of page reads. Python would have to read the same pages.
 const READ_WORK_PER_US: usize = 10;
@@ -23,6 +23,10 @@ const READ_WORK_PER_US: usize = 10;
 pub struct StoredRow<'a> {
     pub key: &'a [u8],
     pub data: &'a [u8],
+}
+
+fn copy_row<'a>(arena: &'a Bump, key: &[u8], data: &[u8]) -> StoredRow<'a> {
+    StoredRow { key: arena.alloc_slice_copy(key), data: arena.alloc_slice_copy(data) }
 }
 
 /// Encodes normalized values of the first columns of an index.
@@ -68,7 +72,6 @@ impl<'a> Execution<'a> {
         }
         let mut unsorted = ArenaVec::new_in(self.arena);
         for prefix in self.list_prefixes(search)? {
-            self.check_date_order(snapshot, index, prefix)?;
             let range = make_range(index, prefix, low, high)?;
             if search.sorts_rows {
                 unsorted.extend_from_slice(self.fetch(snapshot, index, &range, usize::MAX, false)?);
@@ -148,18 +151,6 @@ impl<'a> Execution<'a> {
         Ok(prefixes.into_bump_slice())
     }
 
-    /// Declines if the range column has a date such as '2024-00-15', which the index keeps after all valid dates.
-    fn check_date_order(&mut self, snapshot: &TableSnapshot, index: &Index, prefix: Row) -> Attempt<()> {
-        if let Some(KeyPart { kind: Kind::Date | Kind::DateTime, .. }) = index.parts.get(prefix.len()) {
-            let end = Value::Int(((CALENDAR_DAYS.end() + 1) * DAY_US).into());
-            require(
-                self.fetch(snapshot, index, &make_range(index, prefix, Some(end), None)?, 1, false)?.is_empty(),
-                Declined::Value,
-            )?;
-        }
-        Ok(())
-    }
-
     /// Returns the normalized values that `row` has in an index.
     pub fn extract_key(&self, index: &Index, row: &[Value<'a>]) -> Attempt<Row<'a>> {
         let values = index.parts.iter().map(|part| self.normalize(part.collation, row[part.position]));
@@ -181,15 +172,17 @@ impl<'a> Execution<'a> {
         backwards: bool,
     ) -> Attempt<&'a [StoredRow<'a>]> {
         self.charge(SEARCH_WORK)?;
-        let (writes, mut work) = (self.context.writes(index.table), self.work);
+        let own_index = self.update_own_index(index)?;
+        let (arena, writes, mut work) =
+            (self.arena, self.context.writes(index.table).map(|writes| &*writes), self.work);
         let row_work = if index.number == 0 { ROW_WORK } else { SEARCH_WORK };
         let mut rows = ArenaVec::new_in(self.arena);
         let ranges = std::slice::from_ref(range);
         let scan = Scan { index: index.number, ranges, lsn: snapshot.lsn, limit, backwards, ..Scan::default() };
         let cost = snapshot.store.visit(&snapshot.table, &scan, |key, data| {
             work += row_work + data.len() / BYTES_PER_WORK;
-            if !writes.is_some_and(|writes| writes.contains_key(key)) {
-                rows.push(self.copy_row(key, data));
+            if writes.is_none_or(|writes| writes.get(key).is_none()) {
+                rows.push(copy_row(arena, key, data));
             }
             rows.len() < limit && work <= MAX_WORK
         });
@@ -197,60 +190,61 @@ impl<'a> Execution<'a> {
         let Ok(Some(cost)) = cost else { return Err(Declined::NotInRowStore) };
         work +=
             (cost.entries - rows.len()) * SKIPPED_ENTRY_WORK + cost.read_time.as_micros() as usize * READ_WORK_PER_US;
+        let committed = rows.len();
         if let Some(writes) = writes {
-            let committed = rows.len();
-            work += self.add_own_rows(writes, index, range, &mut rows)?;
-            if rows.len() > committed.max(1) {
-                self.restore_order(index, &mut rows, backwards)?;
-                rows.truncate(limit);
+            let (low, high) = match range {
+                KeyRange::Point(key) => (key, &[key, &[key::END][..]].concat()),
+                KeyRange::Between(low, high) => (low, high),
+            };
+            let mut found = writes.search(own_index.as_ref().map(|name| &name[..]), low, high);
+            while let Some((key, change)) = if backwards { found.next_back() } else { found.next() } {
+                work += ROW_WORK + change.row.len() / BYTES_PER_WORK;
+                if work > MAX_WORK || rows.len() - committed == limit {
+                    break;
+                }
+                rows.extend(change.after().map(|data| copy_row(arena, key, data)));
             }
+        }
+        if rows.len() > committed.max(1) {
+            self.restore_order(index, &mut rows, backwards)?;
+            rows.truncate(limit);
         }
         self.charge(work - self.work)?;
         Ok(rows.into_bump_slice())
     }
 
-    fn copy_row(&self, key: &[u8], data: &[u8]) -> StoredRow<'a> {
-        StoredRow { key: self.arena.alloc_slice_copy(key), data: self.arena.alloc_slice_copy(data) }
+    fn encode_entry(&self, index: &Index, row: &[u8]) -> Attempt<Vec<u8>> {
+        encode_key(index, self.extract_key(index, self.decode(self.arena.alloc_slice_copy(row)))?)
     }
 
-    fn encode_entry(&self, index: &Index, row: &StoredRow<'a>) -> Attempt<Vec<u8>> {
-        encode_key(index, self.extract_key(index, self.decode(row.data))?)
-    }
-
-    /// Appends the transaction's rows in `range`, and returns the work. Stops early if the work is too much.
-    fn add_own_rows(
-        &self,
-        writes: &TableWrites,
-        index: &Index,
-        range: &KeyRange,
-        rows: &mut ArenaVec<StoredRow<'a>>,
-    ) -> Attempt<usize> {
-        let (candidates, entries) = match range {
-            KeyRange::Point(key) => (writes.range::<[u8], _>((Included(&key[..]), Included(&key[..]))), None),
-            KeyRange::Between(low, high) if low >= high => return Ok(0),
-            KeyRange::Between(low, high) if index.number > 0 => (writes.range::<[u8], _>(..), Some(low..high)),
-            KeyRange::Between(low, high) => (writes.range::<[u8], _>((Included(&low[..]), Excluded(&high[..]))), None),
-        };
-        let mut work = 0;
-        for (key, change) in candidates {
-            work += ROW_WORK + change.after.as_ref().map_or(0, |data| data.len() / BYTES_PER_WORK);
-            if work > MAX_WORK {
-                break;
+    /// Indexes the transaction's own rows for a search of a secondary index, and returns the name of that index.
+    ///
+    /// The rows stay indexed even if there are too many for this statement, so a later one can succeed.
+    fn update_own_index(&mut self, index: &Index) -> Attempt<Option<[u8; 3]>> {
+        let name = [0, index.number as u8, index.parts.len() as u8];
+        while let Some(writes) = self.context.writes(index.table).filter(|_| index.number > 0) {
+            let changes = writes.list_unindexed(&name, OWN_ROWS_PER_STEP);
+            let (mut keys, mut work) = (Vec::with_capacity(changes.len()), 0);
+            for (slot, change) in &changes {
+                work += ROW_WORK + change.row.len() / BYTES_PER_WORK;
+                keys.push((*slot, change.after().map(|row| self.encode_entry(index, row)).transpose()?));
+                if work > MAX_WORK {
+                    break;
+                }
             }
-            let Some(data) = &change.after else { continue };
-            let row = self.copy_row(key, data);
-            match &entries {
-                Some(entries) if !entries.contains(&&self.encode_entry(index, &row)?) => {}
-                _ => rows.push(row),
+            match self.context.writes(index.table) {
+                Some(writes) if !keys.is_empty() => writes.add_to_index(&name, keys),
+                _ => return Ok(Some(name)),
             }
+            self.charge(work)?;
         }
-        Ok(work)
+        Ok(None)
     }
 
     fn restore_order(&self, index: &Index, rows: &mut [StoredRow<'a>], backwards: bool) -> Attempt<()> {
         rows.sort_by_key(|row| row.key);
         if index.number > 0 {
-            let entries = rows.iter().map(|row| Ok((self.encode_entry(index, row)?, *row)));
+            let entries = rows.iter().map(|row| Ok((self.encode_entry(index, row.data)?, *row)));
             let mut entries = entries.collect::<Attempt<Vec<_>>>()?;
             entries.sort_by(|a, b| a.0.cmp(&b.0));
             rows.iter_mut().zip(entries).for_each(|(row, (_, sorted))| *row = sorted);

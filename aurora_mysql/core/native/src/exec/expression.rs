@@ -5,8 +5,12 @@ use std::time::UNIX_EPOCH;
 use super::ordinal::Ordinal;
 use super::plan::{Choices, CollationId, Expr};
 use super::{Execution, Row, functions, temporal};
+use crate::collation::{Collation, has_only_bytes_up_to};
 use crate::context::{Attempt, Declined, require};
 use crate::value::Value;
+
+/// Text outside ASCII takes several times as long to weigh as `charge_for` assumes, so a long one is left to Python.
+const MAX_COLLATED_BYTES: usize = 4096;
 
 impl<'a> Execution<'a> {
     #[inline]
@@ -56,7 +60,20 @@ impl<'a> Execution<'a> {
     /// Replaces text with its collation key.
     pub fn normalize(&self, collation: Option<CollationId>, value: Value<'a>) -> Attempt<Value<'a>> {
         let (Some(collation), Value::Text(text)) = (collation, value) else { return Ok(value) };
-        self.collations[collation].compute_key(text, self.arena).map(Value::Text).ok_or(Declined::Value)
+        self.compute_key(collation, text, Collation::append_equality_key).map(Value::Text)
+    }
+
+    fn compute_key(
+        &self,
+        collation: CollationId,
+        text: &[u8],
+        append: fn(&Collation, &mut Vec<u8>, &[u8]),
+    ) -> Attempt<&'a [u8]> {
+        let (collation, mut key) = (&*self.collations[collation], Vec::with_capacity(text.len()));
+        let is_slow = !text.is_ascii() && text.len() > MAX_COLLATED_BYTES;
+        require(has_only_bytes_up_to(text, collation.max_byte) && !is_slow, Declined::Value)?;
+        append(collation, &mut key, text);
+        Ok(self.arena.alloc_slice_copy(&key))
     }
 
     #[inline]
@@ -97,9 +114,7 @@ impl<'a> Execution<'a> {
                 self.normalize(Some(*collation), text)?
             }
             Expr::SortKey(collation, text) => match self.evaluate_operand(text)? {
-                Value::Text(text) => {
-                    Value::Bytes(self.collations[*collation].compute_sort_key(text, arena).ok_or(Declined::Value)?)
-                }
+                Value::Text(text) => Value::Bytes(self.compute_key(*collation, text, Collation::append_sort_key)?),
                 other => other,
             },
             Expr::In(operand, choices) => self.test_membership(operand, choices)?,

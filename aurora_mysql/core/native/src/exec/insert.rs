@@ -5,7 +5,9 @@ use bumpalo::collections::Vec as ArenaVec;
 use super::access::{StoredRow, encode_key};
 use super::plan::{Expr, Insert, Target};
 use super::{Execution, Row};
-use crate::context::{Attempt, Declined, LockMode::Exclusive, RowChange, Written, require};
+use crate::context::{Attempt, Declined, Written, require};
+use crate::locks::mode::Mode::Exclusive;
+use crate::transaction::write_set::RowChange;
 use crate::value::Value;
 
 /// The keys of the statement's earlier rows, each with the number of its unique index, or `None` for the primary key.
@@ -27,7 +29,7 @@ impl<'a> Execution<'a> {
 
         let mut claimed = ArenaVec::new_in(arena);
         for row in rows.iter() {
-            if let Some(existing) = self.claim_keys(target, row, &mut claimed)? {
+            if let Some(existing) = self.claim_keys(target, row, &mut claimed, insert.on_duplicate.is_some())? {
                 return self.update_duplicate(target, insert, existing, row);
             }
             target.parents.iter().try_for_each(|parent| self.lock_parent(parent, row))?;
@@ -45,9 +47,9 @@ impl<'a> Execution<'a> {
             }
             let key = encode_key(&target.primary_key, self.extract_key(&target.primary_key, row)?)?;
             let after = self.encode_row(row)?;
-            self.context.check_no_gap_locks(table, &after)?;
-            let change = RowChange { before: None, after: Some(after) };
-            self.context.write(table, key.into(), change)?;
+            self.context.check_no_gap_locks(table, &after, None)?;
+            let change = RowChange { before: None, row: after, is_deleted: false };
+            self.context.write(table, &key, change)?;
         }
         if count > 1 {
             written.info = format!("Records: {count}  Duplicates: 0  Warnings: 0");
@@ -79,6 +81,7 @@ impl<'a> Execution<'a> {
         target: &Target,
         row: &[Value<'a>],
         claimed: &mut ClaimedKeys<'a>,
+        is_upsert: bool,
     ) -> Attempt<Option<StoredRow<'a>>> {
         for number in std::iter::once(None).chain((0..target.unique_keys.len()).map(Some)) {
             let unique = number.map(|number| &target.unique_keys[number]);
@@ -89,8 +92,8 @@ impl<'a> Execution<'a> {
             require(!claimed.contains(&(number, key)), Declined::Constraint)?;
             claimed.push((number, key));
             let existing = match unique {
-                Some((name, index)) => self.lock_unique_value(name, index, key)?,
-                None => self.lock_key(&target.primary_key, key, Exclusive, true)?,
+                Some((name, index)) => self.lock_unique_value(name, index, key, is_upsert)?,
+                None => self.lock_key(&target.primary_key, key, Exclusive, is_upsert)?,
             };
             if existing.is_some() {
                 return Ok(existing);

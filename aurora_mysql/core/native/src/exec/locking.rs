@@ -1,20 +1,27 @@
 //! Locks the rows of writes and locking reads, which are named by whole primary or unique keys.
 //!
-//! For a key without a matching row, Python locks a gap. The core has no gap locks, so it declines unless the
-//! lock would end with the statement.
+//! For a key without a matching row, Python decides which gap to lock. The plan therefore declines, unless the lock
+//! would end with the statement.
 
 use bumpalo::collections::Vec as ArenaVec;
 
 use super::access::StoredRow;
 use super::plan::{Access, Index, Source};
 use super::{Execution, Row};
-use crate::context::{Attempt, Declined, LockMode, LockRequest, require};
+use crate::context::{Attempt, Declined, LockRequest, require};
+use crate::locks::mode::Mode;
 
 impl<'a> Execution<'a> {
     /// Locks and returns the newest versions of a source's rows. Declines if it names more than `max_rows` keys.
-    pub fn lock_rows(&mut self, source: &'a Source, max_rows: usize) -> Attempt<&'a [StoredRow<'a>]> {
+    ///
+    /// An UPDATE that `keeps_keys` changes no unique value, and so needs a weaker lock.
+    pub fn lock_rows(&mut self, source: &'a Source, max_rows: usize, keeps_keys: bool) -> Attempt<&'a [StoredRow<'a>]> {
         let Access::Lock(search, locking) = &source.access else { return Err(Declined::Value) };
-        let mode = if locking.is_exclusive { LockMode::Exclusive } else { LockMode::Shared };
+        let mode = match (locking.is_exclusive, keeps_keys) {
+            (true, true) => Mode::Update,
+            (true, false) => Mode::Exclusive,
+            (false, _) => Mode::Shared,
+        };
         let keys = self.list_prefixes(search)?;
         require((1..=max_rows).contains(&keys.len()), Declined::Value)?;
         if let ([key], [], true) = (keys, &source.filters[..], search.index.is_whole_key) {
@@ -39,13 +46,7 @@ impl<'a> Execution<'a> {
     }
 
     /// Locks a row that was read without a lock, and declines if it has changed since.
-    pub fn lock_found_row(
-        &mut self,
-        primary: &Index,
-        row: StoredRow<'a>,
-        mode: LockMode,
-        may_wait: bool,
-    ) -> Attempt<()> {
+    pub fn lock_found_row(&mut self, primary: &Index, row: StoredRow<'a>, mode: Mode, may_wait: bool) -> Attempt<()> {
         let key = self.extract_key(primary, self.decode(row.data))?;
         require(self.lock_key(primary, key, mode, may_wait)? == Some(row), Declined::LockWait)
     }
@@ -55,7 +56,7 @@ impl<'a> Execution<'a> {
         &mut self,
         primary: &Index,
         key: Row,
-        mode: LockMode,
+        mode: Mode,
         may_wait: bool,
     ) -> Attempt<Option<StoredRow<'a>>> {
         require(primary.is_whole_key, Declined::Value)?;
@@ -64,9 +65,16 @@ impl<'a> Execution<'a> {
     }
 
     /// Locks a normalized value of a unique index, and returns the row that has it.
-    pub fn lock_unique_value(&mut self, name: &str, index: &Index, key: Row) -> Attempt<Option<StoredRow<'a>>> {
-        let request =
-            LockRequest { table: index.table, index: Some(name), key, mode: LockMode::Exclusive, may_wait: true };
+    ///
+    /// Only an upsert `may_wait`. For other writes a duplicate is an error, which needs no more than a shared lock.
+    pub fn lock_unique_value(
+        &mut self,
+        name: &str,
+        index: &Index,
+        key: Row,
+        may_wait: bool,
+    ) -> Attempt<Option<StoredRow<'a>>> {
+        let request = LockRequest { table: index.table, index: Some(name), key, mode: Mode::Exclusive, may_wait };
         let latest = self.context.lock(request)?;
         self.find(&latest, index, key)
     }

@@ -25,7 +25,8 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use bumpalo::Bump;
 
 use crate::collation::{Collation, has_only_bytes_up_to};
-use crate::context::{Attempt, Context, Declined, Executable, Outcome, TableId, TableSnapshot, require};
+use crate::context::{Attempt, Context, Declined, Executable, Outcome, TableSnapshot, require};
+use crate::ids::TableId;
 use crate::value::{Kind, Value};
 use plan::{Plan, Statement};
 

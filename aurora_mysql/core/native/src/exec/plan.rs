@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::functions::Opcode;
 use super::output::Output;
 use super::storage::Storage;
-use crate::context::TableId;
+use crate::ids::TableId;
 use crate::value::Kind;
 
 pub type Slot = usize;

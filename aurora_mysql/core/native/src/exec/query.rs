@@ -80,7 +80,7 @@ impl<'a> Execution<'a> {
         match &source.access {
             Access::Read(search) => self.visit_search(source, search, wanted, sink),
             Access::Lock(..) => {
-                let rows = self.lock_rows(source, wanted)?;
+                let rows = self.lock_rows(source, wanted, false)?;
                 self.visit_stored(source, rows, sink)
             }
             Access::Derived(query) => {

@@ -3,13 +3,18 @@
 use super::access::StoredRow;
 use super::plan::{Access, Assignments, Column, Expr, Lookup, Source, Target};
 use super::{Execution, Row};
-use crate::context::{Attempt, Declined, LockMode, RowChange, Written, require};
+use crate::context::{Attempt, Declined, Written, require};
+use crate::locks::mode::Mode;
 use crate::store::record::Bytes;
+use crate::transaction::write_set::RowChange;
 use crate::value::{MAX_ROW_BYTES, Value};
 
 impl<'a> Execution<'a> {
     pub fn update(&mut self, target: &'a Target, source: &'a Source, assignments: &'a Assignments) -> Attempt<Written> {
-        let rows = self.lock_rows(source, usize::MAX)?;
+        let mut keys = target.unique_keys.iter().map(|(_, index)| index).chain([&target.primary_key]);
+        let assigned = || assignments.explicit.iter().chain(&assignments.automatic).map(|(position, _)| *position);
+        let changes_keys = keys.any(|index| index.parts.iter().any(|part| assigned().any(|at| at == part.position)));
+        let rows = self.lock_rows(source, usize::MAX, !changes_keys)?;
         let (matched, mut changed) = (rows.len() as u64, 0);
         for &row in rows {
             changed += u64::from(self.update_row(target, row, assignments)?);
@@ -24,17 +29,18 @@ impl<'a> Execution<'a> {
     pub fn delete(&mut self, source: &'a Source, children: &[Lookup]) -> Attempt<Written> {
         let Access::Lock(search, _) = &source.access else { return Err(Declined::Value) };
         let children = if self.context.flags().checks_foreign_keys { children } else { &[] };
-        let rows = self.lock_rows(source, usize::MAX)?;
+        let rows = self.lock_rows(source, usize::MAX, false)?;
         for row in rows {
             // No child can appear meanwhile, because its writer would have to lock this row.
             for child in children {
                 if let Some(key) = self.extract_reference(child, self.decode(row.data))? {
-                    let latest = self.context.read_latest(child.index.table, LockMode::Shared)?;
+                    let latest = self.context.read_latest(child.index.table, Mode::Shared)?;
                     require(self.find(&latest, &child.index, key)?.is_none(), Declined::Constraint)?;
                 }
             }
-            let change = RowChange { before: Some(row.data.into()), after: None };
-            self.context.write(search.index.table, row.key.into(), change)?;
+            let data = Bytes::from(row.data);
+            let change = RowChange { before: Some(data.clone()), row: data, is_deleted: true };
+            self.context.write(search.index.table, row.key, change)?;
         }
         Ok(Written { affected_rows: rows.len() as u64, ..Written::default() })
     }
@@ -59,7 +65,7 @@ impl<'a> Execution<'a> {
         for (name, index) in &target.unique_keys {
             if index.parts.iter().any(|part| has_changed(part.position)) {
                 let key = self.extract_key(index, new)?;
-                let is_free = key.contains(&Value::Null) || self.lock_unique_value(name, index, key)?.is_none();
+                let is_free = key.contains(&Value::Null) || self.lock_unique_value(name, index, key, false)?.is_none();
                 require(is_free, Declined::Constraint)?;
             }
         }
@@ -69,10 +75,10 @@ impl<'a> Execution<'a> {
         }
         let after = self.encode_row(new)?;
         if changes_any(|column| column.is_indexed) {
-            self.context.check_no_gap_locks(table, &after)?;
+            self.context.check_no_gap_locks(table, &after, Some(row.data))?;
         }
-        let change = RowChange { before: Some(row.data.into()), after: Some(after) };
-        self.context.write(table, row.key.into(), change)?;
+        let change = RowChange { before: Some(row.data.into()), row: after, is_deleted: false };
+        self.context.write(table, row.key, change)?;
         Ok(true)
     }
 
@@ -112,7 +118,7 @@ impl<'a> Execution<'a> {
         if self.context.flags().checks_foreign_keys
             && let Some(key) = self.extract_reference(parent, row)?
         {
-            self.lock_key(&parent.index, key, LockMode::Shared, true)?.ok_or(Declined::Constraint)?;
+            self.lock_key(&parent.index, key, Mode::Shared, true)?.ok_or(Declined::Constraint)?;
         }
         Ok(())
     }

@@ -8,11 +8,15 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyBytes, PyFloat, PyInt, PyString, PyTuple};
 use pyo3::{IntoPyObjectExt, intern};
 
+use crate::context::Tag;
 use crate::error::Error;
 use crate::value::{DAY_US, Value, Values, is_calendar_day};
 
 /// `date(1970, 1, 1).toordinal()`
 const EPOCH_ORDINAL: i64 = 719_163;
+
+/// The arguments that encode and decode a string with lone surrogates, which stand for invalid bytes in SQL text.
+const SURROGATES: (&str, &str) = ("utf-8", "surrogatepass");
 
 struct Classes {
     decimal: Py<PyAny>,
@@ -68,11 +72,19 @@ pub fn borrow_simple<'a>(object: &'a Bound<PyAny>) -> Option<Value<'a>> {
 /// Replaces the contents of `out` with the encoded row.
 pub fn encode_tuple(tuple: &Bound<PyTuple>, out: &mut Vec<u8>) -> PyResult<()> {
     out.clear();
-    for object in tuple.iter_borrowed() {
-        match borrow_simple(&object) {
-            Some(value) => value.write(out),
-            None => encode_other(&object, out)?,
-        }
+    tuple.iter_borrowed().try_for_each(|object| encode_value(&object, out))
+}
+
+pub fn encode_row(tuple: &Bound<PyTuple>) -> PyResult<Vec<u8>> {
+    let mut row = Vec::with_capacity(256);
+    encode_tuple(tuple, &mut row).map(|()| row)
+}
+
+/// Appends a value to an encoded row.
+pub fn encode_value(object: &Bound<PyAny>, out: &mut Vec<u8>) -> PyResult<()> {
+    match borrow_simple(object) {
+        Some(value) => value.write(out),
+        None => encode_other(object, out)?,
     }
     Ok(())
 }
@@ -101,6 +113,13 @@ fn encode_other(object: &Bound<PyAny>, out: &mut Vec<u8>) -> PyResult<()> {
     } else if let Ok(data) = object.cast::<pyo3::types::PyByteArray>() {
         Value::Bytes(&data.to_vec()).write(out);
         return Ok(());
+    } else if object.is_instance_of::<PyInt>() {
+        // No column stores this value or the next, but a statement may search for them and lock them.
+        digits = object.str()?;
+        Value::Decimal(digits.to_str()?.as_bytes())
+    } else if object.is_instance_of::<PyString>() {
+        Value::Text(object.call_method1("encode", SURROGATES)?.cast::<PyBytes>()?.as_bytes()).write(out);
+        return Ok(());
     } else {
         return Err(Error::Unstorable("a value has no storage type").into());
     };
@@ -118,7 +137,9 @@ pub fn to_object<'py>(py: Python<'py>, value: Value) -> PyResult<Bound<'py, PyAn
             Err(_) => number.into_bound_py_any(py),
         },
         Value::Float(number) => number.into_bound_py_any(py),
-        Value::Text(data) => Ok(PyString::from_bytes(py, data)?.into_any()),
+        Value::Text(data) => PyString::from_bytes(py, data)
+            .map(Bound::into_any)
+            .or_else(|_| PyBytes::new(py, data).call_method1("decode", SURROGATES)),
         Value::Bytes(data) => Ok(PyBytes::new(py, data).into_any()),
         Value::Decimal(digits) => classes(py)?.decimal.bind(py).call1((PyString::from_bytes(py, digits)?,)),
         Value::Date(days) if is_calendar_day(days) => {
@@ -139,6 +160,10 @@ pub fn to_tuple<'py>(py: Python<'py>, row: Values) -> PyResult<Bound<'py, PyTupl
         objects.push(to_object(py, value)?);
     }
     PyTuple::new(py, objects)
+}
+
+pub fn untag(py: Python, tag: &Tag) -> Py<PyAny> {
+    tag.downcast_ref::<Py<PyAny>>().expect("a tag is a Python object").clone_ref(py)
 }
 
 /// Returns a new descriptor for a Python file or socket.

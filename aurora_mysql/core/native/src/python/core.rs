@@ -8,19 +8,18 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
-use super::convert::{to_object, to_tuple};
 use super::counters::Counters;
-use super::resources::{Resource, parse_resource};
 use super::statement::{convert_record, convert_totals};
 use super::store::Table;
-use crate::context::{RowChange, TableId};
-use crate::session;
-use crate::transaction::SessionId;
-use crate::transaction::gaps::{Gap, GapBound};
-use crate::transaction::shared::WRITES;
-use crate::value::{Value, Values};
+use super::transaction::Transaction;
+use super::write_set::{NetChanges, convert_changes};
+use crate::ids::{Lsn, OwnerId, SessionId, TableId};
+use crate::locks::mode::Mode;
+use crate::locks::name::{Kind, Name};
+use crate::session::{self, Notices};
 
 type Tuples<'py> = Vec<Bound<'py, PyTuple>>;
+type TableChanges<'py> = Vec<(TableId, NetChanges<'py>)>;
 
 #[pyclass(frozen)]
 pub struct Core(pub Arc<session::Core>);
@@ -33,21 +32,23 @@ impl Core {
     }
 
     fn fileno(&self) -> RawFd {
-        self.0.event.0.as_raw_fd()
+        self.0.mailbox.event.0.as_raw_fd()
     }
 
-    fn poll(&self) -> Vec<SessionId> {
-        self.0.event.reset();
-        std::mem::take(&mut self.0.returned.lock().unwrap())
+    fn poll(&self) -> (Vec<SessionId>, Vec<OwnerId>, Vec<OwnerId>) {
+        self.0.mailbox.event.reset();
+        let Notices { returned, woken, ended_views } = std::mem::take(&mut *self.0.mailbox.notices.lock().unwrap());
+        (returned, woken, ended_views)
     }
 
     fn stop(&self) {
         self.0.workers.stop();
     }
 
-    fn publish(&self, visible_lsn: u64, allows_views: bool, is_writer: bool) {
+    fn publish(&self, visible_lsn: Lsn, allows_views: bool, is_writer: bool, is_write_guarded: bool) {
         let mut state = self.0.shared.latch();
-        (state.visible_lsn, state.allows_views, state.is_writer) = (visible_lsn, allows_views, is_writer);
+        (state.visible_lsn, state.allows_views) = (visible_lsn, allows_views);
+        (state.is_writer, state.is_write_guarded) = (is_writer, is_write_guarded);
     }
 
     fn publish_table(&self, id: TableId, table: Option<&Table>) {
@@ -62,72 +63,36 @@ impl Core {
         self.0.deadline_ns.store((monotonic_s * 1e9) as u64, SeqCst);
     }
 
-    fn get_horizon_lsn(&self) -> u64 {
+    fn get_horizon_lsn(&self) -> Lsn {
         let state = self.0.shared.latch();
-        state.transactions.values().filter_map(|open| open.view_lsn).min().unwrap_or(state.visible_lsn)
+        state.views.values().map(|view| view.lsn).min().unwrap_or(state.visible_lsn)
     }
 
-    fn find_views_before(&self, lsn: u64) -> Vec<SessionId> {
-        self.0.shared.latch().find_sessions(|open| open.view_lsn.is_some_and(|view_lsn| view_lsn < lsn))
+    fn list_views_before(&self, lsn: Lsn) -> Vec<(OwnerId, Lsn)> {
+        let state = self.0.shared.latch();
+        state.views.iter().map(|(&id, view)| (id, view.lsn)).filter(|&(_, view_lsn)| view_lsn < lsn).collect()
     }
 
-    fn find_writers(&self, table: TableId) -> Vec<SessionId> {
-        self.0.shared.latch().find_users(table, WRITES)
+    fn watch_view(&self, transaction: OwnerId, lsn: Lsn) -> bool {
+        let mut state = self.0.shared.latch();
+        state.views.get_mut(&transaction).filter(|view| view.lsn == lsn).map(|view| view.is_watched = true).is_some()
     }
 
-    fn find_inserters(&self, table: TableId, low: GapBound, high: GapBound) -> Vec<SessionId> {
-        self.0.shared.latch().find_inserters(table, &Gap { low, high })
+    fn list_transactions(&self) -> Vec<Transaction> {
+        let state = self.0.shared.latch();
+        state.transactions.iter().map(|(&id, handle)| Transaction::wrap(&self.0, id, handle.clone())).collect()
     }
 
-    fn add_gap(&self, table: TableId, owner: u64, low: GapBound, high: GapBound) -> Vec<SessionId> {
-        let (mut state, gap) = (self.0.shared.latch(), Gap { low, high });
-        let inserters = state.find_inserters(table, &gap);
-        state.gaps.entry(table).or_default().push((owner, gap));
-        inserters
+    fn list_writers(&self, table: TableId) -> Vec<Transaction> {
+        let state = self.0.shared.latch();
+        let holders = state.locks.list_holders(&Name::of_table(Kind::Table, table)).into_iter();
+        let writers = holders.filter(|(_, mode)| mode.intention() == Mode::IntentExclusive).map(|(owner, _)| owner.id);
+        writers.filter_map(|id| Some(Transaction::wrap(&self.0, id, state.transactions.get(&id)?.clone()))).collect()
     }
 
-    fn remove_gaps(&self, owner: u64) {
-        self.0.shared.latch().gaps.retain(|_, gaps| {
-            gaps.retain(|&(other, _)| other != owner);
-            !gaps.is_empty()
-        });
-    }
-
-    fn claim(&self, resources: &Bound<PyAny>) -> PyResult<Vec<SessionId>> {
-        let mut holders = Vec::new();
-        for resource in resources.try_iter()? {
-            let Some(resource) = parse_resource(&resource?) else { continue };
-            let mut state = self.0.shared.latch();
-            match resource {
-                Resource::Key(name) => holders.extend(state.locks.claim(name)),
-                Resource::Table(table, uses) => {
-                    state.set_blocked(table, uses, true);
-                    holders.extend(state.find_users(table, uses));
-                }
-                Resource::Global => state.has_global_read_lock = true,
-            }
-        }
-        Ok(holders)
-    }
-
-    fn unclaim(&self, resources: Vec<Bound<PyAny>>) {
-        for resource in resources.iter().filter_map(parse_resource) {
-            self.0.shared.release(|state| match resource {
-                Resource::Key(name) => state.locks.unclaim(name),
-                Resource::Table(table, uses) => state.set_blocked(table, uses, false),
-                Resource::Global => state.has_global_read_lock = false,
-            });
-        }
-    }
-
-    fn is_key_locked(&self, resource: &Bound<PyAny>) -> bool {
-        let Some(Resource::Key(name)) = parse_resource(resource) else { return false };
-        self.0.shared.latch().locks.has_native_holder(&name)
-    }
-
-    fn take_commits<'py>(&self, py: Python<'py>) -> PyResult<(Vec<SessionId>, f64, Tuples<'py>)> {
+    fn take_commits<'py>(&self, py: Python<'py>) -> PyResult<(Vec<SessionId>, f64, TableChanges<'py>)> {
         let group = self.0.commits.take_group(&self.0);
-        let changes = group.changes.iter().map(|(&table, changes)| convert_changes(py, table, changes));
+        let changes = group.changes.iter().map(|(&table, changes)| Ok((table, convert_changes(py, changes)?)));
         Ok((group.sessions, group.queued_s, changes.collect::<PyResult<_>>()?))
     }
 
@@ -135,7 +100,7 @@ impl Core {
         self.0.commits.clear()
     }
 
-    fn finish_commits(&self, sessions: Vec<SessionId>, lsn: u64) -> Vec<(SessionId, Vec<u8>)> {
+    fn finish_commits(&self, sessions: Vec<SessionId>, lsn: Lsn) -> Vec<(SessionId, Vec<u8>)> {
         self.0.commits.finish_group(&self.0, &sessions, lsn)
     }
 
@@ -151,44 +116,14 @@ impl Core {
         std::mem::take(&mut self.0.shared.latch().hits)
     }
 
-    fn take_counts(&self) -> [u64; 7] {
+    fn take_counts(&self) -> [u64; 4] {
         let statistics = &self.0.statistics;
         let counters = [
             &statistics.received_bytes,
             &statistics.sent_bytes,
             &statistics.parallel_statements,
             &self.0.shared.latch_wait_ns,
-            &statistics.lock_waits,
-            &statistics.lock_wait_us,
-            &statistics.max_lock_wait_us,
         ];
         counters.map(|counter| counter.swap(0, Relaxed))
     }
-}
-
-/// Returns the table, its new rows, their old values in the format of `RowsBefore.upserts`, and its deleted rows.
-fn convert_changes<'py>(py: Python<'py>, table: TableId, changes: &[RowChange]) -> PyResult<Bound<'py, PyTuple>> {
-    let (mut upserts, mut old_values, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
-    for change in changes {
-        match (&change.before, &change.after) {
-            (before, Some(after)) => {
-                upserts.push(to_tuple(py, Values(after))?);
-                old_values.push(before.as_ref().map(|before| diff_rows(py, before, after)).transpose()?);
-            }
-            (Some(before), None) => deleted.push(to_tuple(py, Values(before))?),
-            (None, None) => {}
-        }
-    }
-    let old_values = old_values.iter().any(Option::is_some).then_some(old_values);
-    (table, upserts, old_values, deleted).into_pyobject(py)
-}
-
-fn diff_rows<'py>(py: Python<'py>, before: &[u8], after: &[u8]) -> PyResult<Bound<'py, PyTuple>> {
-    let mut diff = Vec::new();
-    for (position, (old, new)) in (0..).zip(Values(before).zip(Values(after))) {
-        if !old.is_identical(&new) {
-            diff.extend([to_object(py, Value::Int(position))?, to_object(py, old)?]);
-        }
-    }
-    PyTuple::new(py, diff)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use pyo3::prelude::*;
 
-use crate::context::TableId;
+use crate::ids::TableId;
 use crate::transaction::counters;
 
 #[pyclass(frozen)]

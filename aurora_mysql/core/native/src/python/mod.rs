@@ -1,18 +1,21 @@
 //! The Python interface. `_native.pyi` has its types and documentation.
 
+mod collation;
 mod convert;
 mod core;
 mod counters;
 mod encoder;
 mod journal;
 mod literals;
+mod locks;
 mod plan;
-mod resources;
 mod rows;
 mod session;
 mod statement;
 mod store;
 mod tls;
+mod transaction;
+mod write_set;
 
 use pyo3::create_exception;
 use pyo3::exceptions::PyException;
@@ -37,17 +40,26 @@ mod _native {
     #[pymodule_export]
     use super::{
         StoreError, UnstorableError,
+        collation::{Collation, OrderedIndex, WeightTable},
         convert::register_zero_dates,
         core::Core,
         counters::Counters,
         encoder::{RowEncoder, join_packets},
         journal::{CopyFiles, JournalCompletions, JournalThread},
         literals::split_literals,
-        plan::{Collation, Plan},
+        locks::Locks,
+        plan::Plan,
         rows::Rows,
         session::Session,
         statement::{Statement, StatementCache},
         store::{Store, Table},
         tls::{TlsConfig, TlsError, TlsSession},
+        transaction::Transaction,
+        write_set::TableWrites,
     };
+
+    #[pymodule_export]
+    const FIRST_TEMPORARY_TABLE_ID: u64 = crate::ids::TableId::FIRST_TEMPORARY.0;
+    #[pymodule_export]
+    const MAX_SORT_KEY_BYTES: usize = crate::store::record::MAX_SORT_KEY_BYTES;
 }

@@ -5,23 +5,9 @@ use std::sync::Arc;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 
-use crate::collation::{self, CharMap};
+use super::collation::Collation;
 use crate::context::Executable;
 use crate::exec::Program;
-
-type Replacements = Vec<Option<Vec<u8>>>;
-
-#[pyclass(frozen)]
-pub struct Collation(Arc<collation::Collation>);
-
-#[pymethods]
-impl Collation {
-    #[new]
-    fn new(pads: bool, max_byte: u8, keys: Option<Replacements>, levels: Vec<Replacements>) -> Self {
-        let (keys, levels) = (keys.map(CharMap::new), levels.into_iter().map(CharMap::new).collect());
-        Self(Arc::new(collation::Collation { pads, max_byte, keys, levels }))
-    }
-}
 
 #[pyclass(frozen)]
 pub struct Plan(pub Arc<dyn Executable>);

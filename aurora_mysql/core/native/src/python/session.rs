@@ -1,21 +1,20 @@
 //! Python's handle on a native session.
 
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 
-use super::convert::{duplicate_descriptor, to_tuple};
+use super::convert::duplicate_descriptor;
 use super::core::Core;
-use super::resources::list_locks;
 use super::statement::{Statement, StatementCache, convert_record};
 use super::tls::TlsSession;
+use super::transaction::{Transaction, parse_isolation};
 use crate::context::{Declined, SessionFlags};
+use crate::ids::{OwnerId, SessionId};
 use crate::session::connection::{Connection, Departure, Socket};
 use crate::session::runner::{Effects, Settings, Wait};
-use crate::store::record::Bytes;
-use crate::transaction::{HandedOver, SessionId};
-use crate::value::Values;
 
 /// The fields of `SessionOptions` in `core/types.py`.
 #[derive(FromPyObject)]
@@ -29,21 +28,28 @@ struct Options {
     counts_found_rows: bool,
     checks_foreign_keys: bool,
     uses_real_time: bool,
-    is_repeatable_read: bool,
+    isolation: String,
+    is_read_only: bool,
+    lock_timeout_s: Option<f64>,
 }
 
-impl From<Options> for Settings {
-    fn from(options: Options) -> Self {
-        let Options { counts_found_rows, checks_foreign_keys, uses_real_time, is_repeatable_read, .. } = options;
-        Self {
+impl TryFrom<Options> for Settings {
+    type Error = PyErr;
+
+    fn try_from(options: Options) -> PyResult<Self> {
+        let Options { counts_found_rows, checks_foreign_keys, uses_real_time, .. } = options;
+        Ok(Self {
             cache: options.cache.get().0.clone(),
             client: Arc::new(options.client),
-            flags: SessionFlags { counts_found_rows, checks_foreign_keys, uses_real_time, is_repeatable_read },
+            flags: SessionFlags { counts_found_rows, checks_foreign_keys, uses_real_time, has_old_catalog: false },
+            isolation: parse_isolation(&options.isolation)?,
+            is_read_only: options.is_read_only,
+            lock_timeout: options.lock_timeout_s.and_then(|timeout_s| Duration::try_from_secs_f64(timeout_s).ok()),
             status: options.status,
             deprecates_eof: options.deprecates_eof,
             max_command_bytes: options.max_command_bytes,
             record_above_s: options.record_above_s,
-        }
+        })
     }
 }
 
@@ -63,17 +69,26 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        self.core.sessions.write().unwrap().remove(&self.id);
+        let mut sessions = self.core.sessions.write().unwrap();
+        // A session gets a new object when its settings change.
+        if sessions.get(&self.id).is_some_and(|current| Arc::ptr_eq(current, &self.connection)) {
+            sessions.remove(&self.id);
+        }
     }
 }
 
 #[pymethods]
 impl Session {
     #[new]
-    fn new(core: &Core, id: SessionId, options: Options) -> Self {
-        let connection = Arc::new(Mutex::new(Connection::new(id, options.into())));
-        core.0.sessions.write().unwrap().insert(id, connection.clone());
-        Self { id, core: core.0.clone(), connection }
+    fn new(core: &Core, id: SessionId, options: Options) -> PyResult<Self> {
+        let connection = Arc::new(Mutex::new(Connection::new(id, options.try_into()?)));
+        let replaced = core.0.sessions.write().unwrap().insert(id, connection.clone());
+        drop(replaced); // Outside the lock, because this can run Python code.
+        Ok(Self { id, core: core.0.clone(), connection })
+    }
+
+    fn enter(&self, transaction: &Transaction) {
+        self.lock().runner.transaction = Some(transaction.handle.clone());
     }
 
     fn bind_prepared(&self, id: u32, statement: &Statement, types: &[u8]) {
@@ -89,8 +104,19 @@ impl Session {
         Some(PyBytes::new(py, &response))
     }
 
-    fn is_waiting_for_lock(&self) -> bool {
-        matches!(self.lock().runner.wait, Some(Wait::Lock { .. }))
+    fn resume<'py>(&self, py: Python<'py>) -> Option<Bound<'py, PyBytes>> {
+        let response = self.lock().resume_inline(&self.core)?;
+        Some(PyBytes::new(py, &response))
+    }
+
+    fn try_keep_waiting(&self) -> bool {
+        let runner = &mut self.lock().runner;
+        runner.settings.flags.has_old_catalog = true;
+        matches!(runner.wait, Some(Wait::Lock { .. }))
+    }
+
+    fn get_waiting_owner(&self) -> Option<OwnerId> {
+        if let Some(Wait::Lock { owner, .. }) = self.lock().runner.wait { Some(owner.id) } else { None }
     }
 
     fn lend_socket(&self, socket: &Bound<PyAny>, tls: Option<&TlsSession>) -> PyResult<()> {
@@ -107,13 +133,20 @@ impl Session {
     }
 
     fn leave<'py>(&self, py: Python<'py>, is_killed: bool) -> PyResult<Bound<'py, PyTuple>> {
-        let Departure { effects, transaction, commit, killed, unread, unsent, is_broken, declined } =
+        let Departure { effects, transaction, commit, failed, unread, unsent, is_broken, declined } =
             self.lock().leave(&self.core, is_killed);
         let Effects { statements, row_count, found_rows, last_insert_id, commit_lsn } = effects;
-        let transaction = transaction.map(|transaction| convert_transaction(py, &transaction)).transpose()?;
+        let transaction = transaction.map(|handle| {
+            let mut open = handle.lock().unwrap();
+            if !open.is_registered() {
+                open.register(&mut self.core.shared.latch(), &handle);
+            }
+            Transaction::wrap(&self.core, open.owner.id, handle.clone())
+        });
         let commit = commit.map(|(response, record)| convert_record(py, record).map(|record| (response, record)));
         let commit = commit.transpose()?;
-        let killed = killed.map(|record| convert_record(py, record)).transpose()?;
+        let failed = failed.map(|(error, record)| convert_record(py, record).map(|record| (error as u16, record)));
+        let failed = failed.transpose()?;
         (
             statements,
             row_count,
@@ -122,7 +155,7 @@ impl Session {
             commit_lsn,
             transaction,
             commit,
-            killed,
+            failed,
             unread,
             unsent,
             is_broken,
@@ -130,16 +163,4 @@ impl Session {
         )
             .into_pyobject(py)
     }
-}
-
-fn convert_transaction<'py>(py: Python<'py>, transaction: &HandedOver) -> PyResult<Bound<'py, PyTuple>> {
-    let convert = |row: &Option<Bytes>| row.as_ref().map(|row| to_tuple(py, Values(row))).transpose();
-    let mut rows = Vec::new();
-    for (table, writes) in &transaction.writes {
-        for change in writes.values() {
-            rows.push((table, convert(&change.before)?, convert(&change.after)?));
-        }
-    }
-    let (age_s, view_lsn) = (transaction.started.elapsed().as_secs_f64(), transaction.registration.view_lsn);
-    (age_s, view_lsn, list_locks(py, transaction)?, rows).into_pyobject(py)
 }

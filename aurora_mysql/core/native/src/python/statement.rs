@@ -6,10 +6,10 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyString, PyTuple};
 
-use super::convert::{encode_tuple, to_tuple};
+use super::convert::{encode_tuple, to_tuple, untag};
 use super::plan::Plan;
 use crate::session::protocol::Query;
-use crate::session::statement::{self, Action, Tag, Template};
+use crate::session::statement::{self, Action, Template};
 use crate::session::statistics::{Measurement, Record, Source, Totals};
 use crate::value::Values;
 
@@ -67,13 +67,13 @@ impl StatementCache {
 }
 
 pub fn convert_record(py: Python<'_>, record: Record) -> PyResult<Bound<'_, PyTuple>> {
-    let untag = |tag: &Tag| tag.downcast_ref::<Py<PyAny>>().expect("a tag is a Python object").clone_ref(py);
     let source = match &record.source {
         Source::Text(sql) => PyString::from_bytes(py, sql)?.into_any(),
         Source::Parameters(row) => to_tuple(py, Values(row))?.into_any(),
     };
     let Measurement { started, latency_s, lock_wait_s, rows_sent, rows_affected } = record.measurement;
-    let (client, statement, age_s) = (untag(&record.client), untag(&record.statement), started.elapsed().as_secs_f64());
+    let (client, statement, age_s) =
+        (untag(py, &record.client), untag(py, &record.statement), started.elapsed().as_secs_f64());
     (client, statement, source, age_s, latency_s, lock_wait_s, rows_sent, rows_affected).into_pyobject(py)
 }
 

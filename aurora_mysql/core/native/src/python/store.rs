@@ -9,17 +9,22 @@ use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyTuple;
 
 use super::UnstorableError;
+use super::collation::{Collation, parse_kind};
 use super::convert::{duplicate_descriptor, encode_tuple};
 use super::rows::Rows;
 use crate::columns::Column;
 use crate::error::Result;
-use crate::store::record::{Record, Schema, Write};
+use crate::ids::Lsn;
+use crate::store::record::{IndexPart, Record, Schema, Write};
 use crate::store::scan::{KeyRange, Scan};
-use crate::value::{Kind, Values};
+use crate::value::Values;
 use crate::{key, store};
 
 /// A number of rows, and the three buffers of each of their columns.
 type Batch = (usize, Vec<(PyBackedBytes, PyBackedBytes, PyBackedBytes)>);
+
+/// A column of an index, and the collation that orders it.
+type Part<'py> = (usize, Option<Bound<'py, Collation>>);
 
 #[pyclass(frozen)]
 pub struct Store(Arc<store::Store>);
@@ -32,16 +37,20 @@ impl Store {
         Ok(Self(Arc::new(py.detach(|| store::Store::create(file.into(), cache_bytes, limit_bytes))?)))
     }
 
-    fn create_table(&self, kinds: Vec<String>, width: usize, indexes: Vec<Vec<usize>>) -> PyResult<Table> {
-        let kinds: Option<Vec<_>> = kinds.iter().map(|name| Kind::parse(name)).collect();
-        let kinds = kinds.ok_or_else(|| PyValueError::new_err("unknown column kind"))?;
-        if width > kinds.len() || indexes.is_empty() || indexes.iter().flatten().any(|&at| at >= kinds.len()) {
+    fn create_table(&self, kinds: Vec<String>, width: usize, indexes: Vec<Vec<Part>>) -> PyResult<Table> {
+        let kinds = kinds.iter().map(|name| parse_kind(name)).collect::<PyResult<Vec<_>>>()?;
+        if width > kinds.len() || indexes.is_empty() || indexes.iter().flatten().any(|part| part.0 >= kinds.len()) {
             return Err(PyValueError::new_err("the indexes don't match the columns"));
         }
+        let convert = |(position, collation): &Part| IndexPart {
+            position: *position,
+            collation: collation.as_ref().map(|collation| collation.get().0.clone()),
+        };
+        let indexes = indexes.iter().map(|parts| parts.iter().map(convert).collect()).collect();
         Ok(Table { table: self.0.create_table(Schema { kinds, width, indexes }), store: self.0.clone() })
     }
 
-    fn flush(&self, py: Python, horizon_lsn: u64) -> PyResult<usize> {
+    fn flush(&self, py: Python, horizon_lsn: Lsn) -> PyResult<usize> {
         Ok(py.detach(|| self.0.flush(horizon_lsn))?)
     }
 
@@ -124,7 +133,7 @@ impl Table {
 
 #[pymethods]
 impl Table {
-    fn get(&self, key: &Bound<PyTuple>, lsn: u64) -> PyResult<Option<Rows>> {
+    fn get(&self, key: &Bound<PyTuple>, lsn: Lsn) -> PyResult<Option<Rows>> {
         let ranges = self.encode_key(0, key).map(|key| vec![KeyRange::Point(key)]);
         self.read(key.py(), ranges, Scan { lsn, limit: 1, ..Scan::default() })
     }
@@ -135,7 +144,7 @@ impl Table {
         py: Python,
         index: usize,
         ranges: Vec<(Bound<PyTuple>, Bound<PyTuple>)>,
-        lsn: u64,
+        lsn: Lsn,
         limit: usize,
         offset: usize,
         backwards: bool,
@@ -148,7 +157,7 @@ impl Table {
         self.read(py, ranges, Scan { index, ranges: &[], lsn, offset, limit, backwards, sort_by_key })
     }
 
-    fn apply(&self, deleted: &Bound<PyAny>, rows: &Bound<PyAny>, lsn: u64, horizon_lsn: u64) -> PyResult<()> {
+    fn apply(&self, deleted: &Bound<PyAny>, rows: &Bound<PyAny>, lsn: Lsn, horizon_lsn: Lsn) -> PyResult<()> {
         let (mut writes, mut encoded, mut scratch) = (Vec::new(), Vec::with_capacity(512), Vec::with_capacity(512));
         for key in deleted.try_iter()? {
             writes.push((self.encode_key(0, key?.cast()?)?.into(), Record::TOMBSTONE.0.into()));
@@ -161,7 +170,7 @@ impl Table {
         Ok(())
     }
 
-    fn apply_batch(&self, py: Python, batch: Batch, lsn: u64, horizon_lsn: u64) -> PyResult<()> {
+    fn apply_batch(&self, py: Python, batch: Batch, lsn: Lsn, horizon_lsn: Lsn) -> PyResult<()> {
         py.detach(|| {
             self.store.apply(&self.table, self.encode_batches(std::slice::from_ref(&batch), false)?, lsn, horizon_lsn);
             Ok(())
@@ -172,7 +181,7 @@ impl Table {
         Ok(py.detach(|| self.store.load(&self.table, self.encode_batches(&batches, true)?, is_last))?)
     }
 
-    fn finish_load(&self, min_lsn: u64) {
+    fn finish_load(&self, min_lsn: Lsn) {
         self.table.finish_load(min_lsn);
     }
 

@@ -7,8 +7,8 @@ use std::sync::Mutex;
 
 use super::Core;
 use super::runner::{Runner, Wait};
-use crate::context::{RowChange, TableId};
-use crate::transaction::SessionId;
+use crate::ids::{Lsn, SessionId, TableId};
+use crate::transaction::write_set::RowChange;
 
 // A group stops growing at these sizes, so that the event loop handles it in a few milliseconds.
 const MAX_GROUP_ROWS: usize = 1000;
@@ -36,18 +36,18 @@ pub struct Group {
 
 impl Group {
     fn add(&mut self, core: &Core, id: SessionId, runner: &mut Runner) {
-        // The queue still lists a session that Python has recalled.
+        // The queue still lists a session that Python has taken back.
         let Some(Wait::Commit { is_submitted: is_submitted @ false, .. }) = &mut runner.wait else { return };
         *is_submitted = true;
-        let transaction = runner.transaction.as_mut().expect("a commit has a transaction");
+        let mut transaction = runner.transaction.as_ref().expect("a commit has a transaction").lock().unwrap();
         transaction.complete_statement(&core.shared);
-        for (&table, writes) in &transaction.writes {
-            self.changes.entry(table).or_default().extend(writes.values().cloned());
+        for (table, writes) in transaction.writes.list_tables().filter(|(_, writes)| writes.count_rows() > 0) {
+            self.changes.entry(table).or_default().extend(writes.list(0).cloned());
         }
         self.sessions.push(id);
         self.queued_s += runner.started.elapsed().as_secs_f64();
-        self.rows += transaction.written_rows;
-        self.size_bytes += transaction.written_bytes;
+        self.rows += transaction.writes.count_rows();
+        self.size_bytes += transaction.writes.written_bytes;
     }
 }
 
@@ -67,12 +67,12 @@ impl CommitQueue {
         let mut state = self.0.lock().unwrap();
         if !state.queued.is_empty() && !std::mem::replace(&mut state.is_busy, true) {
             drop(state);
-            core.event.signal();
+            core.mailbox.event.signal();
         }
     }
 
     /// Ends the transactions of a visible group. Returns the responses for the sockets that the event loop has.
-    pub fn finish_group(&self, core: &Core, sessions: &[SessionId], lsn: u64) -> Vec<(SessionId, Vec<u8>)> {
+    pub fn finish_group(&self, core: &Core, sessions: &[SessionId], lsn: Lsn) -> Vec<(SessionId, Vec<u8>)> {
         let (mut responses, mut lent) = (Vec::new(), Vec::new());
         for &id in sessions {
             core.with_session(id, |connection| {
@@ -107,7 +107,7 @@ impl CommitQueue {
         group
     }
 
-    /// Empties the queue. The caller must recall the returned sessions.
+    /// Empties the queue. The caller must take the returned sessions back.
     pub fn clear(&self) -> Vec<SessionId> {
         std::mem::take(&mut *self.0.lock().unwrap()).queued.into()
     }

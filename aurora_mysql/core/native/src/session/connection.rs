@@ -3,24 +3,23 @@
 use std::os::fd::OwnedFd;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
 use super::Core;
 use super::protocol::{Frame, append_packet, read_frame};
-use super::runner::{Effects, Runner, Settings, Wait};
+use super::runner::{Effects, Runner, Settings, Wait, WaitError};
 use super::statement::Action;
 use super::statistics::Record;
 use super::worker::Worker;
 use crate::context::{Attempt, Declined};
+use crate::ids::{Lsn, SessionId};
+use crate::locks::Waker;
 use crate::packet::HEADER_BYTES;
 use crate::tls::TlsSession;
-use crate::transaction::{HandedOver, SessionId};
+use crate::transaction::Handle;
 
-/// A longer wait continues in Python, which has the timeouts, KILL and the lock tables of performance_schema.
-const MAX_LOCK_WAIT: Duration = Duration::from_millis(100);
 /// Python applies back-pressure to a client that sends more ahead of its responses.
 const MAX_INPUT_BYTES: usize = 64 << 10;
 
@@ -33,11 +32,11 @@ pub struct Socket {
 /// Everything that Python needs to continue a session.
 pub struct Departure {
     pub effects: Effects,
-    pub transaction: Option<HandedOver>,
+    pub transaction: Option<Handle>,
     /// The response and the record of a statement whose commit is in flight.
     pub commit: Option<(Vec<u8>, Record)>,
-    /// The record of a statement that KILL has ended.
-    pub killed: Option<Record>,
+    /// The error and the record of a statement whose lock wait has failed.
+    pub failed: Option<(WaitError, Record)>,
     /// Decrypted packets whose commands have had no effect.
     pub unread: Vec<u8>,
     /// Bytes that the socket has not taken.
@@ -55,6 +54,7 @@ pub struct Connection {
     is_watched: bool,
     is_broken: bool,
     declined: Option<Declined>,
+    wait_error: Option<WaitError>,
     /// A command stays here until it has its response.
     input: Vec<u8>,
     /// The response of a finished commit, until it is sent.
@@ -72,6 +72,7 @@ impl Connection {
             is_watched: false,
             is_broken: false,
             declined: None,
+            wait_error: None,
             input: Vec::new(),
             acknowledgement: Vec::new(),
             unsent: Vec::new(),
@@ -85,7 +86,9 @@ impl Connection {
             return Err(Declined::NotCompiled);
         }
         let mut response = Vec::with_capacity(512);
-        self.runner.run(core, command, &mut response).inspect_err(|&reason| self.declined = Some(reason))?;
+        self.runner
+            .run(core, command, &mut response, Waker::EventLoop)
+            .inspect_err(|&reason| self.declined = Some(reason))?;
         if self.runner.wait.is_some() {
             append_packet(&mut self.input, 0, |out| out.extend(command));
         }
@@ -95,11 +98,15 @@ impl Connection {
         Ok(response)
     }
 
+    /// Continues a command of `run_inline` that waits for a lock. Returns `None` if Python must take the session back.
+    pub fn resume_inline(&mut self, core: &Core) -> Option<Vec<u8>> {
+        let mut response = Vec::new();
+        self.run_next(core, &mut response, Waker::EventLoop).then_some(response)
+    }
+
+    /// Lets a worker serve the socket. The session must not wait for a lock.
     pub fn attach(&mut self, socket: Socket) -> std::io::Result<()> {
-        socket.worker.watch(&socket.descriptor, self.id)?;
-        if self.runner.wait.is_some() {
-            socket.worker.schedule([self.id]);
-        }
+        socket.worker.watch(&socket.descriptor, self.id.0)?;
         (self.socket, self.is_watched) = (Some(socket), true);
         Ok(())
     }
@@ -126,39 +133,46 @@ impl Connection {
     /// Runs the next command if it can run, and returns whether it waits for a lock. `response` is scratch space.
     pub fn advance(&mut self, core: &Core, response: &mut Vec<u8>) -> bool {
         self.send_acknowledgement(core);
-        match self.runner.wait {
-            _ if !self.is_watched => return false,
-            Some(Wait::Commit { .. }) => return false,
-            Some(Wait::Lock { since, .. }) if core.shared.latch().locks.is_waiting(self.id) => {
-                if since.elapsed() > MAX_LOCK_WAIT {
-                    self.give_back(core);
-                }
-                return true;
+        if !self.is_watched {
+            return false;
+        }
+        response.clear();
+        if !self.run_next(core, response, Waker::Worker) {
+            self.give_back(core);
+            return false;
+        }
+        if !response.is_empty() {
+            self.respond(core, response);
+        }
+        matches!(self.runner.wait, Some(Wait::Lock { .. }))
+    }
+
+    /// Runs the first command of the input, unless it is incomplete or waits. Returns false if Python must take over.
+    fn run_next(&mut self, core: &Core, response: &mut Vec<u8>, waker: Waker) -> bool {
+        match self.runner.poll_lock_wait(core) {
+            Ok(is_waiting) if is_waiting || matches!(self.runner.wait, Some(Wait::Commit { .. })) => return true,
+            Ok(_) => {}
+            Err(error) => {
+                self.wait_error = Some(error);
+                return false;
             }
-            _ => response.clear(),
         }
         let result = match read_frame(&self.input, self.runner.settings.max_command_bytes) {
-            Frame::Incomplete => return false,
+            Frame::Incomplete => return true,
             Frame::Unusual => Err(Declined::NotCompiled),
-            Frame::Command(command) => self.runner.run(core, command, response),
+            Frame::Command(command) => self.runner.run(core, command, response, waker),
         };
         match (result, &self.runner.wait) {
-            (Err(reason), _) => {
-                self.declined = Some(reason);
-                self.give_back(core);
-            }
-            (_, Some(Wait::Lock { .. })) => return true,
+            (Err(reason), _) => self.declined = Some(reason),
+            (_, Some(Wait::Lock { .. })) => {}
             (_, Some(Wait::Commit { .. })) => core.commits.push(self.id),
-            (_, None) => {
-                self.remove_command();
-                self.respond(core, response);
-            }
+            (_, None) => self.remove_command(),
         }
-        false
+        result.is_ok()
     }
 
     /// Completes a submitted commit, and returns its response if the event loop has the socket.
-    pub fn finish_commit(&mut self, core: &Core, lsn: u64) -> Option<Vec<u8>> {
+    pub fn finish_commit(&mut self, core: &Core, lsn: Lsn) -> Option<Vec<u8>> {
         let Some(Wait::Commit { is_submitted: true, .. }) = self.runner.wait else { return None };
         self.runner.finish_commit(core, first_command(&self.input), &mut self.acknowledgement, lsn);
         self.remove_command();
@@ -182,23 +196,29 @@ impl Connection {
         Some(self.runner.describe(statement, first_command(&self.input), self.runner.measure(0, 0)))
     }
 
-    /// Gives up the socket and the transaction. A command is undone unless its commit is in flight.
+    /// Gives up the socket. A command is undone unless its commit is in flight.
     ///
     /// KILL never ends a COMMIT, whose error would leave the transaction open. Python repeats a queued one.
     pub fn leave(&mut self, core: &Core, is_killed: bool) -> Departure {
         self.send_acknowledgement(core);
         self.stop_watching();
         self.socket = None;
+        self.runner.settings.flags.has_old_catalog = false;
         let submitted = self.runner.wait.take_if(|wait| matches!(wait, Wait::Commit { is_submitted: true, .. }));
         let (is_interruptible, declined) = match &self.runner.wait {
             Some(Wait::Lock { .. }) => (true, Some(Declined::LockWait)),
             Some(Wait::Commit { statement, .. }) => (!matches!(statement.action, Action::Commit), None),
             None => (false, self.declined.take()),
         };
-        let killed =
-            self.describe_waiting().filter(|_| is_killed && is_interruptible).inspect(|_| self.remove_command());
+        let error = self.wait_error.take().or(self.runner.abandon_lock_wait(core));
+        let error = error.or((is_killed && is_interruptible).then_some(WaitError::Killed));
+        let failed = error.zip(self.describe_waiting()).inspect(|_| self.remove_command());
+        if let (Some(_), Some(handle)) = (&failed, &self.runner.transaction) {
+            let mut transaction = handle.lock().unwrap();
+            transaction.is_new &= transaction.options.is_autocommit; // A failed statement has begun its transaction.
+        }
         self.runner.cancel(core);
-        let transaction = self.runner.transaction.take().map(|transaction| transaction.hand_over(&core.shared));
+        let transaction = self.runner.transaction.take();
         let mut commit = None;
         if let Some(Wait::Commit { statement, written, .. }) = submitted {
             let mut response = Vec::new();
@@ -211,7 +231,7 @@ impl Connection {
             effects: std::mem::take(&mut self.runner.effects),
             transaction,
             commit,
-            killed,
+            failed,
             unread: std::mem::take(&mut self.input),
             unsent: std::mem::take(&mut self.unsent),
             is_broken: self.is_broken,
@@ -244,8 +264,7 @@ impl Connection {
     /// Stops serving the socket, and asks the event loop to take the session.
     fn give_back(&mut self, core: &Core) {
         self.stop_watching();
-        core.returned.lock().unwrap().push(self.id);
-        core.event.signal();
+        core.mailbox.post(|notices| notices.returned.push(self.id));
     }
 
     fn stop_watching(&mut self) {

@@ -1,4 +1,4 @@
-//! Native sessions, which run cached statements until Python recalls them.
+//! Native sessions, which run cached statements until Python takes them back.
 //!
 //! A thread locks at most one session at a time, and takes every other lock after that one.
 
@@ -16,13 +16,38 @@ use std::sync::{Arc, Mutex, RwLock};
 
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::transaction::SessionId;
+use crate::ids::{OwnerId, SessionId};
+use crate::locks::Waker;
 use crate::transaction::counters::Counters;
-use crate::transaction::shared::Shared;
+use crate::transaction::shared::{Shared, Wake};
 use commits::CommitQueue;
 use connection::Connection;
 use statistics::Statistics;
 use worker::{Event, Pool};
+
+/// What the event loop must attend to.
+#[derive(Default)]
+pub struct Notices {
+    /// The sessions that their workers have stopped serving.
+    pub returned: Vec<SessionId>,
+    /// The owners whose lock waits have ended.
+    pub woken: Vec<OwnerId>,
+    /// The transactions whose watched read views have ended.
+    pub ended_views: Vec<OwnerId>,
+}
+
+pub struct Mailbox {
+    pub notices: Mutex<Notices>,
+    /// Tells the event loop about notices, commits and records.
+    pub event: Event,
+}
+
+impl Mailbox {
+    fn post(&self, add: impl FnOnce(&mut Notices)) {
+        add(&mut self.notices.lock().unwrap());
+        self.event.signal();
+    }
+}
 
 /// The native part of one instance.
 pub struct Core {
@@ -31,10 +56,7 @@ pub struct Core {
     pub workers: Arc<Pool>,
     pub commits: CommitQueue,
     pub statistics: Statistics,
-    /// The sessions that their workers have stopped serving.
-    pub returned: Mutex<Vec<SessionId>>,
-    /// Tells the event loop about commits, records and returned sessions.
-    pub event: Event,
+    pub mailbox: Arc<Mailbox>,
     /// After this time on the monotonic clock, Python must first confirm that no other writer has taken over.
     pub deadline_ns: AtomicU64,
 }
@@ -42,15 +64,25 @@ pub struct Core {
 impl Core {
     pub fn new(counters: Arc<Counters>, threads: usize) -> std::io::Result<Self> {
         let workers = Arc::new(Pool::new(threads));
-        let pool = workers.clone();
+        let mailbox = Arc::new(Mailbox { notices: Mutex::default(), event: Event::new()? });
+        let (pool, outbox) = (workers.clone(), mailbox.clone());
+        let wake: Wake = Box::new(move |woken, ended_views| {
+            let (lent, others): (Vec<_>, Vec<_>) = woken.into_iter().partition(|(_, waker)| *waker == Waker::Worker);
+            pool.schedule(&lent.iter().map(|(owner, _)| owner.session).collect::<Vec<_>>());
+            if !others.is_empty() || !ended_views.is_empty() {
+                outbox.post(|notices| {
+                    notices.woken.extend(others.iter().map(|(owner, _)| owner.id));
+                    notices.ended_views.extend(ended_views);
+                });
+            }
+        });
         Ok(Self {
-            shared: Shared::new(counters, Box::new(move |sessions| pool.schedule(sessions))),
+            shared: Shared::new(counters, wake),
             sessions: RwLock::default(),
             workers,
             commits: CommitQueue::default(),
             statistics: Statistics::default(),
-            returned: Mutex::default(),
-            event: Event::new()?,
+            mailbox,
             deadline_ns: u64::MAX.into(),
         })
     }

@@ -16,6 +16,7 @@ pub const COM_STMT_EXECUTE: u8 = 0x17;
 pub const STATUS_IN_TRANSACTION: u16 = 1;
 pub const STATUS_AUTOCOMMIT: u16 = 2;
 pub const STATUS_NO_BACKSLASH_ESCAPES: u16 = 512;
+pub const STATUS_READ_ONLY: u16 = 8192;
 
 /// A larger or a negative parameter changes the statement's plan.
 const INTEGER_PARAMETERS: std::ops::Range<i128> = 0..1_000_000_000_000_000_000;

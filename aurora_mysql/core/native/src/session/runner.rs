@@ -3,17 +3,20 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::Core;
 use super::protocol::{
     COM_PING, COM_QUERY, COM_STMT_EXECUTE, Query, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
-    STATUS_NO_BACKSLASH_ESCAPES, append_eof, append_ok, read_parameters,
+    STATUS_NO_BACKSLASH_ESCAPES, STATUS_READ_ONLY, append_eof, append_ok, read_parameters,
 };
-use super::statement::{Action, Statement, StatementCache, Tag};
+use super::statement::{Action, Statement, StatementCache};
 use super::statistics::{Measurement, Record, Source};
-use crate::context::{Attempt, Declined, Executable, Outcome, SessionFlags, Written};
-use crate::transaction::{Execution, SessionId, Transaction};
+use crate::context::{Attempt, Declined, Executable, Outcome, SessionFlags, Tag, Written, require};
+use crate::ids::{Lsn, SessionId};
+use crate::locks::{Ending, Owner, WaitState, Waker};
+use crate::transaction::execution::Execution;
+use crate::transaction::{Handle, Isolation, Options, Transaction};
 use crate::value::Value;
 
 /// The session's settings. Only a command that runs in Python can change them.
@@ -21,6 +24,11 @@ pub struct Settings {
     pub cache: Arc<StatementCache>,
     pub client: Tag,
     pub flags: SessionFlags,
+    /// The isolation level and the access mode of a new transaction.
+    pub isolation: Isolation,
+    pub is_read_only: bool,
+    /// `None` if Python must do the waiting.
+    pub lock_timeout: Option<Duration>,
     pub status: u16,
     pub deprecates_eof: bool,
     pub max_command_bytes: usize,
@@ -35,13 +43,21 @@ pub struct Effects {
     pub row_count: i64,
     pub found_rows: Option<u64>,
     pub last_insert_id: Option<u64>,
-    pub commit_lsn: u64,
+    pub commit_lsn: Lsn,
 }
 
 /// Why a command has no response yet.
 pub enum Wait {
-    Lock { statement: Arc<Statement>, since: Instant },
+    Lock { statement: Arc<Statement>, owner: Owner, since: Instant },
     Commit { statement: Arc<Statement>, written: Written, is_submitted: bool },
+}
+
+/// Why a lock wait has ended its statement. The values are MySQL's error numbers.
+#[derive(Clone, Copy)]
+pub enum WaitError {
+    Timeout = 1205,
+    Deadlock = 1213,
+    Killed = 1317,
 }
 
 pub struct Runner {
@@ -49,7 +65,7 @@ pub struct Runner {
     pub settings: Settings,
     /// The statement and the parameter types of each prepared statement id.
     pub prepared: HashMap<u32, (Arc<Statement>, Vec<u8>)>,
-    pub transaction: Option<Transaction>,
+    pub transaction: Option<Handle>,
     pub wait: Option<Wait>,
     pub effects: Effects,
     /// When the running or the last command arrived.
@@ -73,42 +89,68 @@ impl Runner {
     }
 
     /// Runs a command, or repeats it after a lock wait. This either appends the response to `out` or sets `wait`.
-    pub fn run(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>) -> Attempt<()> {
-        match self.wait.take() {
-            Some(Wait::Lock { since, .. }) => self.lock_wait_s += core.statistics.record_lock_wait(since),
-            _ => (self.started, self.lock_wait_s) = (Instant::now(), 0.0),
+    ///
+    /// `waker` is the calling thread, which continues the command after a lock wait.
+    pub fn run(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>, waker: Waker) -> Attempt<()> {
+        let resumed = self.wait.take().map(|(Wait::Lock { statement, .. } | Wait::Commit { statement, .. })| statement);
+        if resumed.is_none() {
+            (self.started, self.lock_wait_s) = (Instant::now(), 0.0);
         }
         if core.statistics.executing.fetch_add(1, Relaxed) > 0 {
             core.statistics.parallel_statements.fetch_add(1, Relaxed);
         }
         let start = out.len();
-        let result = self.attempt(core, command, out);
+        let result = self.attempt(core, command, resumed, out, waker);
         core.statistics.executing.fetch_sub(1, Relaxed);
         if result.is_ok() {
             return result;
         }
         out.truncate(start);
-        if let (Some(_), Some(transaction)) = (&self.wait, &mut self.transaction) {
-            transaction.undo_changes(&core.shared);
+        if let (Some(_), Some(transaction)) = (&self.wait, &self.transaction) {
+            transaction.lock().unwrap().undo_changes(&core.shared);
             return Ok(());
         }
         self.cancel(core);
         result
     }
 
-    /// Undoes the running command. Its commit must not have been submitted.
+    /// Ends the command's lock wait if the lock was granted or refused, or its time is up. Returns whether it still waits.
+    pub fn poll_lock_wait(&mut self, core: &Core) -> Result<bool, WaitError> {
+        let Some(Wait::Lock { owner, since, .. }) = self.wait else { return Ok(false) };
+        let has_time = self.settings.lock_timeout.is_some_and(|timeout| since.elapsed() < timeout);
+        let ended = core.shared.change(|state| {
+            (!(has_time && state.locks.is_waiting(owner))).then(|| state.locks.end_wait(owner, Ending::Resumed))
+        });
+        let Some(state) = ended else { return Ok(true) };
+        self.lock_wait_s += since.elapsed().as_secs_f64();
+        match state {
+            Some(WaitState::Granted) | None => Ok(false),
+            Some(WaitState::Waiting) => Err(WaitError::Timeout),
+            Some(WaitState::Victim) => Err(WaitError::Deadlock),
+        }
+    }
+
+    /// Takes the command out of its lock's queue. Returns an error if the command has lost a deadlock meanwhile.
+    pub fn abandon_lock_wait(&mut self, core: &Core) -> Option<WaitError> {
+        let Some(Wait::Lock { owner, since, .. }) = self.wait else { return None };
+        let state = core.shared.change(|state| state.locks.end_wait(owner, Ending::Abandoned))?;
+        self.lock_wait_s += since.elapsed().as_secs_f64();
+        (state == WaitState::Victim).then_some(WaitError::Deadlock)
+    }
+
+    /// Undoes the running command. It must not be queued for a lock, and its commit must not have been submitted.
     pub fn cancel(&mut self, core: &Core) {
         self.wait = None;
-        if let Some(transaction) = &mut self.transaction {
-            transaction.undo_statement(&core.shared);
-            if transaction.is_new {
-                self.end_transaction(core);
-            }
+        let Some(mut transaction) = self.transaction.as_ref().map(|handle| handle.lock().unwrap()) else { return };
+        transaction.undo_statement(&core.shared);
+        if transaction.is_new {
+            drop(transaction);
+            self.end_transaction(core);
         }
     }
 
     /// Ends the transaction after its commit has become visible, and appends the response.
-    pub fn finish_commit(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>, lsn: u64) {
+    pub fn finish_commit(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>, lsn: Lsn) {
         if let Some(Wait::Commit { statement, written, .. }) = self.wait.take() {
             self.end_transaction(core);
             self.effects.commit_lsn = lsn;
@@ -116,7 +158,16 @@ impl Runner {
         }
     }
 
-    fn attempt(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>) -> Attempt<()> {
+    /// Runs a command. A `resumed` one keeps its statement, which may have left the cache during the wait.
+    fn attempt(
+        &mut self,
+        core: &Core,
+        command: &[u8],
+        resumed: Option<Arc<Statement>>,
+        out: &mut Vec<u8>,
+        waker: Waker,
+    ) -> Attempt<()> {
+        require(resumed.is_some() || !self.settings.flags.has_old_catalog, Declined::NotCompiled)?;
         if !core.may_serve() {
             return Err(Declined::InstanceState);
         }
@@ -127,41 +178,54 @@ impl Runner {
         let query;
         let (statement, given) = if let [COM_QUERY, sql @ ..] = command {
             query = Query::parse(sql, self.settings.cache.short_decimal_digits).ok_or(Declined::NotCompiled)?;
-            (self.find_by_text(&query).ok_or(Declined::NotCompiled)?, query.values())
+            (resumed.or_else(|| self.find_by_text(&query)).ok_or(Declined::NotCompiled)?, query.values())
         } else {
             self.find_prepared(command).ok_or(Declined::NotCompiled)?
         };
-        let has_writes = self.transaction.as_ref().is_some_and(|transaction| !transaction.writes.is_empty());
         let outcome = match &statement.action {
-            Action::Run(plan) => self.execute(core, &statement, &**plan, given, out)?,
-            Action::Begin if has_writes => return Err(Declined::TransactionControl),
-            // Python logs the counters, so that the next writer doesn't generate the same ids.
-            Action::Rollback if self.transaction.as_ref().is_some_and(|open| open.uses_counters) => {
-                return Err(Declined::TransactionControl);
-            }
-            Action::Commit if has_writes => Outcome::Written(Written::default()),
-            action => {
-                self.end_transaction(core);
-                self.transaction =
-                    matches!(action, Action::Begin).then(|| Transaction::new(self.id, self.started, false));
-                Outcome::Written(Written::default())
-            }
+            Action::Run(plan) => self.execute(core, &statement, &**plan, given, out, waker)?,
+            action => self.control_transaction(core, action).map(|()| Outcome::Written(Written::default()))?,
         };
-        if let Some(transaction) = &mut self.transaction {
-            let ends = transaction.is_autocommit || matches!(statement.action, Action::Commit);
+        if let Some(handle) = &self.transaction {
+            let mut transaction = handle.lock().unwrap();
+            let ends = transaction.options.is_autocommit || matches!(statement.action, Action::Commit);
             if ends && !transaction.writes.is_empty() {
                 let Outcome::Written(written) = outcome else { return Err(Declined::Value) };
+                require(transaction.is_small(&core.shared), Declined::LargeTransaction)?;
                 transaction.raise_counters(&core.shared);
                 self.wait = Some(Wait::Commit { statement, written, is_submitted: false });
                 return Ok(());
             }
             transaction.complete_statement(&core.shared);
+            drop(transaction);
             if ends {
                 self.end_transaction(core);
             }
         }
         self.finish(core, &statement, command, outcome, out);
         Ok(())
+    }
+
+    /// Runs BEGIN, COMMIT or ROLLBACK, but leaves a transaction with rows to commit open.
+    fn control_transaction(&mut self, core: &Core, action: &Action) -> Attempt<()> {
+        if let Some(transaction) = self.transaction.as_ref().map(|handle| handle.lock().unwrap()) {
+            match (action, transaction.writes.is_empty()) {
+                (Action::Commit, false) => return Ok(()),
+                (Action::Begin, false) => return Err(Declined::TransactionControl),
+                // Python logs the counters, so that the next writer doesn't generate the same ids.
+                (Action::Rollback, _) if transaction.uses_counters => return Err(Declined::TransactionControl),
+                _ => require(transaction.is_small(&core.shared), Declined::LargeTransaction)?,
+            }
+        }
+        self.end_transaction(core);
+        self.transaction = matches!(action, Action::Begin).then(|| self.begin(core, false));
+        Ok(())
+    }
+
+    fn begin(&self, core: &Core, is_autocommit: bool) -> Handle {
+        let Settings { isolation, is_read_only, .. } = self.settings;
+        let owner = Owner { session: self.id, id: core.shared.allocate_owner_id() };
+        Transaction::create(owner, Options { isolation, is_read_only, is_autocommit }, self.started)
     }
 
     fn find_by_text(&self, query: &Query) -> Option<Arc<Statement>> {
@@ -185,13 +249,14 @@ impl Runner {
         plan: &dyn Executable,
         given: Vec<Value>,
         out: &mut Vec<u8>,
+        waker: Waker,
     ) -> Attempt<Outcome> {
         let values = statement.template.bind(given)?;
-        let Settings { status, flags, deprecates_eof, .. } = self.settings;
-        let is_autocommit = status & STATUS_AUTOCOMMIT != 0;
-        let transaction =
-            self.transaction.get_or_insert_with(|| Transaction::new(self.id, self.started, is_autocommit));
-        let status = if transaction.is_autocommit { status } else { status | STATUS_IN_TRANSACTION };
+        let Settings { status, flags, deprecates_eof, lock_timeout, .. } = self.settings;
+        let handle = self.transaction.take().unwrap_or_else(|| self.begin(core, status & STATUS_AUTOCOMMIT != 0));
+        let handle = &*self.transaction.insert(handle);
+        let mut transaction = handle.lock().unwrap();
+        let status = status | describe_status(transaction.options);
         let mut sequence = 1;
         if let Some((header, next)) = &statement.header {
             out.extend_from_slice(header);
@@ -201,14 +266,16 @@ impl Runner {
                 sequence = sequence.wrapping_add(1);
             }
         }
-        let mut execution = Execution::new(&core.shared, transaction, flags);
+        let mut execution =
+            Execution::new(&core.shared, handle, &mut transaction, flags, lock_timeout.and(Some(waker)));
         let result = plan.execute(&mut execution, &values, out, sequence);
         if execution.is_queued {
-            self.wait = Some(Wait::Lock { statement: statement.clone(), since: Instant::now() });
+            self.wait =
+                Some(Wait::Lock { statement: statement.clone(), owner: transaction.owner, since: Instant::now() });
             return Err(Declined::LockWait);
         }
         // Python decides whether a statement without tables starts a transaction.
-        if result.is_ok() && transaction.is_new && !transaction.is_autocommit && !transaction.uses_tables() {
+        if result.is_ok() && transaction.is_new && !transaction.options.is_autocommit && transaction.tables.is_empty() {
             return Err(Declined::TransactionControl);
         }
         if let Ok(Outcome::Rows(count)) = result {
@@ -218,12 +285,16 @@ impl Runner {
     }
 
     fn status(&self) -> u16 {
-        self.settings.status | if self.transaction.is_some() { STATUS_IN_TRANSACTION } else { 0 }
+        let open = self.transaction.as_ref().map(|handle| handle.lock().unwrap().options);
+        self.settings.status | open.map_or(0, describe_status)
     }
 
     fn end_transaction(&mut self, core: &Core) {
-        if let Some(transaction) = self.transaction.take() {
-            transaction.end(&core.shared);
+        if let Some(handle) = self.transaction.take() {
+            let mut transaction = handle.lock().unwrap();
+            if transaction.is_registered() {
+                transaction.end(&core.shared, usize::MAX);
+            }
         }
     }
 
@@ -241,7 +312,7 @@ impl Runner {
         if measurement.latency_s <= self.settings.record_above_s {
             core.statistics.add_to_totals(statement, measurement, describe);
         } else if core.statistics.add_record(describe()) {
-            core.event.signal();
+            core.mailbox.event.signal();
         }
     }
 
@@ -268,5 +339,14 @@ impl Runner {
             None => Source::Text(command[1..].to_vec()),
         };
         Record { client: self.settings.client.clone(), statement: statement.tag.clone(), source, measurement }
+    }
+}
+
+/// Returns the protocol's status flags for an open transaction.
+fn describe_status(options: Options) -> u16 {
+    match options {
+        Options { is_autocommit: true, .. } => 0,
+        Options { is_read_only: true, .. } => STATUS_IN_TRANSACTION | STATUS_READ_ONLY,
+        _ => STATUS_IN_TRANSACTION,
     }
 }

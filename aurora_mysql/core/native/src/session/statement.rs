@@ -1,15 +1,11 @@
 //! Compiled statements, and the cache in which equivalent sessions find them by their text.
 
-use std::any::Any;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, RwLock};
 
 use super::statistics::Totals;
-use crate::context::{Attempt, Declined, Executable};
+use crate::context::{Attempt, Declined, Executable, Tag};
 use crate::value::{Value, Values};
-
-/// An object of Python's that the core only passes back to it.
-pub type Tag = Arc<dyn Any + Send + Sync>;
 
 pub enum Action {
     Begin,

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use super::statement::{Statement, Tag};
+use super::statement::Statement;
+use crate::context::Tag;
 
 /// Statements go to Python while this many records wait for it, so no record is ever dropped.
 const MAX_RECORDS: usize = 1024;
@@ -58,9 +59,6 @@ pub struct Statistics {
     pub parallel_statements: AtomicU64,
     pub received_bytes: AtomicU64,
     pub sent_bytes: AtomicU64,
-    pub lock_waits: AtomicU64,
-    pub lock_wait_us: AtomicU64,
-    pub max_lock_wait_us: AtomicU64,
 }
 
 impl Statistics {
@@ -115,14 +113,5 @@ impl Statistics {
     pub fn take_totals(&self) -> Vec<Totals> {
         let statements = std::mem::take(&mut *self.with_totals.lock().unwrap());
         statements.iter().filter_map(|statement| statement.totals.lock().unwrap().take()).collect()
-    }
-
-    /// Counts a lock wait that has ended, and returns its duration in seconds.
-    pub fn record_lock_wait(&self, since: Instant) -> f64 {
-        let waited = since.elapsed();
-        self.lock_waits.fetch_add(1, Relaxed);
-        self.lock_wait_us.fetch_add(waited.as_micros() as u64, Relaxed);
-        self.max_lock_wait_us.fetch_max(waited.as_micros() as u64, Relaxed);
-        waited.as_secs_f64()
     }
 }

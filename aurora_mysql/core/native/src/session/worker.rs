@@ -12,13 +12,14 @@ use rustix::event::{EventfdFlags, Timespec, epoll, eventfd};
 use rustix::io::Errno;
 
 use super::Core;
-use crate::transaction::SessionId;
+use crate::ids::SessionId;
 
 const EVENT_TOKEN: u64 = u64::MAX;
 const READ_BYTES: usize = 16 << 10;
 /// A worker signals queued commits when it runs out of commands, or after this time. Larger groups cost less.
 const MAX_GATHER_TIME: Duration = Duration::from_micros(500);
-const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// A worker looks for lock waits that have timed out at this interval.
+const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// An eventfd, which is readable from a signal until the next reset.
 pub struct Event(pub OwnedFd);
@@ -85,7 +86,7 @@ impl Worker {
                     self.event.reset();
                     ready.extend(self.scheduled.lock().unwrap().drain().map(|id| (id, false)));
                 } else {
-                    ready.push((token, true));
+                    ready.push((SessionId(token), true));
                 }
             }
             if !lock_waiters.is_empty() && checked.elapsed() >= LOCK_CHECK_INTERVAL {
@@ -119,14 +120,14 @@ impl Pool {
     pub fn schedule(&self, sessions: &[SessionId]) {
         for (number, worker) in self.0.iter().enumerate() {
             if let Some(worker) = worker.get() {
-                worker.schedule(sessions.iter().copied().filter(|&id| id as usize % self.0.len() == number));
+                worker.schedule(sessions.iter().copied().filter(|&id| id.0 as usize % self.0.len() == number));
             }
         }
     }
 
     /// Returns the session's worker. Only the event loop calls this.
     pub fn get_or_start(&self, session: SessionId, core: &Arc<Core>) -> io::Result<Arc<Worker>> {
-        let number = session as usize % self.0.len();
+        let number = session.0 as usize % self.0.len();
         if let Some(worker) = self.0[number].get() {
             return Ok(worker.clone());
         }

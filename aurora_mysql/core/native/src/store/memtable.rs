@@ -4,20 +4,21 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-use super::inline_key::InlineKey;
 use super::record::{Bytes, Record, join_entry};
+use crate::ids::Lsn;
+use crate::inline_key::InlineKey;
 
 /// The approximate cost of a map entry and its allocations.
 const ENTRY_BYTES: usize = 96;
 
 #[derive(Clone)]
 pub struct Version {
-    pub lsn: u64,
+    pub lsn: Lsn,
     pub record: Bytes,
 }
 
 /// Returns the newest of the ascending `versions` that a snapshot at `lsn` sees.
-pub fn find_visible(versions: &[Version], lsn: u64) -> Option<&Version> {
+pub fn find_visible(versions: &[Version], lsn: Lsn) -> Option<&Version> {
     versions[..versions.partition_point(|version| version.lsn <= lsn)].last()
 }
 
@@ -29,16 +30,16 @@ pub struct Memtable {
     pub indexes: Vec<Index>,
     pub size_bytes: usize,
     /// An older snapshot can't be served, because a version that it needs may be gone.
-    pub min_lsn: u64,
+    pub min_lsn: Lsn,
 }
 
 impl Memtable {
     pub fn new(secondary_indexes: usize) -> Self {
-        Self { rows: BTreeMap::new(), indexes: vec![Index::new(); secondary_indexes], size_bytes: 0, min_lsn: 0 }
+        Self { rows: BTreeMap::new(), indexes: vec![Index::new(); secondary_indexes], size_bytes: 0, min_lsn: Lsn(0) }
     }
 
     /// Adds the newest version of a row, and drops those that no snapshot at or after `horizon_lsn` sees.
-    pub fn insert(&mut self, key: &[u8], version: Version, horizon_lsn: u64) {
+    pub fn insert(&mut self, key: &[u8], version: Version, horizon_lsn: Lsn) {
         self.size_bytes += estimate_bytes(key, &version);
         for (index, index_key) in self.indexes.iter_mut().zip(Record(&version.record).index_keys()) {
             *index.entry(join_entry(index_key, key)).or_default() += 1;

@@ -6,7 +6,6 @@
 
 mod entry_buffer;
 mod file;
-mod inline_key;
 mod memtable;
 pub mod record;
 pub mod scan;
@@ -21,9 +20,10 @@ use std::sync::{Arc, Mutex, RwLock};
 use redb::{Database, ReadableDatabase, WriteTransaction};
 
 use crate::error::Result;
+use crate::ids::Lsn;
+use crate::inline_key::InlineKey;
 use entry_buffer::EntryBuffer;
 use file::{EncryptedFile, FileUsage};
-use inline_key::InlineKey;
 use memtable::{Memtable, Version, find_visible};
 use record::{Bytes, Record, Schema, Write, join_entry};
 use trees::{DUPLICATE_KEY, IndexChanges, Snapshot, TreeId, insert_entries, write_records};
@@ -48,7 +48,7 @@ pub struct Table {
 
 impl Table {
     /// Makes the table readable by snapshots at or after `min_lsn`.
-    pub fn finish_load(&self, min_lsn: u64) {
+    pub fn finish_load(&self, min_lsn: Lsn) {
         self.raise_min_lsn(min_lsn);
         self.is_loading.store(false, SeqCst);
     }
@@ -62,14 +62,14 @@ impl Table {
         self.memtable.read().unwrap().size_bytes
     }
 
-    fn raise_min_lsn(&self, lsn: u64) {
+    fn raise_min_lsn(&self, lsn: Lsn) {
         let mut memtable = self.memtable.write().unwrap();
         memtable.min_lsn = memtable.min_lsn.max(lsn);
     }
 
     /// Returns the memtable's records as of `horizon_lsn`, and refuses the snapshots that don't see them all.
-    fn prepare_flush(&self, horizon_lsn: u64) -> Vec<(InlineKey, Bytes)> {
-        let (mut writes, mut newest_lsn, mut from) = (Vec::new(), 0, Bound::<InlineKey>::Unbounded);
+    fn prepare_flush(&self, horizon_lsn: Lsn) -> Vec<(InlineKey, Bytes)> {
+        let (mut writes, mut newest_lsn, mut from) = (Vec::new(), Lsn(0), Bound::<InlineKey>::Unbounded);
         loop {
             let memtable = self.memtable.read().unwrap();
             let mut rows = memtable.rows.range((from, Bound::Unbounded));
@@ -135,7 +135,7 @@ impl Store {
     }
 
     /// Adds rows of the commit `lsn` without any I/O. No open snapshot is older than `horizon_lsn`.
-    pub fn apply(&self, table: &Table, writes: Vec<Write>, lsn: u64, horizon_lsn: u64) {
+    pub fn apply(&self, table: &Table, writes: Vec<Write>, lsn: Lsn, horizon_lsn: Lsn) {
         self.change_memtable(table, |memtable| {
             if !table.is_dropped.load(SeqCst) {
                 for (key, record) in writes {
@@ -186,7 +186,7 @@ impl Store {
     }
 
     /// Moves the versions up to `horizon_lsn` to the file, and deletes dropped tables. Returns the freed memory.
-    pub fn flush(&self, horizon_lsn: u64) -> Result<usize> {
+    pub fn flush(&self, horizon_lsn: Lsn) -> Result<usize> {
         let _writing = self.write_lock.lock().unwrap();
         let tables: Vec<_> = self.tables.lock().unwrap().values().cloned().collect();
         let mut transaction = self.database.begin_write()?;

@@ -7,8 +7,9 @@
 
 use std::sync::Arc;
 
-use super::inline_key::InlineKey;
+use crate::collation::Collation;
 use crate::error::{Error, Result};
+use crate::inline_key::InlineKey;
 use crate::key;
 use crate::value::{Kind, MAX_ROW_BYTES, Value};
 
@@ -16,6 +17,9 @@ const DELETED: u8 = 1;
 const OVERSIZED: u8 = 2;
 /// The record comes from the table's initial load, not from a commit.
 const LOADED: u8 = 4;
+
+/// Strings whose sort keys agree in this many bytes are in the order of their primary keys.
+pub const MAX_SORT_KEY_BYTES: usize = 512;
 
 pub type Bytes = Arc<[u8]>;
 
@@ -67,8 +71,29 @@ pub fn split_entry(entry: &[u8]) -> (&[u8], &[u8]) {
 pub struct Schema {
     pub kinds: Vec<Kind>,
     pub width: usize,
-    /// The positions of each index's values. Index 0 is the primary key.
-    pub indexes: Vec<Vec<usize>>,
+    /// Index 0 is the primary key.
+    pub indexes: Vec<Vec<IndexPart>>,
+}
+
+pub struct IndexPart {
+    pub position: usize,
+    /// The index has the start of the text's sort key in this collation. A search gives such a start as bytes.
+    pub collation: Option<Arc<Collation>>,
+}
+
+impl IndexPart {
+    fn append(&self, out: &mut Vec<u8>, kind: Kind, value: Value) -> Result<()> {
+        match (&self.collation, value) {
+            (Some(collation), Value::Text(text)) => {
+                let mut sort_key = Vec::with_capacity(text.len());
+                collation.append_sort_key(&mut sort_key, text);
+                sort_key.truncate(MAX_SORT_KEY_BYTES);
+                key::append(out, Kind::Bytes, Value::Bytes(&sort_key))
+            }
+            (Some(_), _) => key::append(out, Kind::Bytes, value),
+            (None, _) => key::append(out, kind, value),
+        }
+    }
 }
 
 impl Schema {
@@ -79,14 +104,17 @@ impl Schema {
         index: usize,
         values: impl Iterator<Item = Value<'a>>,
     ) -> Result<()> {
-        self.indexes[index].iter().zip(values).try_for_each(|(&at, value)| key::append(out, self.kinds[at], value))
+        self.indexes[index]
+            .iter()
+            .zip(values)
+            .try_for_each(|(part, value)| part.append(out, self.kinds[part.position], value))
     }
 
     pub fn encode(&self, values: &[Value], is_loaded: bool, scratch: &mut Vec<u8>) -> Result<Write> {
         if values.len() != self.kinds.len() {
             return Err(Error::Unstorable("a row has the wrong number of columns"));
         }
-        let pick = |index: usize| self.indexes[index].iter().map(|&at| values[at]);
+        let pick = |index: usize| self.indexes[index].iter().map(|part| values[part.position]);
         scratch.clear();
         self.append_key(scratch, 0, pick(0))?;
         measure_key(scratch)?;
@@ -101,9 +129,10 @@ impl Schema {
             let length = measure_key(&scratch[start..])?;
             scratch[start - 2..start].copy_from_slice(&length.to_le_bytes());
         }
-        let start = scratch.len();
-        values[..self.width].iter().for_each(|value| value.write(scratch));
-        if scratch.len() - start > MAX_ROW_BYTES {
+        let (start, row) = (scratch.len(), &values[..self.width]);
+        let has_huge_strings = row.iter().map(Value::count_bytes).sum::<usize>() > MAX_ROW_BYTES;
+        row.iter().filter(|_| !has_huge_strings).for_each(|value| value.write(scratch));
+        if has_huge_strings || scratch.len() - start > MAX_ROW_BYTES {
             scratch.truncate(start);
             scratch[0] |= OVERSIZED;
         }

@@ -14,6 +14,7 @@ use super::record::{Record, split_entry};
 use super::trees::{Tree, TreeId};
 use super::{Store, Table};
 use crate::error::{Error, Result};
+use crate::ids::Lsn;
 use crate::rows::RowSet;
 
 // A scan declines beyond these limits, because other sessions wait while it runs.
@@ -32,7 +33,7 @@ pub enum KeyRange {
 pub struct Scan<'a> {
     pub index: usize,
     pub ranges: &'a [KeyRange],
-    pub lsn: u64,
+    pub lsn: Lsn,
     pub offset: usize,
     pub limit: usize,
     pub backwards: bool,

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, TableDefinition, TableError, WriteTransaction};
 
-use super::inline_key::InlineKey;
 use super::record::{Bytes, Record, join_entry};
 use crate::error::{Error, Result};
+use crate::inline_key::InlineKey;
 
 type Slice = &'static [u8];
 pub type Tree = ReadOnlyTable<Slice, Slice>;

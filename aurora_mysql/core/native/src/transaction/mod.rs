@@ -1,255 +1,195 @@
-//! Native transactions: read views, locks and write sets.
+//! Transactions: a read view, a write set and savepoints. Their locks are in the lock manager.
+//!
+//! The core and Python run statements in the same transaction, one statement at a time. Other sessions read its write
+//! set for dirty reads and gap locks. A native statement holds the transaction's mutex from start to end, so another
+//! session never finds a row that has passed the gap locks but is not written yet.
 //!
 //! Committed rows change only on Python's event loop, which makes a commit visible before its locks are released.
 
 pub mod counters;
-pub mod gaps;
-pub mod locks;
+pub mod execution;
+#[cfg(test)]
+mod model_test;
 pub mod shared;
+pub mod write_set;
 
-use std::collections::BTreeMap;
-use std::ops::Range;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use crate::context::{
-    Attempt, Context, Declined, LockMode, LockRequest, RowChange, SessionFlags, TableId, TableSnapshot, TableWrites,
-    require,
-};
+use crate::ids::{Lsn, TableId};
+use crate::key::OrderedIndex;
+use crate::locks::Owner;
+use crate::locks::gaps::{KeyRange, find_new_entry};
 use crate::store::record::Bytes;
-use locks::{Grant, LockName, name_lock};
-use shared::{LOCKS_ROWS, OPENS, Registration, Shared, State, WRITES};
+use execution::StatementLog;
+use shared::{Shared, State, View};
+use write_set::WriteSet;
 
-pub type SessionId = u64;
-pub type WriteSet = BTreeMap<TableId, TableWrites>;
+/// A thread locks a transaction after its session and before the latch, and never two transactions at a time.
+pub type Handle = Arc<Mutex<Transaction>>;
 
-// A larger transaction continues in Python, so that handing one over takes only milliseconds.
-const MAX_LOCKS: usize = 1000;
-const MAX_WRITTEN_ROWS: usize = 1000;
-const MAX_WRITTEN_BYTES: usize = 1 << 20;
+/// The number of rows or locks that one call indexes, undoes or releases, which takes about a millisecond.
+pub const SLICE: usize = 2000;
+/// The core ends only transactions up to this size, which take one step. Python ends larger ones in slices.
+const MAX_ENDED_ROWS: usize = 1000;
+const MAX_ENDED_BYTES: usize = 1 << 20;
 
-/// What is needed to undo or to complete the running statement.
-#[derive(Default)]
-struct StatementLog {
-    replaced: Vec<(TableId, Bytes, Option<RowChange>)>,
-    /// The number of locks from earlier statements, once this statement has asked for one.
-    earlier_locks: Option<usize>,
-    generated_ids: Vec<(TableId, Range<u64>)>,
-    explicit_ids: Vec<(TableId, u64)>,
+#[derive(Clone, Copy, PartialEq)]
+pub enum Isolation {
+    ReadUncommitted,
+    ReadCommitted,
+    RepeatableRead,
+    Serializable,
+}
+
+impl Isolation {
+    pub const ALL: [Self; 4] = [Self::ReadUncommitted, Self::ReadCommitted, Self::RepeatableRead, Self::Serializable];
+
+    /// Returns the value of the variable transaction_isolation.
+    pub fn label(self) -> &'static str {
+        ["READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"][self as usize]
+    }
+}
+
+#[derive(Clone, Copy)]
+pub struct Options {
+    pub isolation: Isolation,
+    pub is_read_only: bool,
+    /// The transaction ends with its first statement.
+    pub is_autocommit: bool,
+}
+
+/// A point in the write set, and in the list of the transaction's locks.
+pub type Mark = (usize, usize);
+
+pub struct Savepoint {
+    pub name: String,
+    pub mark: Mark,
+    /// The transaction had used no table and had no read view.
+    pub is_at_start: bool,
 }
 
 pub struct Transaction {
-    session: SessionId,
-    started: Instant,
-    is_registered: bool,
-    statement: StatementLog,
-    /// The transaction ends with its first statement.
-    pub is_autocommit: bool,
-    /// No statement of the transaction has completed.
+    pub owner: Owner,
+    pub options: Options,
+    pub started: Instant,
+    /// False from the start of the commit or rollback. The locks and rows stay until `end`.
+    pub is_active: bool,
+    /// The core has begun the transaction implicitly, and its first statement has not completed.
     pub is_new: bool,
+    /// The transaction may have advanced an AUTO_INCREMENT counter, which even a rollback must log.
     pub uses_counters: bool,
     pub writes: WriteSet,
-    pub written_rows: usize,
-    pub written_bytes: usize,
-}
-
-/// A transaction that continues in Python.
-pub struct HandedOver {
-    pub started: Instant,
-    pub registration: Registration,
-    pub locks: Vec<(LockName, LockMode)>,
-    pub writes: WriteSet,
+    /// The tables whose definitions the transaction relies on. On the writer it has their metadata locks.
+    pub tables: BTreeSet<TableId>,
+    pub view_lsn: Option<Lsn>,
+    pub savepoints: Vec<Savepoint>,
+    statement: StatementLog,
+    is_registered: bool,
 }
 
 impl Transaction {
-    pub fn new(session: SessionId, started: Instant, is_autocommit: bool) -> Self {
-        Self {
-            session,
+    pub fn create(owner: Owner, options: Options, started: Instant) -> Handle {
+        let (writes, tables, savepoints, statement) = Default::default();
+        Arc::new(Mutex::new(Self {
+            owner,
+            options,
             started,
-            is_registered: false,
-            statement: StatementLog::default(),
-            is_autocommit,
+            is_active: true,
             is_new: true,
             uses_counters: false,
-            writes: WriteSet::new(),
-            written_rows: 0,
-            written_bytes: 0,
+            writes,
+            tables,
+            view_lsn: None,
+            savepoints,
+            statement,
+            is_registered: false,
+        }))
+    }
+
+    /// Lets other sessions find the transaction. An autocommit query doesn't need that.
+    pub fn register(&mut self, state: &mut State, handle: &Handle) {
+        if !std::mem::replace(&mut self.is_registered, true) {
+            state.transactions.insert(self.owner.id, handle.clone());
         }
     }
 
-    pub fn uses_tables(&self) -> bool {
+    /// Returns false once the transaction's rows and locks have begun to go away.
+    pub fn is_registered(&self) -> bool {
         self.is_registered
     }
 
-    /// Makes the running statement's changes part of the transaction.
-    pub fn complete_statement(&mut self, shared: &Shared) {
-        self.raise_counters(shared);
-        self.statement = StatementLog::default();
-        self.is_new = false;
+    /// Opens the read view at the visible LSN unless the transaction has one, and returns its LSN.
+    pub fn open_view(&mut self, state: &mut State) -> Lsn {
+        *self.view_lsn.get_or_insert_with(|| {
+            state.views.insert(self.owner.id, View { lsn: state.visible_lsn, is_watched: false });
+            state.visible_lsn
+        })
     }
 
-    /// Moves the counters above the explicit ids of the running statement, which can no longer fail.
-    pub fn raise_counters(&mut self, shared: &Shared) {
-        let log = &mut self.statement;
-        self.uses_counters |= !log.generated_ids.is_empty() || !log.explicit_ids.is_empty();
-        for (table, value) in log.explicit_ids.drain(..) {
-            shared.counters.update(table, |counter| counter.record_explicit(value, 1));
+    pub fn mark(&self, shared: &Shared) -> Mark {
+        (self.writes.mark(), shared.latch().locks.mark(self.owner.id))
+    }
+
+    /// Sets a savepoint, and removes an older one of that name.
+    pub fn add_savepoint(&mut self, shared: &Shared, name: String) {
+        self.savepoints.retain(|savepoint| savepoint.name != name);
+        let is_at_start = self.tables.is_empty() && self.writes.is_empty() && self.view_lsn.is_none();
+        self.savepoints.push(Savepoint { name, mark: self.mark(shared), is_at_start });
+    }
+
+    /// Returns whether the core can commit or roll back the transaction.
+    pub fn is_small(&self, shared: &Shared) -> bool {
+        let needs_python = |(table, writes): (TableId, &write_set::TableWrites)| {
+            table >= TableId::FIRST_TEMPORARY || writes.count_batch_rows() > 0
+        };
+        self.writes.mark() <= SLICE
+            && self.writes.count_rows() <= MAX_ENDED_ROWS
+            && self.writes.written_bytes <= MAX_ENDED_BYTES
+            && !self.writes.list_tables().any(needs_python)
+            && (self.options.is_autocommit || shared.latch().locks.mark(self.owner.id) <= 2 * SLICE)
+    }
+
+    /// Ends the read view, and releases up to `limit` locks. Returns true if no lock remains.
+    pub fn end(&mut self, shared: &Shared, limit: usize) -> bool {
+        self.is_active = false;
+        self.is_registered = false;
+        shared.change(|state| {
+            state.end_view(self.owner.id);
+            state.transactions.remove(&self.owner.id);
+            state.locks.release_all(self.owner.id, limit)
+        })
+    }
+
+    /// Returns up to `limit` of the rows that this transaction has brought into `ranges` of an index.
+    ///
+    /// `None` means that the caller must call again: this call has indexed only some of many rows, or the table has
+    /// batches that Python must expand.
+    pub fn find_incoming(
+        &mut self,
+        table: TableId,
+        index: &OrderedIndex,
+        ranges: &[KeyRange],
+        limit: usize,
+    ) -> Option<Vec<Bytes>> {
+        let Some(writes) = self.writes.get_mut(table).filter(|_| self.is_registered) else { return Some(Vec::new()) };
+        if writes.count_batch_rows() > 0 {
+            return None;
         }
-    }
-
-    /// Undoes the running statement's changes, but keeps its locks for another attempt.
-    pub fn undo_changes(&mut self, shared: &Shared) {
-        for (table, key, previous) in self.statement.replaced.drain(..).rev() {
-            let writes = self.writes.entry(table).or_default();
-            match previous {
-                Some(change) => writes.insert(key, change),
-                None => writes.remove(&key),
-            };
-        }
-        self.writes.retain(|_, writes| !writes.is_empty());
-        self.statement.explicit_ids.clear();
-        for (table, values) in self.statement.generated_ids.drain(..).rev() {
-            shared.counters.update(table, |counter| counter.release(values));
-        }
-    }
-
-    pub fn undo_statement(&mut self, shared: &Shared) {
-        if let Some(kept) = self.statement.earlier_locks.take() {
-            shared.release(|state| state.locks.release(self.session, kept));
-        }
-        self.undo_changes(shared);
-    }
-
-    /// Releases the locks and the read view.
-    pub fn end(self, shared: &Shared) {
-        if self.is_registered {
-            shared.release(|state| {
-                state.transactions.remove(&self.session);
-                state.locks.release(self.session, 0);
-            });
-        }
-    }
-
-    pub fn hand_over(self, shared: &Shared) -> HandedOver {
-        let mut state = shared.latch();
-        HandedOver {
-            started: self.started,
-            registration: state.transactions.remove(&self.session).unwrap_or_default(),
-            locks: state.locks.hand_over(self.session),
-            writes: self.writes,
-        }
-    }
-}
-
-/// One attempt to run a statement.
-pub struct Execution<'a> {
-    shared: &'a Shared,
-    transaction: &'a mut Transaction,
-    flags: SessionFlags,
-    read_lsn: Option<u64>,
-    /// The statement has declined because it is queued for a lock.
-    pub is_queued: bool,
-}
-
-impl<'a> Execution<'a> {
-    pub fn new(shared: &'a Shared, transaction: &'a mut Transaction, flags: SessionFlags) -> Self {
-        Self { shared, transaction, flags, read_lsn: None, is_queued: false }
-    }
-
-    fn open_for_locking(&mut self, state: &mut State, table: TableId, mode: LockMode) -> Attempt<TableSnapshot> {
-        let uses = OPENS | LOCKS_ROWS | if mode == LockMode::Exclusive { WRITES } else { 0 };
-        let snapshot = state.open(table, uses)?;
-        state.register(self.transaction.session, table, uses);
-        self.transaction.is_registered = true;
-        Ok(snapshot)
-    }
-}
-
-impl Context for Execution<'_> {
-    fn flags(&self) -> SessionFlags {
-        self.flags
-    }
-
-    fn is_autocommit(&self) -> bool {
-        self.transaction.is_autocommit
-    }
-
-    fn read(&mut self, table: TableId) -> Attempt<TableSnapshot> {
-        let mut state = self.shared.latch();
-        let mut snapshot = state.open(table, OPENS)?;
-        if !self.transaction.is_autocommit {
-            self.transaction.is_registered = true;
-            let newest_lsn = state.allows_views.then_some(snapshot.lsn);
-            let registration = state.register(self.transaction.session, table, OPENS);
-            if self.flags.is_repeatable_read {
-                registration.view_lsn = registration.view_lsn.or(newest_lsn);
-                snapshot.lsn = registration.view_lsn.ok_or(Declined::InstanceState)?;
-            }
-        }
-        snapshot.lsn = *self.read_lsn.get_or_insert(snapshot.lsn);
-        Ok(snapshot)
-    }
-
-    fn lock(&mut self, request: LockRequest) -> Attempt<TableSnapshot> {
-        let name = name_lock(request.table, request.index, request.key).ok_or(Declined::Value)?;
-        let mut state = self.shared.latch();
-        let snapshot = self.open_for_locking(&mut state, request.table, request.mode)?;
-        let session = self.transaction.session;
-        let held = state.locks.count_held(session);
-        require(held < MAX_LOCKS, Declined::LargeTransaction)?;
-        require(!self.is_queued, Declined::LockWait)?;
-        self.transaction.statement.earlier_locks.get_or_insert(held);
-        // Another attempt would generate other ids, while it kept the locks on the first ones.
-        let may_wait = request.may_wait && self.transaction.statement.generated_ids.is_empty();
-        let grant = state.locks.acquire(session, name, request.mode, may_wait);
-        self.is_queued = grant == Grant::Queued;
-        if grant == Grant::Granted { Ok(snapshot) } else { Err(Declined::LockWait) }
-    }
-
-    fn read_latest(&mut self, table: TableId, mode: LockMode) -> Attempt<TableSnapshot> {
-        self.open_for_locking(&mut self.shared.latch(), table, mode)
-    }
-
-    fn check_no_gap_locks(&mut self, table: TableId, row: &Bytes) -> Attempt<()> {
-        let mut state = self.shared.latch();
-        if state.gaps.get(&table).is_some_and(|gaps| gaps.iter().any(|(_, gap)| gap.may_cover(row))) {
-            return Err(Declined::GapLock);
-        }
-        state.register(self.transaction.session, table, OPENS).inserted.push((table, row.clone()));
-        self.transaction.is_registered = true;
-        Ok(())
-    }
-
-    fn writes(&self, table: TableId) -> Option<&TableWrites> {
-        self.transaction.writes.get(&table)
-    }
-
-    fn write(&mut self, table: TableId, key: Bytes, mut change: RowChange) -> Attempt<()> {
-        let transaction = &mut *self.transaction;
-        transaction.written_rows += 1;
-        transaction.written_bytes += change.before.iter().chain(&change.after).map(|row| row.len()).sum::<usize>();
-        if transaction.written_rows > MAX_WRITTEN_ROWS || transaction.written_bytes > MAX_WRITTEN_BYTES {
-            return Err(Declined::LargeTransaction);
-        }
-        let writes = transaction.writes.entry(table).or_default();
-        if let Some(earlier) = writes.get(&key) {
-            change.before = earlier.before.clone();
-        }
-        let previous = writes.insert(key.clone(), change);
-        transaction.statement.replaced.push((table, key, previous));
-        Ok(())
-    }
-
-    fn generate_ids(&mut self, table: TableId, count: u64) -> Attempt<u64> {
-        // A schema change or a bulk insert that has locked the table relies on its counter standing still.
-        self.read_latest(table, LockMode::Exclusive)?;
-        let values = self.shared.counters.reserve(table, count).ok_or(Declined::InstanceState)?;
-        self.transaction.statement.generated_ids.push((table, values.clone()));
-        Ok(values.start)
-    }
-
-    fn record_id(&mut self, table: TableId, value: u64) -> Attempt<()> {
-        self.shared.counters.reserve(table, 0).ok_or(Declined::InstanceState)?;
-        self.transaction.statement.explicit_ids.push((table, value));
-        Ok(())
+        let name = [b"gaps ", &index.compute_name()[..]].concat();
+        let keys: Vec<_> = (writes.list_unindexed(&name, SLICE).into_iter())
+            .map(|(slot, one)| (slot, one.after().and_then(|row| find_new_entry(index, row, one.before.as_deref()))))
+            .collect();
+        let is_complete = keys.len() < SLICE;
+        writes.add_to_index(&name, keys);
+        let writes = &*writes;
+        let found = ranges.iter().flat_map(|range| {
+            // A row that was in the range before is found and locked like any committed row.
+            let is_new =
+                |before: &Option<Bytes>| before.as_ref().is_none_or(|row| !range.contains(&index.encode_row(row)));
+            writes.search(Some(&name), &range.start, &range.end).filter(move |(_, change)| is_new(&change.before))
+        });
+        is_complete.then(|| found.take(limit).map(|(_, change)| change.row.clone()).collect())
     }
 }

@@ -12,7 +12,10 @@ from typing import Any
 import pytest
 
 from aurora_mysql.catalog.model import Table, User
+from aurora_mysql.engine.locks.gaps import KeyRange
+from aurora_mysql.engine.locks.manager import LockManager, LockOwner
 from aurora_mysql.engine.rowstore import row_store
+from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.plan import FastRead
 from aurora_mysql.sql.context.session import SessionContext
@@ -21,6 +24,7 @@ from aurora_mysql.sql.query.memory.select import MemorySelect
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.read_locks.statements import LockingQuery
 from aurora_mysql.sql.result import ResultSet
+from tests.support.engine_world import get_held
 from tests.support.exhaustive import mark_seeds
 from tests.support.query_session import (
     QuerySession,
@@ -200,7 +204,7 @@ async def write_random_rows(tx: Transaction, tables: dict[str, Table], rng: rand
     line, stock, item = tables["line"], tables["stock"], tables["item"]
     for _ in range(rng.randint(1, 6)):
         key = random_key(rng)
-        old = await tx.get_for_update(line, key)
+        old = await get_for_update(tx, line, key)
         if old is None:
             tx.insert(line, random_line(rng, key))
         elif rng.random() < 0.4:
@@ -209,7 +213,7 @@ async def write_random_rows(tx: Transaction, tables: dict[str, Table], rng: rand
             tx.update(line, old, random_line(rng, key))
     for name in rng.sample([*TEXTS, "zz", "zy", "zx"], 4):
         token = (name, rng.choice([None, 1, 2]), rng.randrange(9))
-        old = await tx.get_for_update(tables["token"], (name,))
+        old = await get_for_update(tx, tables["token"], (name,))
         if old is None:
             tx.insert(tables["token"], token)
         elif rng.random() < 0.5:
@@ -218,7 +222,7 @@ async def write_random_rows(tx: Transaction, tables: dict[str, Table], rng: rand
             tx.update(tables["token"], old, (old[0], *token[1:]))
     for _ in range(3):
         tag = random_tag(rng)
-        old = await tx.get_for_update(tables["tagged"], tag[:3])
+        old = await get_for_update(tx, tables["tagged"], tag[:3])
         if old is None:
             tx.insert(tables["tagged"], tag)
         elif rng.random() < 0.5:
@@ -226,7 +230,7 @@ async def write_random_rows(tx: Transaction, tables: dict[str, Table], rng: rand
         else:
             tx.update(tables["tagged"], old, (*old[:3], tag[3]))
     for table, key in ((stock, (rng.randint(1, 2), rng.randrange(12))), (item, (rng.randrange(12),))):
-        old = await tx.get_for_update(table, key)
+        old = await get_for_update(tx, table, key)
         values = (rng.randrange(60),) if table is stock else (rng.choice(TEXTS), rng.choice([None, 1, 2]), "m")
         if old is None:
             tx.insert(table, (*key, *values))
@@ -337,8 +341,18 @@ async def run_fast_path(
 
 
 @pytest.mark.parametrize("text", LOCKING)
-def test_locking_reads_return_and_lock_expected_rows(text: str, tmp_path: Path) -> None:
+def test_locking_reads_return_and_lock_expected_rows(
+    text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     rng = random.Random(text)
+    gaps_of: dict[int, set[tuple[int, KeyRange]]] = {}
+    add_gap = LockManager.add_gap
+
+    def noting(locks: LockManager, owner: LockOwner, table_id: int, gap: KeyRange) -> None:
+        gaps_of.setdefault(owner.id, set()).add((table_id, gap))
+        add_gap(locks, owner, table_id, gap)
+
+    monkeypatch.setattr(LockManager, "add_gap", noting)
 
     async def main(schema: SchemaSession) -> None:
         await fill(schema, rng)
@@ -367,9 +381,11 @@ def test_locking_reads_return_and_lock_expected_rows(text: str, tmp_path: Path) 
                     if result is not None:
                         break
                 assert plan.locking is not None
-                gaps = {resource: set(held) for resource, held in tx.owner.gaps.items()}
+                gaps = gaps_of.pop(tx.id, set())
                 # The fast path takes the table's intention lock even when no rows match, as InnoDB does.
-                held = {resource: mode for resource, mode in tx.owner.held.items() if mode != "IX"}
+                held = {
+                    resource: mode for resource, mode in get_held(schema.engine.locks, tx.owner).items() if mode != "IX"
+                }
                 found.append((None if result is None else [tuple(row) for row in result.rows], held, gaps))
                 await tx.rollback()
             general, memory, shortest = found
@@ -395,11 +411,11 @@ def test_locking_read_rechecks_rows_after_waiting(tmp_path: Path) -> None:
         other = SessionContext(2, User("admin"), database="d")
         second = schema.engine.begin(other)
         assert await rows_of(plan, schema.ctx, first) == [(0,)]
-        row = await first.get_for_update(table, (1, 0))
+        row = await get_for_update(first, table, (1, 0))
         assert row is not None
         first.delete(table, row)
         waiting = asyncio.create_task(rows_of(plan, other, second))
-        while not schema.engine.locks.waits:
+        while not schema.engine.locks.statistics.waits:
             await asyncio.sleep(0)
         await first.commit()
         assert await waiting == [(1,)]

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.query.memory.base import through_duckdb
 from aurora_mysql.sql.query.memory.select import MemorySelect
@@ -103,7 +104,7 @@ def test_row_store_matches_duckdb(query: str, large: bool, tmp_path: Path, monke
             assert short is not None and are_rows_equal(short, general, sql), sql
             tx = schema.engine.begin(schema.ctx)
             for key in rng.sample(range(1, 400), 20):
-                row = await tx.get_for_update(table, (key,))
+                row = await get_for_update(tx, table, (key,))
                 if row is not None and rng.random() < 0.5:
                     tx.delete(table, row)
                 elif row is not None:

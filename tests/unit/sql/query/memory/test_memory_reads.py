@@ -14,6 +14,7 @@ import pytest
 
 from aurora_mysql.catalog.model import Table, User
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.query.memory.base import through_duckdb
@@ -75,7 +76,7 @@ class Reader:
 async def write_random_rows(engine: Engine, ctx: SessionContext, table: Table, rng: random.Random) -> None:
     tx = engine.begin(ctx)
     for key in rng.sample(range(KEYS), rng.randint(1, 12)):
-        old = await tx.get_for_update(table, (key,))
+        old = await get_for_update(tx, table, (key,))
         if old is None:
             tx.insert(table, (key, rng.choice([None, rng.randrange(VALUES)]), rng.randrange(100)))
         elif rng.random() < 0.2:

@@ -14,6 +14,7 @@ import pytest
 from aurora_mysql.catalog.model import Table, User
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.engine.rowstore import row_store
+from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.redo.record import Row
@@ -115,7 +116,7 @@ async def write_random_rows(tx: Transaction, table: Table, rng: random.Random, o
         key = rng.randrange(KEYS) if rng.random() < 0.9 else rng.randrange(least, KEYS + 50)
         if own_from:
             key = rng.randrange(own_from, own_from + 20)
-        old = await tx.get_for_update(table, (key,))
+        old = await get_for_update(tx, table, (key,))
         if old is None:
             tx.insert(table, random_event(rng, key, table))
         elif rng.random() < 0.3:

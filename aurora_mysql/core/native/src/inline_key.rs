@@ -1,4 +1,4 @@
-//! The keys of a memtable. Short ones lie in the map's nodes, which saves an allocation, and a cache miss per comparison.
+//! The keys of B-trees in memory. Short ones lie in the nodes, which saves an allocation, and a cache miss per comparison.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;

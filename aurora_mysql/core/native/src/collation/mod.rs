@@ -1,0 +1,115 @@
+//! Computes the equality keys and sort keys of strings from the weight tables in `catalog/collations/`.
+//!
+//! Redo identifies rows by their equality keys, so these must be exactly those of Python's `collation_key`.
+
+pub mod legacy;
+pub mod unicode;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use legacy::TableCollation;
+use unicode::Collator;
+
+/// Marks a byte that is not a whole character, or whose key is not one byte.
+const UNMAPPED: u8 = 0xff;
+
+/// How a collation derives one kind of key.
+pub enum Rules {
+    /// The key is the text itself.
+    Bytes,
+    Unicode(Arc<Collator>),
+    Legacy(Arc<TableCollation>),
+    /// Each character of the character set has a replacement. Other characters stand for themselves.
+    Characters(HashMap<char, String>),
+}
+
+/// Translates the ASCII strings whose keys have one byte for each character, which most strings are.
+struct AsciiTable([u8; 256]);
+
+impl AsciiTable {
+    fn new(table: Option<&[u8]>) -> Self {
+        Self(std::array::from_fn(|byte| table.and_then(|table| table.get(byte).copied()).unwrap_or(UNMAPPED)))
+    }
+
+    fn append(&self, key: &mut Vec<u8>, text: &[u8]) -> bool {
+        let start = key.len();
+        key.extend(text.iter().map(|&byte| self.0[usize::from(byte)]));
+        let is_mapped = !text.is_empty() && !key[start..].contains(&UNMAPPED);
+        if !is_mapped {
+            key.truncate(start);
+        }
+        is_mapped
+    }
+}
+
+pub struct Collation {
+    pads: bool,
+    /// A string with a larger byte may be outside the character set, which only Python can report.
+    pub max_byte: u8,
+    equality: (Rules, AsciiTable),
+    order: (Rules, AsciiTable),
+}
+
+impl Collation {
+    /// Each kind of key has its rules, and may have a table for ASCII strings, which then takes precedence.
+    pub fn new(pads: bool, max_byte: u8, equality: (Rules, Option<&[u8]>), order: (Rules, Option<&[u8]>)) -> Self {
+        let (equality, order) = ((equality.0, AsciiTable::new(equality.1)), (order.0, AsciiTable::new(order.1)));
+        Self { pads, max_byte, equality, order }
+    }
+
+    /// Appends UTF-8 that is the same exactly for equal strings.
+    pub fn append_equality_key(&self, key: &mut Vec<u8>, text: &[u8]) {
+        let text = self.remove_padding(text);
+        match &self.equality {
+            (Rules::Bytes, _) => key.extend_from_slice(text),
+            (_, ascii) if ascii.append(key, text) || text.is_empty() && self.has_empty_key() => {}
+            (Rules::Unicode(collator), _) => key.extend(collator.compute_equality_key(&decode(text)).bytes()),
+            (Rules::Legacy(table), _) => key.extend(table.compute_equality_key(&decode(text)).bytes()),
+            (Rules::Characters(replacements), _) => replace_characters(key, text, replacements),
+        }
+    }
+
+    /// Appends bytes that sort as the string does.
+    pub fn append_sort_key(&self, key: &mut Vec<u8>, text: &[u8]) {
+        let text = self.remove_padding(text);
+        match &self.order {
+            (Rules::Bytes, _) => key.extend_from_slice(text),
+            (_, ascii) if ascii.append(key, text) => {}
+            (Rules::Unicode(collator), _) => collator.append_sort_key(key, &decode(text)),
+            (Rules::Legacy(table), _) => table.append_sort_key(key, &decode(text)),
+            (Rules::Characters(replacements), _) => replace_characters(key, text, replacements),
+        }
+    }
+
+    /// Returns true if the table for ASCII strings also applies to the empty one.
+    fn has_empty_key(&self) -> bool {
+        self.equality.1.0[usize::from(b'a')] != UNMAPPED
+    }
+
+    fn remove_padding<'a>(&self, text: &'a [u8]) -> &'a [u8] {
+        if self.pads { trim_spaces(text) } else { text }
+    }
+}
+
+fn decode(text: &[u8]) -> std::borrow::Cow<'_, str> {
+    String::from_utf8_lossy(text)
+}
+
+fn replace_characters(key: &mut Vec<u8>, text: &[u8], replacements: &HashMap<char, String>) {
+    for character in decode(text).chars() {
+        match replacements.get(&character) {
+            Some(replacement) => key.extend(replacement.bytes()),
+            None => key.extend(character.encode_utf8(&mut [0; 4]).bytes()),
+        }
+    }
+}
+
+pub fn trim_spaces(text: &[u8]) -> &[u8] {
+    &text[..text.iter().rposition(|&byte| byte != b' ').map_or(0, |last| last + 1)]
+}
+
+/// Tests whether UTF-8 text fits a character set: 0x7f admits ASCII, and 0xef the characters of utf8mb3.
+pub fn has_only_bytes_up_to(text: &[u8], max_byte: u8) -> bool {
+    max_byte == u8::MAX || text.iter().all(|&byte| byte <= max_byte)
+}

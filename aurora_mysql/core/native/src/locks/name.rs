@@ -1,0 +1,78 @@
+//! The names of the resources that can be locked.
+
+use crate::ids::TableId;
+use crate::inline_key::InlineKey;
+use crate::key::with_canonical;
+use crate::value::{Value, Values};
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Kind {
+    /// FLUSH TABLES WITH READ LOCK.
+    Global,
+    /// Lets one schema change run at a time.
+    Schema,
+    /// GET_LOCK. The value is its name.
+    Named,
+    /// A table's definition. The first value of this kind and all later ones is the table's id.
+    Metadata,
+    Table,
+    /// The further values are the normalized primary key.
+    Row,
+    /// The further values are the name of a unique index, and a normalized value in it.
+    Unique,
+    /// Stands for a table's gap locks in reports.
+    Gaps,
+    /// Lets statements that read the same ranges and then write run one after the other.
+    RangeQueue,
+}
+
+use Kind::*;
+
+impl Kind {
+    pub const ALL: [Self; 9] = [Global, Schema, Named, Metadata, Table, Row, Unique, Gaps, RangeQueue];
+
+    /// Returns the first item of Python's tuple for a resource. Prepared XA transactions store these tuples.
+    pub fn label(self) -> &'static str {
+        ["global", "schema", "n", "m", "t", "r", "u", "g", "q"][self as usize]
+    }
+
+    /// Returns true for the locks that InnoDB has in MySQL, and that innodb_deadlock_detect applies to.
+    pub fn is_of_rows(self) -> bool {
+        !matches!(self, Global | Schema | Named | Metadata)
+    }
+}
+
+/// A kind, followed by encoded values.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Name(InlineKey);
+
+impl Name {
+    pub fn new<'a>(kind: Kind, values: impl IntoIterator<Item = Value<'a>>) -> Self {
+        let mut name = Vec::with_capacity(64);
+        name.push(kind as u8);
+        values.into_iter().for_each(|value| with_canonical(value, |value| value.write(&mut name)));
+        Self(InlineKey::concat(&[&name]))
+    }
+
+    pub fn global() -> Self {
+        Self(InlineKey::concat(&[&[Global as u8]]))
+    }
+
+    pub fn of_table(kind: Kind, table: TableId) -> Self {
+        Self::new(kind, [Value::Int(table.0.into())])
+    }
+
+    /// Names a row, or with `index` a value of a unique index.
+    pub fn of_key(table: TableId, index: Option<&str>, key: &[Value]) -> Self {
+        let values = [Some(Value::Int(table.0.into())), index.map(|index| Value::Text(index.as_bytes()))];
+        Self::new(if index.is_some() { Unique } else { Row }, values.into_iter().flatten().chain(key.iter().copied()))
+    }
+
+    pub fn kind(&self) -> Kind {
+        Kind::ALL[usize::from(self.0[0])]
+    }
+
+    pub fn values(&self) -> Values<'_> {
+        Values(&self.0[1..])
+    }
+}

@@ -1,0 +1,135 @@
+//! Builds collations from Python's weight tables, and orders index keys with them.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use pyo3::exceptions::PyValueError;
+use pyo3::prelude::*;
+use pyo3::types::{PyBytes, PyString, PyTuple};
+
+use super::convert::encode_row;
+use crate::collation::legacy::{RunTable, TableCollation};
+use crate::collation::unicode::{self, Collator, Run};
+use crate::collation::{self, Rules};
+use crate::key::{self, OrderedColumn};
+use crate::value::{Kind, Values};
+
+#[pyclass(frozen)]
+pub struct WeightTable(Arc<unicode::WeightTable>);
+
+#[pymethods]
+impl WeightTable {
+    #[new]
+    fn new(
+        base: Option<&WeightTable>,
+        levels: usize,
+        runs: (Vec<u32>, Vec<u32>, Vec<u8>, Vec<usize>),
+        weights: Vec<u16>,
+        spellings: (Vec<u16>, Vec<i64>),
+        contractions: HashMap<String, Vec<u16>>,
+    ) -> PyResult<Self> {
+        let (starts, counts, steps, offsets) = runs;
+        let has_equal_lengths = [counts.len(), steps.len(), offsets.len().wrapping_sub(1)] == [starts.len(); 3];
+        if !(1..=3).contains(&levels) || !has_equal_lengths || offsets.last() != Some(&weights.len()) {
+            return Err(PyValueError::new_err("the weight table is malformed"));
+        }
+        let run = |at: usize| Run {
+            codes: starts[at]..starts[at] + counts[at],
+            steps: steps[at] != 0,
+            weights: offsets[at]..offsets[at + 1],
+        };
+        let characters = spellings.1.into_iter().map(|code| u32::try_from(code).ok().and_then(char::from_u32));
+        let mut contractions: Vec<_> = contractions.into_iter().collect();
+        contractions.sort_by_key(|(text, _)| std::cmp::Reverse(text.len()));
+        let mut by_first = HashMap::<char, Vec<_>>::new();
+        for contraction in contractions {
+            by_first.entry(contraction.0.chars().next().unwrap_or_default()).or_default().push(contraction);
+        }
+        Ok(Self(Arc::new(unicode::WeightTable {
+            base: base.map(|base| base.0.clone()),
+            levels,
+            runs: (0..starts.len()).map(run).collect(),
+            weights,
+            spellings: spellings.0.into_iter().zip(characters).collect(),
+            contractions: by_first,
+        })))
+    }
+}
+
+type Runs = (Vec<i64>, Vec<i64>, Vec<i64>);
+
+/// The forms of `_Rules` in `_native.pyi`.
+#[derive(FromPyObject)]
+enum Described<'py> {
+    Unicode(Bound<'py, WeightTable>, bool, bool),
+    Legacy(Runs, Option<Runs>, bool),
+    Characters(HashMap<char, String>),
+}
+
+fn build_rules(described: Option<Described>) -> Rules {
+    let build = |(starts, lengths, offsets)| RunTable { starts, lengths, offsets };
+    match described {
+        None => Rules::Bytes,
+        Some(Described::Unicode(table, pads, has_plain_ascii)) => {
+            Rules::Unicode(Arc::new(Collator::new(table.get().0.clone(), pads, has_plain_ascii)))
+        }
+        Some(Described::Legacy(weights, folds, is_thai)) => {
+            Rules::Legacy(Arc::new(TableCollation { weights: build(weights), folds: folds.map(build), is_thai }))
+        }
+        Some(Described::Characters(replacements)) => Rules::Characters(replacements),
+    }
+}
+
+#[pyclass(frozen)]
+pub struct Collation(pub Arc<collation::Collation>);
+
+#[pymethods]
+impl Collation {
+    #[new]
+    fn new(
+        pads: bool,
+        max_byte: u8,
+        equality: (Option<Described>, Option<Vec<u8>>),
+        order: (Option<Described>, Option<Vec<u8>>),
+    ) -> Self {
+        let equality = (build_rules(equality.0), equality.1.as_deref());
+        let order = (build_rules(order.0), order.1.as_deref());
+        Self(Arc::new(collation::Collation::new(pads, max_byte, equality, order)))
+    }
+
+    fn compute_equality_key<'py>(&self, py: Python<'py>, text: &str) -> PyResult<Bound<'py, PyString>> {
+        let mut key = Vec::new();
+        self.0.append_equality_key(&mut key, text.as_bytes());
+        PyString::from_bytes(py, &key)
+    }
+
+    fn compute_sort_key<'py>(&self, text: &Bound<'py, PyString>) -> Bound<'py, PyBytes> {
+        let mut key = Vec::new();
+        self.0.append_sort_key(&mut key, text.to_string_lossy().as_bytes());
+        PyBytes::new(text.py(), &key)
+    }
+}
+
+pub fn parse_kind(name: &str) -> PyResult<Kind> {
+    Kind::parse(name).ok_or_else(|| PyValueError::new_err("unknown column kind"))
+}
+
+#[pyclass(frozen)]
+pub struct OrderedIndex(pub Arc<key::OrderedIndex>);
+
+#[pymethods]
+impl OrderedIndex {
+    #[new]
+    fn new(columns: Vec<(usize, String, Option<Bound<Collation>>, bool)>) -> PyResult<Self> {
+        let columns = columns.into_iter().map(|(position, kind, collation, is_hidden_key)| {
+            let collation = collation.map(|collation| collation.get().0.clone());
+            Ok(OrderedColumn { position, kind: parse_kind(&kind)?, collation, is_hidden_key })
+        });
+        Ok(Self(Arc::new(key::OrderedIndex(columns.collect::<PyResult<_>>()?))))
+    }
+
+    fn encode_prefix<'py>(&self, values: &Bound<'py, PyTuple>) -> PyResult<(Bound<'py, PyBytes>, bool)> {
+        let (key, is_complete) = self.0.encode_prefix(Values(&encode_row(values)?));
+        Ok((PyBytes::new(values.py(), &key), is_complete))
+    }
+}

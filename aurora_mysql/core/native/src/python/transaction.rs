@@ -1,0 +1,199 @@
+//! Python's handle on a transaction.
+//!
+//! Python objects are built only after the transaction's mutex is released, because that can run any Python code.
+
+use std::sync::{Arc, MutexGuard};
+use std::time::Instant;
+
+use pyo3::exceptions::PyValueError;
+use pyo3::prelude::*;
+use pyo3::types::PyTuple;
+
+use super::collation::OrderedIndex;
+use super::convert::to_tuple;
+use super::core::Core;
+use super::locks::parse_resource;
+use super::write_set::TableWrites;
+use crate::ids::{Lsn, OwnerId, SessionId, TableId};
+use crate::locks::Owner;
+use crate::locks::mode::Mode;
+use crate::session;
+use crate::transaction::{self, Handle, Isolation, Mark, Options, SLICE};
+use crate::value::Values;
+
+/// A locking read waits for no more of another transaction's rows. The first wait lasts until that transaction ends.
+const MAX_INCOMING_ROWS: usize = 1000;
+
+type TableRow<'py> = (TableId, Bound<'py, PyTuple>);
+
+pub fn parse_isolation(label: &str) -> PyResult<Isolation> {
+    let level = Isolation::ALL.into_iter().find(|level| level.label() == label);
+    level.ok_or_else(|| PyValueError::new_err("unknown isolation level"))
+}
+
+#[pyclass(frozen)]
+pub struct Transaction {
+    #[pyo3(get)]
+    id: OwnerId,
+    core: Arc<session::Core>,
+    pub handle: Handle,
+}
+
+impl Transaction {
+    pub fn wrap(core: &Arc<session::Core>, id: OwnerId, handle: Handle) -> Self {
+        Self { id, core: core.clone(), handle }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, transaction::Transaction> {
+        self.handle.lock().unwrap()
+    }
+}
+
+#[pymethods]
+impl Transaction {
+    #[new]
+    fn new(
+        core: &Core,
+        session: SessionId,
+        isolation: &str,
+        is_read_only: bool,
+        is_autocommit: bool,
+    ) -> PyResult<Self> {
+        let (shared, isolation) = (&core.0.shared, parse_isolation(isolation)?);
+        let owner = Owner { session, id: shared.allocate_owner_id() };
+        let options = Options { isolation, is_read_only, is_autocommit };
+        let handle = transaction::Transaction::create(owner, options, Instant::now());
+        let mut transaction = handle.lock().unwrap();
+        transaction.is_new = false;
+        transaction.register(&mut shared.latch(), &handle);
+        drop(transaction);
+        Ok(Self::wrap(&core.0, owner.id, handle))
+    }
+
+    fn describe(&self) -> (SessionId, &'static str, bool, bool, f64) {
+        let transaction = self.lock();
+        let Options { isolation, is_read_only, is_autocommit } = transaction.options;
+        let age_s = transaction.started.elapsed().as_secs_f64();
+        (transaction.owner.session, isolation.label(), is_read_only, is_autocommit, age_s)
+    }
+
+    #[getter]
+    fn is_active(&self) -> bool {
+        self.lock().is_active
+    }
+
+    #[getter]
+    fn is_read_only(&self) -> bool {
+        self.lock().options.is_read_only
+    }
+
+    #[setter]
+    fn set_is_read_only(&self, is_read_only: bool) {
+        self.lock().options.is_read_only = is_read_only;
+    }
+
+    fn change_session(&self, session: SessionId) {
+        self.lock().owner.session = session;
+        self.core.shared.latch().locks.change_session(self.id, session);
+    }
+
+    fn uses_table(&self, table: TableId) -> bool {
+        self.lock().tables.contains(&table)
+    }
+
+    fn add_table(&self, table: TableId) {
+        self.lock().tables.insert(table);
+    }
+
+    fn list_tables(&self) -> Vec<TableId> {
+        self.lock().tables.iter().copied().collect()
+    }
+
+    #[getter]
+    fn view_lsn(&self) -> Lsn {
+        self.lock().view_lsn.unwrap_or_default()
+    }
+
+    fn open_view(&self) -> Lsn {
+        self.lock().open_view(&mut self.core.shared.latch())
+    }
+
+    fn end_view(&self) {
+        self.lock().view_lsn = None;
+        self.core.shared.latch().views.remove(&self.id);
+    }
+
+    #[getter]
+    fn has_writes(&self) -> bool {
+        !self.lock().writes.is_empty()
+    }
+
+    #[getter]
+    fn rows_written(&self) -> usize {
+        self.lock().writes.count_rows()
+    }
+
+    fn list_written_tables(&self) -> Vec<TableId> {
+        self.lock().writes.list_tables().map(|(table, _)| table).collect()
+    }
+
+    fn open_writes(&self, table: TableId) -> TableWrites {
+        TableWrites::new(self.handle.clone(), table)
+    }
+
+    fn find_incoming<'py>(
+        &self,
+        py: Python<'py>,
+        table: TableId,
+        index: &OrderedIndex,
+        ranges: Vec<(Vec<u8>, Vec<u8>)>,
+    ) -> PyResult<Option<Vec<Bound<'py, PyTuple>>>> {
+        let ranges: Vec<_> = ranges.into_iter().map(|(start, end)| start..end).collect();
+        let rows = self.lock().find_incoming(table, &index.0, &ranges, MAX_INCOMING_ROWS);
+        rows.map(|rows| rows.iter().map(|row| to_tuple(py, Values(row))).collect()).transpose()
+    }
+
+    fn lock_own_row(&self, resource: &Bound<PyTuple>) -> PyResult<()> {
+        let (name, transaction) = (parse_resource(resource)?, self.lock());
+        if transaction.is_registered() {
+            self.core.shared.latch().locks.try_acquire(transaction.owner, &name, Mode::Exclusive);
+        }
+        Ok(())
+    }
+
+    fn mark(&self) -> Mark {
+        self.lock().mark(&self.core.shared)
+    }
+
+    fn roll_back<'py>(&self, py: Python<'py>, mark: Mark) -> PyResult<(bool, Vec<TableRow<'py>>)> {
+        let mut removed = Vec::new();
+        let is_done = self.lock().writes.roll_back(mark.0, SLICE, |table, row| removed.push((table, row)));
+        let rows = removed.iter().map(|(table, row)| Ok((*table, to_tuple(py, Values(row))?)));
+        Ok((is_done, rows.collect::<PyResult<_>>()?))
+    }
+
+    fn add_savepoint(&self, name: String) {
+        self.lock().add_savepoint(&self.core.shared, name);
+    }
+
+    fn find_savepoint(&self, name: &str) -> Option<(usize, Mark, Vec<String>)> {
+        let savepoints = &self.lock().savepoints;
+        let position = savepoints.iter().rposition(|savepoint| savepoint.name == name)?;
+        let at_start = if savepoints[position].is_at_start { &savepoints[..=position] } else { &[] };
+        Some((position, savepoints[position].mark, at_start.iter().map(|savepoint| savepoint.name.clone()).collect()))
+    }
+
+    fn keep_savepoints(&self, count: usize) {
+        self.lock().savepoints.truncate(count);
+    }
+
+    fn deactivate(&self) {
+        self.lock().is_active = false;
+        self.core.shared.latch().views.remove(&self.id);
+    }
+
+    fn end(&self) -> bool {
+        let mut transaction = self.lock();
+        transaction.end(&self.core.shared, SLICE) && transaction.writes.roll_back(0, SLICE, |_, _| {})
+    }
+}

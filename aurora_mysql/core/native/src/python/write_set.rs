@@ -1,0 +1,183 @@
+//! Python's access to a transaction's uncommitted rows of one table. Keys are tuples of normalized values.
+
+use std::sync::Arc;
+
+use pyo3::exceptions::PyRuntimeError;
+use pyo3::prelude::*;
+use pyo3::types::PyTuple;
+
+use super::convert::{encode_row, to_object, to_tuple, untag};
+use crate::context::Tag;
+use crate::ids::TableId;
+use crate::key;
+use crate::transaction::write_set::{self, RowChange};
+use crate::transaction::{Handle, SLICE};
+use crate::value::{Value, Values};
+
+type Tuples<'py> = Vec<Bound<'py, PyTuple>>;
+/// A key, the committed row, the new or the deleted row, and whether it is deleted.
+type Change<'py> = (Bound<'py, PyTuple>, Option<Bound<'py, PyTuple>>, Bound<'py, PyTuple>, bool);
+/// The new rows, their old values in the format of `RowsBefore.upserts`, and the deleted rows.
+pub type NetChanges<'py> = (Tuples<'py>, Vec<Option<Bound<'py, PyTuple>>>, Tuples<'py>);
+
+/// Encodes a key as the row store does. Equal numbers of different types have the same key, as they do in Python.
+fn encode_key(values: &Bound<PyTuple>) -> PyResult<Vec<u8>> {
+    let mut encoded = Vec::with_capacity(32);
+    for value in Values(&encode_row(values)?) {
+        key::with_canonical(value, |value| key::append_unchecked(&mut encoded, value));
+    }
+    Ok(encoded)
+}
+
+fn encode_change((key, before, row, is_deleted): Change) -> PyResult<(Vec<u8>, RowChange)> {
+    let encoded: Arc<[u8]> = encode_row(&row)?.into();
+    let encode =
+        |before: Bound<PyTuple>| if before.is(&row) { Ok(encoded.clone()) } else { encode_row(&before).map(Arc::from) };
+    Ok((encode_key(&key)?, RowChange { before: before.map(encode).transpose()?, row: encoded, is_deleted }))
+}
+
+pub fn convert_changes<'py>(py: Python<'py>, changes: &[RowChange]) -> PyResult<NetChanges<'py>> {
+    let (mut upserts, mut old_values, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
+    for change in changes {
+        match (&change.before, change.after()) {
+            (before, Some(after)) => {
+                upserts.push(to_tuple(py, Values(after))?);
+                old_values.push(before.as_ref().map(|before| diff_rows(py, before, after)).transpose()?);
+            }
+            (Some(before), None) => deleted.push(to_tuple(py, Values(before))?),
+            (None, None) => {}
+        }
+    }
+    Ok((upserts, old_values, deleted))
+}
+
+fn diff_rows<'py>(py: Python<'py>, before: &[u8], after: &[u8]) -> PyResult<Bound<'py, PyTuple>> {
+    let mut diff = Vec::new();
+    for (position, (old, new)) in (0..).zip(Values(before).zip(Values(after))) {
+        if !old.is_identical(&new) {
+            diff.extend([to_object(py, Value::Int(position))?, to_object(py, old)?]);
+        }
+    }
+    PyTuple::new(py, diff)
+}
+
+#[pyclass(frozen)]
+pub struct TableWrites {
+    handle: Handle,
+    table: TableId,
+}
+
+impl TableWrites {
+    pub fn new(handle: Handle, table: TableId) -> Self {
+        Self { handle, table }
+    }
+
+    /// Returns the default if the transaction has not written to the table.
+    fn read<T: Default>(&self, read: impl FnOnce(&write_set::TableWrites) -> T) -> T {
+        self.handle.lock().unwrap().writes.get(self.table).map(read).unwrap_or_default()
+    }
+
+    fn copy_slice(&self, start: usize, count: usize) -> Vec<RowChange> {
+        self.read(|writes| writes.list(start).take(count).cloned().collect())
+    }
+}
+
+#[pymethods]
+impl TableWrites {
+    #[getter]
+    fn row_count(&self) -> usize {
+        self.read(write_set::TableWrites::count_rows)
+    }
+
+    #[getter]
+    fn batch_row_count(&self) -> usize {
+        self.read(write_set::TableWrites::count_batch_rows)
+    }
+
+    #[getter]
+    fn version(&self) -> u64 {
+        self.read(|writes| writes.version)
+    }
+
+    fn contains(&self, key: &Bound<PyTuple>) -> PyResult<bool> {
+        let key = encode_key(key)?;
+        Ok(self.read(|writes| writes.get(&key).is_some()))
+    }
+
+    fn find<'py>(&self, key: &Bound<'py, PyTuple>) -> PyResult<(bool, Option<Bound<'py, PyTuple>>)> {
+        let encoded = encode_key(key)?;
+        let found = self.read(|writes| writes.get(&encoded).map(|change| change.after().cloned()));
+        Ok((found.is_some(), found.flatten().map(|row| to_tuple(key.py(), Values(&row))).transpose()?))
+    }
+
+    fn write(&self, change: Change) -> PyResult<bool> {
+        let (key, change) = encode_change(change)?;
+        let mut transaction = self.handle.lock().unwrap();
+        transaction.uses_counters = true;
+        Ok(transaction.writes.write(self.table, &key, change))
+    }
+
+    fn search<'py>(
+        &self,
+        index: Option<&str>,
+        low: &Bound<'py, PyTuple>,
+        high: &Bound<PyTuple>,
+        limit: Option<usize>,
+    ) -> PyResult<Tuples<'py>> {
+        let (start, mut end) = (encode_key(low)?, encode_key(high)?);
+        end.push(key::END);
+        let rows: Vec<_> = self.read(|writes| {
+            let found = writes.search(index.map(str::as_bytes), &start, &end).filter_map(|(_, change)| change.after());
+            found.take(limit.unwrap_or(usize::MAX)).cloned().collect()
+        });
+        rows.iter().map(|row| to_tuple(low.py(), Values(row))).collect()
+    }
+
+    fn update_index(&self, index: &str, compute_key: &Bound<PyAny>) -> PyResult<bool> {
+        let (version, changes) = self.read(|writes| (writes.version, writes.list_unindexed(index.as_bytes(), SLICE)));
+        let mut keys = Vec::with_capacity(changes.len());
+        for (slot, change) in &changes {
+            let row = change.after().map(|row| to_tuple(compute_key.py(), Values(row))).transpose()?;
+            let key = row.map(|row| compute_key.call1((row,))).transpose()?.filter(|key| !key.is_none());
+            keys.push((*slot, key.map(|key| encode_key(key.cast()?)).transpose()?));
+        }
+        match self.handle.lock().unwrap().writes.get_mut(self.table) {
+            Some(writes) if writes.version != version => return Ok(false),
+            Some(writes) if !keys.is_empty() => writes.add_to_index(index.as_bytes(), keys),
+            _ => {}
+        }
+        Ok(changes.len() < SLICE)
+    }
+
+    fn list_rows<'py>(
+        &self,
+        py: Python<'py>,
+        start: usize,
+        count: usize,
+    ) -> PyResult<Vec<(Bound<'py, PyTuple>, bool)>> {
+        self.copy_slice(start, count).iter().map(|one| Ok((to_tuple(py, Values(&one.row))?, one.is_deleted))).collect()
+    }
+
+    fn list_net_changes<'py>(&self, py: Python<'py>, start: usize, count: usize) -> PyResult<NetChanges<'py>> {
+        convert_changes(py, &self.copy_slice(start, count))
+    }
+
+    fn list_batches(&self, py: Python) -> Vec<Py<PyAny>> {
+        let batches: Vec<_> = self.read(|writes| writes.list_batches().cloned().collect());
+        batches.iter().map(|batch| untag(py, batch)).collect()
+    }
+
+    fn add_batch(&self, batch: Py<PyAny>, row_count: usize) -> PyResult<()> {
+        let mut transaction = self.handle.lock().unwrap();
+        transaction.uses_counters = true;
+        let is_added = transaction.writes.add_batch(self.table, Arc::new(batch), row_count);
+        is_added.then_some(()).ok_or_else(|| PyRuntimeError::new_err("the table has changes of single rows"))
+    }
+
+    fn expand_batch(&self, changes: Vec<Change>, rest: Option<(Py<PyAny>, usize)>) -> PyResult<()> {
+        let changes = changes.into_iter().map(encode_change).collect::<PyResult<_>>()?;
+        let rest = rest.map(|(batch, row_count)| (Arc::new(batch) as Tag, row_count));
+        self.handle.lock().unwrap().writes.expand_batch(self.table, changes, rest);
+        Ok(())
+    }
+}

@@ -1,0 +1,150 @@
+"""DuckDB's snapshots for the read views of transactions.
+
+A read view is an LSN in the core. It gets a snapshot when a statement reads it in DuckDB, or when the applier is about
+to pass it. The snapshots are kept by transaction id, so it doesn't matter which thread runs or ends the transaction.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable, Iterable, Sequence
+from concurrent.futures import Executor
+from dataclasses import dataclass, field
+from functools import partial
+
+import duckdb
+
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.core._native import Core
+from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
+from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
+from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.columnstore.snapshot import Snapshot, end_snapshot, open_snapshot
+from aurora_mysql.util.threads import create_on_thread
+
+log = logging.getLogger(__name__)
+
+#: The applier waits this long for read views to end, which is much cheaper than keeping them in DuckDB.
+_VIEW_WAIT_S = 0.1
+_VIEW_POLL_S = 0.005
+
+
+@dataclass(slots=True)
+class _View:
+    lsn: int
+    catalog: Catalog
+    snapshot: Snapshot | None = None
+    #: A second snapshot that runs no user's query. A failed query ends DuckDB's transaction, and this one survives.
+    reserve: Snapshot | None = None
+    is_pinned: bool = False
+    opening: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+
+@dataclass(slots=True)
+class ReadViews:
+    """Belongs to the event loop. `find_changed_tables` returns the tables that changed between two LSNs."""
+
+    core: Core
+    column_store: ColumnStore
+    apply_queue: ApplyQueue
+    executor: Executor
+    abandoned_queries: AbandonedQueries
+    get_catalog: Callable[[], Catalog]
+    find_changed_tables: Callable[[int, int], frozenset[int]]
+    _views: dict[int, _View] = field(default_factory=dict)
+
+    def __contains__(self, transaction_id: int) -> bool:
+        return transaction_id in self._views
+
+    async def open(self, transaction_id: int, lsn: int) -> Snapshot | None:
+        """Return the snapshot for a transaction's queries, or None if its read view has ended."""
+        view = self._watch(transaction_id, lsn)
+        if view is not None and view.snapshot is None:
+            async with view.opening:
+                view.snapshot = view.snapshot or await self._open_snapshot(transaction_id, view)
+        return None if view is None else view.snapshot
+
+    def get_snapshot(self, transaction_id: int) -> Snapshot | None:
+        view = self._views.get(transaction_id)
+        return None if view is None else view.snapshot
+
+    def get_reserve(self, transaction_id: int) -> Snapshot | None:
+        view = self._views.get(transaction_id)
+        return None if view is None else view.reserve
+
+    async def pin_before(self, lsn: int) -> None:
+        """Open the snapshots of the read views before `lsn`, which the applier is about to apply."""
+        deadline_s = time.monotonic() + _VIEW_WAIT_S
+        while (views := self._list_unpinned(lsn)) and not self.apply_queue.is_awaited and time.monotonic() < deadline_s:
+            await asyncio.sleep(_VIEW_POLL_S)
+        if views:
+            await asyncio.gather(*(self._pin(*view) for view in views))
+
+    def take(self, transaction_id: int) -> list[Snapshot]:
+        """Forget a read view that has ended, and return its snapshots, which the caller must release."""
+        view = self._views.pop(transaction_id, None)
+        return [] if view is None else [one for one in (view.snapshot, view.reserve) if one is not None]
+
+    def release(self, snapshots: Iterable[Snapshot]) -> None:
+        """End snapshots in the background, each once no thread uses its cursor."""
+        for snapshot in snapshots:
+            end = partial(self.executor.submit, end_snapshot, self.column_store, snapshot)
+            self.abandoned_queries.run_when_idle(snapshot.cursor, end)
+
+    async def close(self, transaction_id: int) -> None:
+        """End the snapshots of a read view that has ended, and wait for those that no thread uses."""
+        snapshots = self.take(transaction_id)
+        self.release([one for one in snapshots if one.cursor in self.abandoned_queries])
+        run = asyncio.get_running_loop().run_in_executor
+        idle = [one for one in snapshots if one.cursor not in self.abandoned_queries]
+        for ending in [run(self.executor, end_snapshot, self.column_store, one) for one in idle]:
+            await asyncio.shield(ending)
+
+    def release_ended(self, transaction_ids: Sequence[int]) -> None:
+        for transaction_id in transaction_ids:
+            self.release(self.take(transaction_id))
+
+    def release_all(self) -> None:
+        self.release_ended(list(self._views))
+
+    def abandon(self, transaction_id: int, snapshot: Snapshot) -> None:
+        """Give up a snapshot whose cursor a thread still uses. The transaction's next query opens another one."""
+        view = self._views.get(transaction_id)
+        if view is not None and view.snapshot is snapshot:
+            view.snapshot = None
+            self.release([snapshot])
+
+    def _list_unpinned(self, lsn: int) -> list[tuple[int, int]]:
+        views = self.core.list_views_before(lsn)
+        return [one for one in views if (view := self._views.get(one[0])) is None or not view.is_pinned]
+
+    def _watch(self, transaction_id: int, lsn: int) -> _View | None:
+        view = self._views.get(transaction_id)
+        if view is None and self.core.watch_view(transaction_id, lsn):
+            view = self._views[transaction_id] = _View(lsn, self.get_catalog())
+        return view if view is not None and view.lsn == lsn else None
+
+    async def _pin(self, transaction_id: int, lsn: int) -> None:
+        """Open both snapshots of a read view. A failure costs only that transaction its later reads (1412)."""
+        if (view := self._watch(transaction_id, lsn)) is None:
+            return
+        view.is_pinned = True
+        try:
+            await self.open(transaction_id, lsn)
+            view.reserve = await self._open_snapshot(transaction_id, view)
+        except duckdb.Error as error:
+            log.warning("transaction %d: its read view is lost: %s", transaction_id, error)
+
+    async def _open_snapshot(self, transaction_id: int, view: _View) -> Snapshot | None:
+        pending = [commit for commit in self.apply_queue.pending if commit.lsn <= view.lsn]
+        store = self.column_store
+        snapshot: Snapshot = await create_on_thread(
+            self.executor, partial(open_snapshot, store, view.lsn, pending, view.catalog), partial(end_snapshot, store)
+        )
+        if self._views.get(transaction_id) is not view:
+            self.release([snapshot])
+            return None
+        snapshot.newer_tables = self.find_changed_tables(snapshot.lsn, snapshot.base_lsn)
+        return snapshot

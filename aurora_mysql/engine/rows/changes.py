@@ -1,0 +1,53 @@
+"""Builds the table changes of a redo record, each with a bounded number of rows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.redo.record import Row, RowsBefore, TableChange
+
+#: The largest number of rows in one change.
+CHANGE_ROWS = 50_000
+
+
+def build_change(
+    keys: TableKeys, upserts: Sequence[Row], old_values: Sequence[tuple[Any, ...] | None], deleted: Sequence[Row]
+) -> TableChange:
+    """Return the change for a result of `TableWrites.list_net_changes`."""
+    before = RowsBefore(None if old_values.count(None) == len(old_values) else old_values, deleted)
+    return TableChange(keys.table.id, upserts, deleted and list(map(keys.key_values, deleted)), before)
+
+
+def deletion(table: Table, rows: Sequence[Row]) -> list[TableChange]:
+    """Return the changes that delete the existing `rows`."""
+    keys, width = TableKeys(table), len(table.columns)
+    parts = (rows[start : start + CHANGE_ROWS] for start in range(0, len(rows), CHANGE_ROWS))
+    return [build_change(keys, (), (), [row[:width] for row in part]) for part in parts]
+
+
+def split_change(change: TableChange, count: int) -> tuple[TableChange, TableChange]:
+    """Return the first `count` rows of a change, counting its deletions first, and the other rows."""
+    before, upserts = change.before, max(count - len(change.deletes), 0)
+    assert before is not None, "a transaction's changes have their before-images"
+    first, rest = (
+        TableChange(
+            change.table_id,
+            change.upserts[written],
+            change.deletes[deleted],
+            RowsBefore(None if before.upserts is None else before.upserts[written], before.deletes[deleted]),
+        )
+        for written, deleted in ((slice(upserts), slice(count)), (slice(upserts, None), slice(count, None)))
+    )
+    return first, rest
+
+
+def parts_of(rows: ColumnRows) -> Iterator[ColumnRows]:
+    """Yield `rows` in parts that fit one change."""
+    for start in range(0, len(rows), CHANGE_ROWS):
+        part = rows[start : start + CHANGE_ROWS]
+        assert isinstance(part, ColumnRows)
+        yield part

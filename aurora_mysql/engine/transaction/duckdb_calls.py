@@ -1,0 +1,66 @@
+"""Runs a statement's calls of DuckDB on worker threads, where KILL can interrupt them."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Callable
+from functools import partial
+from typing import TypeVar
+
+import duckdb
+
+from aurora_mysql.engine.columnstore.abandoned_queries import InterruptibleCall
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import mysql_error
+
+_T = TypeVar("_T")
+
+#: What DuckDB says when a snapshot is older than a table's definition.
+_LATER = re.compile(r"does not exist|not found in FROM clause|does not have a column")
+
+
+async def with_cursor(tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], _T]) -> _T:
+    """Run :func:`call_duckdb` with a cursor that sees DuckDB's newest state."""
+    engine = tx.engine
+    cursor = engine.column_store.borrow()
+    try:
+        return await call_duckdb(tx, cursor, work)
+    finally:
+        engine.abandoned_queries.run_when_idle(cursor, partial(engine.column_store.release, cursor))
+
+
+async def call_duckdb(
+    tx: Transaction, cursor: duckdb.DuckDBPyConnection, work: Callable[[duckdb.DuckDBPyConnection], _T]
+) -> _T:
+    """Run `work(cursor)` on a worker thread. Raises 1317 if killed, and 1412 for a table newer than the snapshot.
+
+    The thread may still be running after an error, so further uses of the cursor go through
+    :meth:`AbandonedQueries.run_when_idle`.
+    """
+    ctx, engine = tx.ctx, tx.engine
+    if ctx.kill_query:
+        raise mysql_error(1317)
+    ctx.used_duckdb = True
+    turn = await engine.admission.enter(ctx, expects_long=tx.expects_long)
+    done = asyncio.get_running_loop().run_in_executor(engine.executor, work, cursor)
+    call = InterruptibleCall(engine.abandoned_queries, cursor, done)
+    ctx.on_kill.append(call.interrupt)
+    try:
+        return await call.result()
+    except BaseException as error:
+        snapshot = engine.read_views.get_snapshot(tx.id)
+        if snapshot is not None and cursor is snapshot.cursor:
+            snapshot.broken = True  # also by the interrupt that follows a cancellation
+            if isinstance(error, duckdb.CatalogException | duckdb.BinderException) and _LATER.search(str(error)):
+                raise mysql_error(1412) from None
+        if isinstance(error, duckdb.InterruptException):
+            raise mysql_error(1317) from None
+        raise
+    finally:
+        ctx.on_kill.remove(call.interrupt)
+        if call.is_abandoned:
+            tx.took_long = True
+            done.add_done_callback(lambda _: engine.admission.leave(turn))
+        else:
+            tx.took_long = engine.admission.leave(turn) or tx.took_long

@@ -1,0 +1,45 @@
+"""Make a :class:`LocalServer` run statements in the native core at once, and observe the core."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+
+import pytest
+
+from aurora_mysql.engine.locks.report import list_waits
+from aurora_mysql.session.mysql import native_session
+from aurora_mysql.sql.execution import native_statements
+from tests.support.local_server import LocalServer
+
+#: Where the core may run a session's commands.
+THREADS = ("event_loop", "worker")
+
+
+def use_core_at_once(monkeypatch: pytest.MonkeyPatch, thread: str) -> None:
+    """Compile statements at their second execution, and run those of new sessions on one of `THREADS`."""
+    monkeypatch.setattr(native_statements, "COMPILE_AFTER", 1)
+    for name in ("LEND_AFTER", "_MAX_LEND_AFTER"):
+        monkeypatch.setattr(native_session, name, 1 if thread == "worker" else math.inf)
+
+
+def count_native(server: LocalServer) -> int:
+    server.call(server.services.statements.flush)
+    return server.services.status["Aurora_native_statements"]
+
+
+def list_waiters(server: LocalServer) -> dict[int, bool]:
+    """Return the connection ids of the sessions that wait for a lock, each with whether it waits in the core."""
+    engine = server.services.engine
+
+    def find() -> dict[int, bool]:
+        ids = [wait.request.session_id for wait in list_waits(engine.locks)]
+        return {engine.locks.sessions[id_].connection_id: id_ in engine.native.clients for id_ in ids}
+
+    return server.call(find)
+
+
+def wait_until_applied(server: LocalServer) -> None:
+    """Wait until DuckDB has every commit."""
+    engine = server.services.engine
+    asyncio.run_coroutine_threadsafe(engine.apply_queue.wait(engine.visible_lsn), server.loop).result(30)

@@ -1,0 +1,67 @@
+"""The core's lock manager and write set, without an engine."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+from aurora_mysql.core import _native
+from aurora_mysql.engine.keys import Key, TableKeys
+from aurora_mysql.engine.locks.manager import LockManager, Resource, next_session_id
+from aurora_mysql.engine.rows.own_rows import OwnRows
+from aurora_mysql.engine.transaction.transaction import Mark
+from aurora_mysql.redo.record import Row, TableChange
+
+
+def with_locks(work: Callable[[LockManager], Awaitable[None]], timeout_s: float = 30.0) -> None:
+    """Run `work` on a fresh lock manager whose waits the event loop continues."""
+
+    async def main() -> None:
+        core, loop = _native.Core(_native.Counters(), 1), asyncio.get_running_loop()
+        locks = LockManager(core)
+        loop.add_reader(core.fileno(), lambda: locks.wake(core.poll()[1]))
+        try:
+            async with asyncio.timeout(timeout_s):
+                await work(locks)
+        finally:
+            loop.remove_reader(core.fileno())
+            core.stop()
+
+    asyncio.run(main())
+
+
+def row_lock(key: int | str) -> Resource:
+    """Return the resource of a row of table 1."""
+    return ("r", 1, (key,))
+
+
+class WriteSet(OwnRows):
+    """The uncommitted rows of one table, in a transaction of their own."""
+
+    def __init__(self, keys: TableKeys) -> None:
+        core = _native.Core(_native.Counters(), 1)
+        self.handle = _native.Transaction(core, next_session_id(), "REPEATABLE-READ", False, False)
+        super().__init__(self.handle, keys)
+
+    def mark(self) -> Mark:
+        return self.handle.mark()
+
+    def rollback_to(self, mark: Mark) -> None:
+        while not self.handle.roll_back(mark)[0]:
+            pass
+
+    def list_changes(self) -> list[TableChange]:
+        """Return the changes that a commit would log."""
+        changes: list[TableChange] = []
+        for _ in self.collect_changes(changes):
+            pass
+        return changes
+
+    def read_images(self) -> dict[Key, Row | None]:
+        self.expand()
+        return read_images(self)
+
+
+def read_images(own: OwnRows) -> dict[Key, Row | None]:
+    """Return each expanded key with its row, or with None if it is deleted."""
+    return {own.keys.row_key(row): None if is_deleted else row for row, is_deleted in own.native.list_rows(0, len(own))}
