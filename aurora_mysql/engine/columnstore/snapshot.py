@@ -14,7 +14,7 @@ from typing import Any
 
 import duckdb
 
-from aurora_mysql.catalog.duckdb_schema import quote, view_query
+from aurora_mysql.catalog.duckdb_schema import duckdb_collation, quote, view_query
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
@@ -53,7 +53,13 @@ def install_overlay(
     """Overlay `images` (None if deleted) on the table, on temporary rows `base` or on the relation `source`, in the
     cursor's open transaction."""
     name = table.physical_name
-    selected = ", ".join(layout.selected)
+    # Translated queries rely on the collations of the physical columns, and Arrow has none.
+    collations = {column.name: duckdb_collation(column.type) for column in table.columns}
+    names = [*layout.names, *layout.hidden_names]
+    selected = ", ".join(
+        f"{item} COLLATE {collation} AS {item}" if (collation := collations.get(column)) else item
+        for column, item in zip(names, layout.selected, strict=True)
+    )
     source = source or f"vol.main.{name}"
     if base is not None:
         cursor.register(f"aurora_ob_{table.id}", base.arrow())
@@ -61,7 +67,6 @@ def install_overlay(
     cursor.register(f"aurora_ok_{table.id}", layout.keys(list(images)))
     cursor.register(f"aurora_or_{table.id}", layout.rows([r for r in images.values() if r is not None]))
     match = " AND ".join(f"b.{quote(n)} = k.k{i}" for i, n in enumerate(layout.key_names))
-    names = [*layout.names, *layout.hidden_names]
     columns = ", ".join(f"b.{quote(n)}" for n in names)
     cursor.execute(
         f"CREATE OR REPLACE TEMP VIEW {name} AS "

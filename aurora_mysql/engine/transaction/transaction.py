@@ -78,6 +78,11 @@ class Transaction:
         return self.isolation in ("REPEATABLE-READ", "SERIALIZABLE")
 
     @property
+    def locks_sources(self) -> bool:
+        """True if a write locks the rows that it reads. A reader has no locks, and writes only temporary tables."""
+        return self.locks_ranges and self.engine.is_writer
+
+    @property
     def keeps_view(self) -> bool:
         """True if plain reads go to one read view: that of the transaction, or one that the statement holds."""
         return self.holds_view or (not self.autocommit and self.locks_ranges)

@@ -125,7 +125,7 @@ class NativeSession:
         """Note why Python runs the command, and return False."""
         if not self._channel.may_use_core:
             reason = PythonReason.INSTANCE_STATE
-        self._handler.ctx.python_reason = reason
+        self._handler.ctx.python_reason, self._skips_next = reason, False
         return False
 
     def refine_reason(self, running: RunningStatement) -> None:

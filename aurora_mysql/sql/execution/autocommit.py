@@ -170,7 +170,7 @@ async def _commit_statement(ctx: SessionContext, transaction: Transaction) -> No
 
 
 def _start_plan(plan: Plan, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Awaitable[Result]:
-    ctx.locks_program_reads = plan.writes and tx.locks_ranges
+    ctx.locks_program_reads = plan.writes and tx.locks_sources
     if ctx.wire_format and ctx.variables.get("character_set_results") in _UTF8:
         packed = getattr(plan, "run_packed", None)
         if packed is not None:

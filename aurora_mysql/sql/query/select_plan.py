@@ -262,7 +262,7 @@ class SelectPlan:
         if lock is None or not lock.implied:
             return lock
         rows = self.locked_rows
-        return lock if tx.locks_ranges and rows is not None and rows.searched is not None else None
+        return lock if tx.locks_sources and rows is not None and rows.searched is not None else None
 
     async def _run_streaming(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result:
         select, columns = self.select, self.columns

@@ -78,7 +78,7 @@ class PointSelect:
         assert tx is not None and self.columns is not None
         key = tuple([params[k] if isinstance(k, int) else k[0] for k in self.keys])
         lock = self.lock
-        if lock is not None and lock.implied and not tx.locks_ranges:
+        if lock is not None and lock.implied and not tx.locks_sources:
             lock = None
         if lock is None:
             row = await read_row(tx, self.table, key)

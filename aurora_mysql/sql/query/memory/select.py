@@ -155,7 +155,7 @@ class MemorySelect(MemoryFirst):
         locking = self.locking
         if locking is None:
             rows = await self.access.rows(ctx, tx, params, enough=self._enough(params))
-        elif locking.wish.implied and not (tx.locks_ranges and locking.searched is not None):
+        elif locking.wish.implied and not (tx.locks_sources and locking.searched is not None):
             rows = await self.access.rows(ctx, tx, params, latest=True, enough=self._enough(params))
         else:
             rows = await self._locked(locking, ctx, tx, params)

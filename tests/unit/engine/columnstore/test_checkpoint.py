@@ -27,7 +27,7 @@ def test_checkpoint_succeeds_with_an_old_read_view_open(tmp_path: Path, monkeypa
         await node.insert(1, 2, 3)
         engine = node.engine
         await engine.checkpoint()
-        view = open_snapshot(engine.column_store, engine.visible_lsn, [])
+        view = open_snapshot(engine.column_store, engine.visible_lsn, [], engine.catalog)
         count = "SELECT count(*) FROM t1"
         assert view.cursor.execute(count).fetchall() == [(3,)]
         for number in range(4, 9):
@@ -84,10 +84,10 @@ def test_deleted_rows_are_vacuumed_despite_overlapping_transactions(tmp_path: Pa
             return checkpoint
 
         await replace_rows()
-        view = open_snapshot(engine.column_store, engine.visible_lsn, [])
+        view = open_snapshot(engine.column_store, engine.visible_lsn, [], engine.catalog)
         for _ in range(6):
             checkpoint = await begin_checkpoint()
-            older, view = view, open_snapshot(engine.column_store, engine.visible_lsn, [])
+            older, view = view, open_snapshot(engine.column_store, engine.visible_lsn, [], engine.catalog)
             end(older)
             await checkpoint
         assert engine.column_store.table_rows()["t1"] <= 12, "of 21 that were written"
@@ -124,7 +124,7 @@ def test_a_checkpoint_waits_for_older_readers_after_a_schema_change(tmp_path: Pa
         node = await Node(tmp_path, "instance-1").open()
         await node.promote()
         engine = node.engine
-        view = open_snapshot(engine.column_store, engine.visible_lsn, [])
+        view = open_snapshot(engine.column_store, engine.visible_lsn, [], engine.catalog)
         await node.create_table()
         await node.insert(1)
         with pytest.raises(StorageError, match="older transaction"):
@@ -155,7 +155,7 @@ def test_cursor_is_released_if_its_first_statement_fails(tmp_path: Path, monkeyp
         with monkeypatch.context() as patch:
             patch.setattr(snapshot, "_APPLIED", "SELECT * FROM missing")
             with pytest.raises(duckdb.CatalogException):
-                open_snapshot(store, node.engine.visible_lsn, [])
+                open_snapshot(store, node.engine.visible_lsn, [], node.engine.catalog)
         assert not store.has_open_cursors
         await node.crash()
 

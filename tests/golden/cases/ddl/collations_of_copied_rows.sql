@@ -1,0 +1,25 @@
+-- Temporary tables, and the rows that ALTER TABLE validates or computes, keep the collations of their columns.
+CREATE TEMPORARY TABLE tmp (id INT PRIMARY KEY, c CHAR(3), g VARCHAR(6) COLLATE utf8mb4_general_ci, s VARCHAR(6) COLLATE utf8mb4_0900_as_ci, b VARCHAR(6) COLLATE utf8mb4_bin);
+INSERT INTO tmp VALUES (1, 'A', 'A', 'A', 'A'), (2, 'a', 'a', 'a', 'a'), (3, 'ä', 'ä', 'ä', 'ä'), (4, 'B', 'B', 'B', 'B');
+SELECT id, c = 'A' AS c, g = 'A' AS g, s = 'A' AS s, b = 'A' AS b, c <> 'ä' AS n, c < 'b' AS l, c IN ('A', 'x') AS i, c LIKE 'A%' AS k FROM tmp ORDER BY id;
+SELECT id FROM tmp WHERE c = 'A' ORDER BY id;
+SELECT id FROM tmp ORDER BY c, id;
+SELECT COUNT(*) AS n FROM (SELECT c FROM tmp GROUP BY c) AS g;
+SELECT COUNT(DISTINCT c) AS c, COUNT(DISTINCT g) AS g, COUNT(DISTINCT s) AS s, COUNT(DISTINCT b) AS b, MAX(c) AS m FROM tmp;
+CREATE TEMPORARY TABLE wanted (c CHAR(3));
+INSERT INTO wanted VALUES ('b');
+SELECT id FROM tmp JOIN wanted USING (c);
+BEGIN;
+INSERT INTO tmp (id, c) VALUES (5, 'Ä');
+SELECT id FROM tmp WHERE c = 'a' ORDER BY id;
+DELETE FROM tmp WHERE c = 'A';
+COMMIT;
+SELECT id FROM tmp;
+ALTER TABLE tmp ADD CONSTRAINT no_b CHECK (c <> 'b');
+CREATE TABLE t (id INT PRIMARY KEY, c CHAR(3));
+INSERT INTO t VALUES (1, 'A'), (2, 'é');
+ALTER TABLE t ADD CONSTRAINT no_a CHECK (c <> 'A');
+ALTER TABLE t ADD CONSTRAINT no_e CHECK (c <> 'E');
+ALTER TABLE t ADD CONSTRAINT vowel CHECK (c IN ('a', 'e'));
+ALTER TABLE t ADD COLUMN is_a INT AS (c = 'A') STORED, ADD COLUMN is_e INT DEFAULT (c = 'e');
+SELECT * FROM t ORDER BY id;
