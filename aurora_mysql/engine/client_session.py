@@ -22,6 +22,7 @@ class ClientSession(LockingSession, Protocol):
     used_duckdb: bool
     duckdb_reason: DuckDbReason | None
     table_locks: dict[tuple[str, str], str]
+    busy_tables: list[tuple[str, str]]
     temporary: TemporaryTables
     schema_changes: Sequence[TableChange]
 
@@ -43,6 +44,7 @@ class NoSession:
     used_duckdb: bool = False
     duckdb_reason: DuckDbReason | None = None
     table_locks: dict[tuple[str, str], str] = field(default_factory=dict)
+    busy_tables: list[tuple[str, str]] = field(default_factory=list)
     temporary: TemporaryTables = field(default_factory=TemporaryTables)
     schema_changes: Sequence[TableChange] = ()
 

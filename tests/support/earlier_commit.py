@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import os
 import shutil
 import subprocess
 import tarfile
@@ -17,7 +16,7 @@ from tests.support.prepare import CRATE, run_prepare
 def build_commit(commit: str) -> Path:
     """Return a directory with the files and the optimized core of `commit`, which is built once and then kept."""
     name = subprocess.check_output(["git", "rev-parse", "--verify", f"{commit}^{{commit}}"], cwd=ROOT, text=True)
-    checkout = ROOT / (os.environ.get("CARGO_TARGET_DIR") or CRATE / "target") / "commits" / name.strip()
+    checkout = ROOT / ".venv" / "commits" / name.strip()
     if checkout.exists():
         return checkout
     checkout.parent.mkdir(parents=True, exist_ok=True)

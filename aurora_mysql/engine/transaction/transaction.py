@@ -102,7 +102,8 @@ class Transaction:
             return
         if self.handle.uses_table(table.id):
             return
-        if ctx.table_locks and (table.database, table.name) not in ctx.table_locks:
+        # MySQL locks the tables of a locked table's triggers in advance. Here they are locked when they are used.
+        if ctx.table_locks and not ctx.busy_tables and (table.database, table.name) not in ctx.table_locks:
             raise mysql_error(1100, table.name)
         if engine.is_writer and not engine.locks.try_acquire(self.owner, ("m", table.id), "S"):
             await engine.locks.acquire(self.owner, ("m", table.id), "S", engine.get_metadata_timeout_s(ctx))

@@ -98,7 +98,7 @@ class ClusterReader:
 def describe_lock(wait: Row) -> str:
     """Name the blocking lock of a wait. A lock on a whole table or on a gap counts as no locked row."""
     table, mode = wait["locked_table"], wait["blocking_lock_mode"]
-    if mode in ("G", "I"):
+    if mode in ("X,GAP", "X,INSERT_INTENTION"):
         return f"a lock on a gap between rows of {table}"
     strength = "a shared lock" if mode in ("S", "IS") else "an exclusive lock"
     is_whole_table = wait["locked_type"] == "TABLE" and mode in ("S", "X")

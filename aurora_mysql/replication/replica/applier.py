@@ -192,7 +192,7 @@ class Applier:
         ctx, filters, variables = self._ctx, self._store.state.filters, build_variables(event)
         sql = decode_sql(event, variables["character_set_client"])
         try:
-            ctx.replace_variables(variables)
+            ctx.replace_variables({**variables, "transaction_read_only": False})
             ctx.database = rewrite_database(filters, event.database)
             mode, catalog = ctx.settings.sql_mode, self._engine.catalog
             if statements := await asyncio.to_thread(select_statements, sql, event, mode, filters, catalog):

@@ -36,9 +36,7 @@ async def get_lock(engine: Engine, ctx: SessionContext, name: Value, timeout: Va
         MySQLError: 3057, 3058 (deadlock), 1317.
     """
     resource = _resource(name)
-    if timeout is None:
-        return None
-    timeout_s = float(timeout)
+    timeout_s = 0.0 if timeout is None else float(timeout)
     owner = session_owner(engine, ctx)
     depth = ctx.named_locks.get(resource[1], 0)
     if not depth:

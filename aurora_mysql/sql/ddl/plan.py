@@ -77,6 +77,11 @@ class DdlRun:
         """The date validation rules of the session's sql_mode."""
         return self.ctx.settings.date_rules
 
+    def refuse_read_only(self) -> None:
+        """Raise 1792 in a read-only session. A read-only transaction has ended with the implicit commit."""
+        if self.services.variables.get("transaction_read_only", self.ctx):
+            raise mysql_error(1792)
+
     async def commit(
         self,
         delta: CatalogDelta,
@@ -84,6 +89,7 @@ class DdlRun:
         lock: Sequence[Table] = (),
         changes: Sequence[TableChange] = (),
     ) -> None:
+        self.refuse_read_only()
         await self.engine.commit_schema(self.ctx, delta, statements, lock=lock, changes=changes)
 
 
@@ -106,7 +112,10 @@ class DdlPlan:
         self._action = action
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        return await self._action(DdlRun(ctx, self._engine, self._services, self._database))
+        run = DdlRun(ctx, self._engine, self._services, self._database)
+        if self.writes and not ctx.temporary.tables:  # otherwise the statement may change only a temporary table
+            run.refuse_read_only()
+        return await self._action(run)
 
 
 async def ok_with_note(run: DdlRun, errno: int, *args: object) -> Ok:

@@ -24,7 +24,7 @@ def file(tmp_path):
 
 def create(file, limit_bytes=1 << 30, cache_bytes=0):
     store = Store(file, cache_bytes, limit_bytes)
-    return store, store.create_table(KINDS, 3, [[0], [1], [2, 1]])
+    return store, store.create_table(KINDS, 3, [[(0, None)], [(1, None)], [(2, None), (1, None)]])
 
 
 def load(table, rows, is_last=True):
@@ -165,7 +165,7 @@ def test_pages_of_replaced_rows_and_dropped_tables_are_reused(file):
     store, kept = create(file, 8 << 20)
     for lsn in range(1, 60):
         rows = [(key, lsn, "x" * 100) for key in range(500)]
-        dropped = store.create_table(KINDS, 3, [[0], [2]])
+        dropped = store.create_table(KINDS, 3, [[(0, None)], [(2, None)]])
         load(dropped, rows)
         dropped.drop()
         kept.apply((), rows, lsn, lsn)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import datetime as dt
 import time
-from collections.abc import Iterator
 from typing import Any
 
 from aurora_mysql.catalog.model import Catalog, ColumnType, Table
@@ -83,25 +82,26 @@ def _format_key(values: Any) -> str:
     return ", ".join("NULL" if v is None else f"'{v}'" if isinstance(v, str) else to_text(v) for v in values)
 
 
-def _list_locks(engine: Engine, *, is_metadata: bool) -> Iterator[LockEntry]:
-    return (entry for entry in list_locks(engine.locks) if (entry.resource[0] == "m") == is_metadata)
+def _is_data_lock(entry: LockEntry, catalog: Catalog) -> bool:
+    """Return True for a lock that MySQL would keep in InnoDB: one on the rows, keys or gaps of a table."""
+    return entry.resource[0] != "m" and describe_resource(entry.resource, catalog)[0] is not None
 
 
 def name_mode(entry: LockEntry) -> str:
     """Return the mode of a lock as InnoDB would name it, which has only shared and exclusive locks on records."""
-    if entry.resource[0] != "r":
-        return entry.mode
+    if entry.resource[0] != "r" or entry.mode in _GAP_MODES:
+        return _GAP_MODES.get(entry.mode, entry.mode)
     return "S" if entry.mode in ("IS", "KS", "S") else "X"
 
 
 def _data_locks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     engine, rows = services.engine, list[Row]()
-    for entry in _list_locks(engine, is_metadata=False):
+    for entry in list_locks(engine.locks):
         table, kind, index, data = describe_resource(entry.resource, engine.catalog)
-        if table is None:
+        if table is None or entry.resource[0] == "m":
             continue
         mode = name_mode(entry)
-        mode = mode if kind == "TABLE" else _GAP_MODES.get(mode, f"{mode},REC_NOT_GAP")
+        mode = mode if kind == "TABLE" or entry.mode in _GAP_MODES else f"{mode},REC_NOT_GAP"
         rows.append(
             (
                 "INNODB", _lock_id(entry), entry.owner_id, find_session(engine, entry.session_id).connection_id, 0,
@@ -121,23 +121,26 @@ def _lock_waits(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         ("INNODB", *describe(request), *describe(blocker))
         for request, blockers in list_waits(services.engine.locks)
         for blocker in blockers
-        if request.resource[0] != "m"
+        if _is_data_lock(request, services.engine.catalog)
     ]
 
 
 def _metadata_locks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     engine, rows = services.engine, list[Row]()
-    for entry in _list_locks(engine, is_metadata=True):
-        table = engine.catalog.tables_by_id.get(entry.resource[1])
-        if table is not None:
-            rows.append(
-                (
-                    "TABLE", table.database, table.name, None, entry.owner_id,
-                    "EXCLUSIVE" if entry.mode == "X" else "SHARED_WRITE", "TRANSACTION",
-                    "GRANTED" if entry.waited_s is None else "PENDING", "",
-                    find_session(engine, entry.session_id).connection_id, 0,
-                )
-            )  # fmt: skip
+    for entry in list_locks(engine.locks):
+        if entry.resource[0] == "n":
+            kind, database, name, duration = "USER LEVEL LOCK", None, entry.resource[1], "EXPLICIT"
+        elif entry.resource[0] == "m" and (table := engine.catalog.tables_by_id.get(entry.resource[1])) is not None:
+            kind, database, name, duration = "TABLE", table.database, table.name, "TRANSACTION"
+        else:
+            continue
+        rows.append(
+            (
+                kind, database, name, None, entry.owner_id, "EXCLUSIVE" if entry.mode == "X" else "SHARED_WRITE",
+                duration, "GRANTED" if entry.waited_s is None else "PENDING", "",
+                find_session(engine, entry.session_id).connection_id, 0,
+            )
+        )  # fmt: skip
     return rows
 
 

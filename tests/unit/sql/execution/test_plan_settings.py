@@ -79,7 +79,9 @@ def test_planners_read_only_cache_key_settings(tmp_path: Path, monkeypatch: pyte
     async def work(schema: SchemaSession) -> int:
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine)
         executor, planned = Executor(schema.services), 0
-        for path in random.Random(8).sample(golden.themes(), 12):
+        for path in random.Random(8).sample(golden.themes(), len(golden.themes())):
+            if planned > 300:
+                break
             ctx = SessionContext(1, schema.ctx.user)
             name = golden.database_name(path)
             for sql in (f"CREATE DATABASE {name}", f"USE {name}", *(s.sql for s in read(path))):
