@@ -61,7 +61,10 @@ class Leading:
         low_open: bool = False,
         high_open: bool = False,
     ) -> KeyRange:
-        """Return the range between two bounds. None is no bound, and so is a value that has another type."""
+        """Return the range between two bounds. A bound ends at the first value that the index can't encode.
+
+        If `low` or `high` is None, the range is unlimited on that side.
+        """
         start, is_whole_low = self._index.encode_prefix(tuple(low or ()))
         end, is_whole_high = (start, is_whole_low) if high is low else self._index.encode_prefix(tuple(high or ()))
         return KeyRange(

@@ -94,7 +94,7 @@ class TemporaryTables:
         return self._rows.get(table_id)
 
     def require_rows(self, table: Table) -> TemporaryRows:
-        """Return the rows of `table`. Raises StalePlanError if that is no longer the table's definition."""
+        """Return the rows of `table`. Raises StalePlanError if the table has been altered or dropped."""
         if not self.is_current(table):
             raise StalePlanError(f"{table.database}.{table.name} has changed")
         return self._rows[table.id]

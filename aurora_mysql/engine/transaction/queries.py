@@ -135,7 +135,7 @@ async def query_columns(
     latest: bool = False,
     relations: Mapping[str, Any] | None = None,
 ) -> QueryResult | ColumnRows:
-    """Run :func:`query`, but return columns if Arrow represents all result types exactly."""
+    """Run :func:`run_query`, but return columns if Arrow represents all result types exactly."""
 
     def run(cursor: duckdb.DuckDBPyConnection) -> QueryResult | ColumnRows:
         relation = _relation(cursor, sql, params)
@@ -149,7 +149,7 @@ async def query_columns(
 
 
 async def convert_to_rows(tx: Transaction, columns: ColumnRows) -> list[Row]:
-    """Convert a result of :func:`query_columns` to the rows that :func:`query` would return."""
+    """Convert a result of :func:`query_columns` to the rows that :func:`run_query` would return."""
 
     def run(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
         relation = cursor.from_arrow(columns.table)
@@ -167,7 +167,7 @@ async def query_stream(
     latest: bool = False,
     relations: Mapping[str, Any] | None = None,
 ) -> QueryStream:
-    """Run :func:`query` and stream the result in batches, to bound its memory."""
+    """Run :func:`run_query` and stream the result in batches, to bound its memory."""
     reading = _reading(tx, tables, latest, relations)
     cursor = await reading.__aenter__()
 
