@@ -10,6 +10,7 @@ import argparse
 import logging
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -22,6 +23,9 @@ from aurora_mysql.cluster.process.log_file import LogFile
 #: Release 3.4 does not start on arm64 without ETCD_UNSUPPORTED_ARCH.
 _INHERITED = ("PATH", "LD_LIBRARY_PATH", "TMPDIR", "TZ", "GOGC", "GOMAXPROCS", "GOMEMLIMIT", "ETCD_UNSUPPORTED_ARCH")
 _MAX_LINE_BYTES = 64 << 10
+#: The first segment of etcd's log. Its first entries list the members, as JSON.
+_FIRST_SEGMENT = "member/wal/0000000000000000-0000000000000000.wal"
+_MEMBER_LIST_BYTES = 64 << 10
 
 
 def minimal_environment(environment: Mapping[str, str]) -> dict[str, str]:
@@ -38,6 +42,20 @@ def skip_san_flag(version_output: str) -> str:
     match = re.search(r"etcd Version: (\d+)\.(\d+)", version_output)
     is_experimental = match is not None and (int(match[1]), int(match[2])) < (3, 6)
     return f"--{'experimental-' if is_experimental else ''}peer-skip-client-san-verification=true"
+
+
+def remove_unfinished_data(data_dir: Path) -> None:
+    """Delete the data of a member that was killed between creating its log and writing the list of members.
+
+    etcd would start from such a log without any voter, and never elect a leader. The member has sent no message yet.
+    """
+    segment = data_dir / _FIRST_SEGMENT
+    if segment.exists():
+        with segment.open("rb") as file:
+            start = file.read(_MEMBER_LIST_BYTES)
+        if b'"peerURLs"' not in start:
+            print(f"deleting {data_dir}, because etcd was stopped before it had initialized it", flush=True)
+            shutil.rmtree(data_dir)
 
 
 def _copy_lines(source: int, path: Path, max_bytes: int) -> None:
@@ -58,6 +76,9 @@ def main() -> None:
     options = parser.parse_args()
     program, environment = options.command[0], minimal_environment(os.environ)
     version = subprocess.run([program, "--version"], env=environment, capture_output=True, text=True, check=False)
+    for flag, _, value in (argument.partition("=") for argument in options.command):
+        if flag == "--data-dir":
+            remove_unfinished_data(Path(value))
     source, sink = os.pipe()
     if os.fork() == 0:
         os.close(sink)
