@@ -159,6 +159,12 @@ def has_whole_table(tx: Transaction, table: Table, mode: LockMode = "X") -> bool
     return held == "X" or (held == "S" and mode not in _WRITE_MODES)
 
 
+def has_exclusive_locks(tx: Transaction, table: Table, keys: Sequence[KeyValues]) -> bool:
+    """Return whether the transaction has an exclusive lock on the row of each key."""
+    get_mode, normalize = tx.engine.locks.get_mode, tx.engine.keys_of(table).values_key
+    return all(get_mode(tx.owner, ("r", table.id, normalize(key))) == "X" for key in keys)
+
+
 def count_locks(tx: Transaction) -> int:
     """Return the number of the transaction's locks and gaps."""
     counts = count_held(tx.engine.locks, tx.id)

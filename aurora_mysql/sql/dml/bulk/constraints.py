@@ -28,7 +28,6 @@ from aurora_mysql.engine.transaction.row_needs import checks_parents
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
-from aurora_mysql.redo.record import KeyValues
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.conversion import compute_diff_mask, to_storage_rows, try_convert_array
@@ -171,7 +170,6 @@ class BulkConstraintChecker:
 
     async def _lock_children(self, child: Table, fk: ForeignKey, values: Any) -> tuple[ColumnRows, Any] | None:
         """Lock and return the rows of `child` that reference `values`, with each row's index into `values`."""
-        locked: set[KeyValues] = set()
         parent = self._plan_ctx.engine.catalog.tables[fk.ref_database, fk.ref_table]
         for _ in range(_MAX_ATTEMPTS):
             await self._tx.use_table(child)
@@ -181,7 +179,7 @@ class BulkConstraintChecker:
             )
             if matches is None or not len(matches[0]):
                 return matches
-            if await lock_columns(child, matches[0], self._tx, locked) or get_last_lsn(self._tx, child) == seen_lsn:
+            if await lock_columns(child, matches[0], self._tx) or get_last_lsn(self._tx, child) == seen_lsn:
                 rows = await self._run_in_thread(to_storage_rows, child, matches[0])
                 return None if rows is None else (rows, matches[1])
         return None

@@ -15,6 +15,7 @@ from aurora_mysql.engine.transaction.bulk_rows import wait_until_applied
 from aurora_mysql.engine.transaction.locking import (
     get_for_update,
     get_last_lsn,
+    has_exclusive_locks,
     has_whole_table,
     lock_keys,
     lock_ranges,
@@ -40,6 +41,8 @@ _MAX_ATTEMPTS = 50
 _BATCH_LOCK_THRESHOLD = 50
 #: From this many rows, return the result as columns.
 COLUMNAR_THRESHOLD = 5_000
+#: The keys of a large result are built and locked in parts of this size, because that blocks the event loop.
+_KEYS_PER_STEP = 2_000
 
 
 async def find_and_lock_rows(
@@ -62,7 +65,6 @@ async def find_and_lock_rows(
     if query.searched is not None:
         await lock_ranges(tx, query.searched.table, query.searched.bind(params, ctx), mode="X")
     calls = StoredCallRunner(query, ctx, tx, services)
-    locked: set[KeyValues] = set()
     for _ in range(_MAX_ATTEMPTS):
         seen_lsns = [get_last_lsn(tx, target.table) for target in query.targets]
         rows: Sequence[Row] | None = None if access is None else await access.rows(ctx, tx, params, latest=True)
@@ -78,7 +80,7 @@ async def find_and_lock_rows(
             except duckdb.Error as error:
                 raise map_duckdb_error(error) from None
             if isinstance(result, ColumnRows) and len(result) >= COLUMNAR_THRESHOLD:
-                were_locked = await lock_columns(query.targets[0].table, result, tx, locked)
+                were_locked = await lock_columns(query.targets[0].table, result, tx)
                 if were_locked or seen_lsns == [get_last_lsn(tx, target.table) for target in query.targets]:
                     return result
                 continue
@@ -89,7 +91,7 @@ async def find_and_lock_rows(
         row_locked = [target for target in query.targets if not has_whole_table(tx, target.table)]
         if row_locked and len(rows) > _BATCH_LOCK_THRESHOLD:
             for target in row_locked:
-                await _lock_all(target.table, [row[target.start :] for row in rows], tx, mode)
+                await _lock_all(target.table, rows, target.start, tx, mode)
             if seen_lsns == [get_last_lsn(tx, target.table) for target in query.targets]:
                 return list(rows)  # no transaction has written to the tables
         time_slice = TimeSlice(ctx)
@@ -109,24 +111,38 @@ async def _is_large_table(table: Table, tx: Transaction) -> bool:
     return await tx.engine.table_sizes.rows(table) >= COLUMNAR_THRESHOLD
 
 
-async def lock_columns(table: Table, rows: ColumnRows, tx: Transaction, locked: set[KeyValues]) -> bool:
-    """Lock `rows`. Return True if all were locked before they were read; `locked` has the keys from earlier calls."""
+async def lock_columns(table: Table, rows: ColumnRows, tx: Transaction) -> bool:
+    """Lock `rows`. Return True if the transaction already had all their locks."""
     if has_whole_table(tx, table):
         return True
     if (tx.autocommit or len(rows) > ESCALATION_LOCKS) and lock_table_now(tx, table):
         return False
-    row_keys = zip(*(rows.column(position).to_pylist() for position in table.key_positions), strict=True)
-    keys = [key for key in dict.fromkeys(row_keys) if None not in key]  # NULL: unmatched outer join
-    if locked.issuperset(keys):
-        return True
-    await lock_keys(tx, table, keys)
-    locked.update(keys)
-    return False
+    were_locked, time_slice = True, TimeSlice(tx.ctx)
+    columns = [rows.column(position) for position in table.key_positions]
+    for start in range(0, len(rows), _KEYS_PER_STEP):
+        keys = _list_keys([column.slice(start, _KEYS_PER_STEP).to_pylist() for column in columns])
+        were_locked = were_locked and has_exclusive_locks(tx, table, keys)
+        if not were_locked:
+            await lock_keys(tx, table, keys)
+        if time_slice.is_over():
+            await time_slice.yield_now()
+    return were_locked
 
 
-async def _lock_all(table: Table, images: Sequence[Row], tx: Transaction, mode: LockMode) -> None:
-    keys = dict.fromkeys(zip(*([image[p] for image in images] for p in table.key_positions), strict=True))
-    await lock_keys(tx, table, [key for key in keys if None not in key], mode=mode)
+async def _lock_all(table: Table, rows: Sequence[Row], offset: int, tx: Transaction, mode: LockMode) -> None:
+    """Lock the table's rows, whose columns begin at `offset` in `rows`."""
+    time_slice = TimeSlice(tx.ctx)
+    for start in range(0, len(rows), _KEYS_PER_STEP):
+        part = rows[start : start + _KEYS_PER_STEP]
+        keys = _list_keys([[row[offset + position] for row in part] for position in table.key_positions])
+        await lock_keys(tx, table, keys, mode=mode)
+        if time_slice.is_over():
+            await time_slice.yield_now()
+
+
+def _list_keys(columns: Sequence[Sequence[Value]]) -> list[KeyValues]:
+    """Return the distinct keys in `columns`, without the NULLs of an outer join's unmatched rows."""
+    return [key for key in dict.fromkeys(zip(*columns, strict=True)) if None not in key]
 
 
 async def _lock_and_verify(table: Table, image: Row, tx: Transaction, mode: LockMode) -> bool:
