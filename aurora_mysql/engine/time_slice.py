@@ -3,18 +3,41 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterator
 from time import perf_counter
+from typing import Any
 
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.errors import mysql_error
 
 _SLICE_S = 0.002
+_FREED_PER_STEP = 10_000
 
 
 async def ensure_task() -> None:
     """Make sure that the caller continues inside a task, which asyncio.timeout needs in order to cancel it."""
     if asyncio.current_task() is None:
         await asyncio.sleep(0)
+
+
+async def run_to_end(steps: Iterator[None]) -> None:
+    """Run `steps`, and let other sessions run between them. If the task is cancelled, the rest run at once."""
+    try:
+        for _ in steps:
+            await asyncio.sleep(0)
+    finally:
+        for _ in steps:
+            pass
+
+
+async def clear_in_slices(items: list[Any] | set[Any] | dict[Any, Any]) -> None:
+    """Empty a collection, and let other sessions run meanwhile. Freeing a million rows at once takes 0.2 s."""
+    remove = items.popitem if isinstance(items, dict) else items.pop
+    while len(items) > _FREED_PER_STEP:
+        for _ in range(_FREED_PER_STEP):
+            remove()
+        await asyncio.sleep(0)
+    items.clear()
 
 
 class TimeSlice:

@@ -196,6 +196,9 @@ class Applier:
                     if table_id not in pending:
                         pending[table_id] = NetChange(self._layout(catalog, table_id).keys)
                     pending[table_id].add(change)
+                    # Converting rows holds the GIL, so a large commit is written in parts.
+                    if len(pending[table_id]) >= CHANGE_ROWS:
+                        rows += self._flush(catalog, {table_id: pending.pop(table_id)})
             rows += self._flush(catalog, pending)
             self._current_table_id = None
             metadata: dict[str, bytes] = {}

@@ -111,6 +111,11 @@ def arrow_array(values: Sequence[Any], kind: Any) -> Any:
     return pa.array(values, type=kind)
 
 
+def arrow_range(count: int, first: int = 0) -> Any:
+    """Return `count` consecutive integers. Converting Python's `range` would hold the GIL for all of them."""
+    return pc.cumulative_sum(pa.repeat(1, count), start=first - 1)
+
+
 def _transpose(rows: Sequence[Row], width: int) -> list[list[Any]]:
     """Return the columns of `rows`. `zip` would keep an iterator for each row, which triggers garbage collections."""
     if set(map(len, rows)) - {width}:

@@ -18,7 +18,7 @@ from aurora_mysql.catalog.duckdb_schema import (
     quote,
 )
 from aurora_mysql.catalog.model import Index, Table
-from aurora_mysql.engine.rows.arrow_rows import collation_keys
+from aurora_mysql.engine.rows.arrow_rows import arrow_range, collation_keys
 from aurora_mysql.redo.column_rows import ColumnRows
 
 
@@ -85,7 +85,7 @@ def find_conflicting_rows(
     cursor: duckdb.DuckDBPyConnection, table: Table, index: Index, values: Any
 ) -> tuple[ColumnRows, Any]:
     """Return the rows of `table` that match `values`, and for each the index of its match (ascending)."""
-    cursor.register("aurora_new_values", values.append_column("number", pa.array(range(values.num_rows))))
+    cursor.register("aurora_new_values", values.append_column("number", arrow_range(values.num_rows)))
     try:
         columns = ", ".join(f"t.{quote(column.name)}" for column in table.columns)
         sql = f"SELECT {columns}, n.number {_join_clause(table, index, values)} ORDER BY n.number"
@@ -116,7 +116,7 @@ def find_child_rows(
         texts = [] if is_binary_collation(collation) else values.column(number).to_pylist()
         needs_keys = is_irregular or has_irregular_chars("".join(map(str, texts)), collation)
         same.append(match_condition(column, collations[number], name, f"n.k{number}", is_irregular=needs_keys))
-    cursor.register("aurora_referred", values.append_column("number", pa.array(range(values.num_rows))))
+    cursor.register("aurora_referred", values.append_column("number", arrow_range(values.num_rows)))
     try:
         names = ", ".join(f"t.{quote(column.name)}" for column in table.columns)
         source = f"vol.main.{table.physical_name} t JOIN aurora_referred n ON {' AND '.join(same)}"

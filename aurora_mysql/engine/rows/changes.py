@@ -22,6 +22,12 @@ def build_change(
     return TableChange(keys.table.id, upserts, deleted and list(map(keys.key_values, deleted)), before)
 
 
+def insertion(table: Table, rows: Sequence[Row]) -> list[TableChange]:
+    """Return the changes that insert `rows`, whose keys are new."""
+    starts = range(0, len(rows), CHANGE_ROWS)
+    return [TableChange(table.id, rows[start : start + CHANGE_ROWS], (), RowsBefore()) for start in starts]
+
+
 def deletion(table: Table, rows: Sequence[Row]) -> list[TableChange]:
     """Return the changes that delete the existing `rows`."""
     keys, width = TableKeys(table), len(table.columns)

@@ -6,14 +6,20 @@ table under the physical table name (see :mod:`aurora_mysql.engine.columnstore.s
 
 from __future__ import annotations
 
+import asyncio
 import itertools
-from collections.abc import Callable, Iterable, Mapping
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
+
+import pyarrow as pa
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import FIRST_TEMPORARY_TABLE_ID
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
+from aurora_mysql.engine.rows.changes import CHANGE_ROWS
+from aurora_mysql.engine.time_slice import run_to_end
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.redo.record import Row, TableChange
 
@@ -22,6 +28,9 @@ SESSION_LIMIT_BYTES = 1 << 30
 
 #: Above all catalog ids, so that a temporary table's physical name is unique.
 FIRST_ID = FIRST_TEMPORARY_TABLE_ID
+
+#: Other sessions get the event loop after this many rows of a commit.
+_ROWS_PER_STEP = 1000
 
 _ids = itertools.count(FIRST_ID)
 
@@ -46,19 +55,27 @@ class TemporaryRows:
         key = self._unique[index].get(value)
         return None if key is None else self.rows.get(key)
 
-    def apply(self, change: TableChange) -> None:
+    def apply_in_steps(self, change: TableChange) -> Iterator[None]:
+        """Apply a change while the caller iterates."""
         self.version += 1
-        for values in change.deletes:
+        for number, values in enumerate(change.deletes, 1):
             self._remove(self.keys.values_key(values))
-        for row in change.upserts:
-            key = self.keys.row_key(row)
-            self._remove(key)
-            self.rows[key] = row
-            self.size_bytes += _estimate_row_bytes(row)
-            for name, unique_of in self.keys.unique.items():
-                value = unique_of(row)
-                if value is not None:
-                    self._unique[name][value] = key
+            if not number % _ROWS_PER_STEP:
+                yield
+        for number, row in enumerate(change.upserts, 1):
+            self._put(row)
+            if not number % _ROWS_PER_STEP:
+                yield
+
+    def _put(self, row: Row) -> None:
+        key = self.keys.row_key(row)
+        self._remove(key)
+        self.rows[key] = row
+        self.size_bytes += _estimate_row_bytes(row)
+        for name, unique_of in self.keys.unique.items():
+            value = unique_of(row)
+            if value is not None:
+                self._unique[name][value] = key
 
     def _remove(self, key: Key) -> None:
         old = self.rows.pop(key, None)
@@ -73,7 +90,10 @@ class TemporaryRows:
     def arrow(self) -> Any:
         """Return all rows in the physical layout, cached per version."""
         if self._arrow_version != self.version:
-            self._arrow = self.layout.rows(list(self.rows.values()))
+            rows = list(self.rows.values())
+            # Arrow holds the GIL while it converts a column, so the parts are bounded.
+            starts = range(0, max(len(rows), 1), CHANGE_ROWS)
+            self._arrow = pa.concat_tables([self.layout.rows(rows[start : start + CHANGE_ROWS]) for start in starts])
             self._arrow_version = self.version
         return self._arrow
 
@@ -132,21 +152,26 @@ class TemporaryTables:
         for key in list(self.tables):
             self.remove(key)
 
-    def check_capacity(self, images: Mapping[int, Iterable[Row]]) -> None:
-        """Raise error 1114 if the new rows, given by table id, would exceed the session's limit."""
-        added_bytes = {table_id: sum(map(_estimate_row_bytes, rows)) for table_id, rows in images.items()}
+    async def check_capacity(self, changes: Iterable[TableChange]) -> None:
+        """Raise error 1114 if the rows that `changes` write would exceed the session's limit."""
+        added_bytes: Counter[int] = Counter()
+        for change in changes:
+            for start in range(0, max(len(change.upserts), 1), _ROWS_PER_STEP):
+                if start:
+                    await asyncio.sleep(0)
+                added_bytes[change.table_id] += sum(
+                    map(_estimate_row_bytes, change.upserts[start : start + _ROWS_PER_STEP])
+                )
         total = sum(rows.size_bytes for rows in self._rows.values()) + sum(added_bytes.values())
         if total > SESSION_LIMIT_BYTES:
             fullest = max(added_bytes, key=lambda table_id: added_bytes[table_id])
             rows = self._rows.get(fullest)
             raise mysql_error(1114, "" if rows is None else rows.table.name)
 
-    def apply(self, changes: Iterable[TableChange]) -> None:
+    async def apply(self, changes: Iterable[TableChange]) -> None:
         """Apply a committed transaction's changes, skipping tables that were dropped since."""
-        for change in changes:
-            rows = self._rows.get(change.table_id)
-            if rows is not None:
-                rows.apply(change)
+        kept = [change for change in changes if change.table_id in self._rows]
+        await run_to_end(step for change in kept for step in self._rows[change.table_id].apply_in_steps(change))
 
 
 def _estimate_row_bytes(row: Row) -> int:

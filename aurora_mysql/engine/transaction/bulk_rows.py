@@ -7,13 +7,13 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import duckdb
-import pyarrow as pa
 
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.catalog.values.wide_decimal import has_wide
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.keys import Key, make_normalizer
 from aurora_mysql.engine.locks.report import count_held
+from aurora_mysql.engine.rows.arrow_rows import arrow_range
 from aurora_mysql.engine.rows.bulk_checks import (
     find_child_rows,
     find_conflicting_rows,
@@ -105,7 +105,7 @@ def _with_hidden_key(tx: Transaction, table: Table, rows: ColumnRows) -> ColumnR
     if not tx.engine.keys_of(table).has_hidden_key:
         return rows
     first = tx.engine.auto_increment.next_hidden_key(table, len(rows))
-    numbers = pa.array(range(first, first + len(rows)), type=pa.int64())
+    numbers = arrow_range(len(rows), first)
     return ColumnRows(rows.table.append_column(table.columns[-1].name, numbers))
 
 

@@ -15,6 +15,7 @@ from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rows.temporary_tables import FIRST_ID
 from aurora_mysql.engine.state import EngineState
+from aurora_mysql.engine.time_slice import run_to_end
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, Row, TableChange
 
@@ -160,13 +161,7 @@ class Transaction:
 
     async def go_back_to(self, mark: Mark) -> None:
         """Run :meth:`rollback_to_mark`, and let other sessions run meanwhile. Cancelling this still undoes all."""
-        slices = self._roll_back_slices(mark)
-        try:
-            for _ in slices:
-                await asyncio.sleep(0)
-        finally:
-            for _ in slices:
-                pass
+        await run_to_end(self._roll_back_slices(mark))
 
     def _roll_back_slices(self, mark: Mark) -> Iterator[None]:
         while True:
@@ -224,10 +219,7 @@ class Transaction:
         temporary = [change for change in changes if change.table_id >= FIRST_ID]
         if temporary:
             changes = [change for change in changes if change.table_id < FIRST_ID]
-            upserts: dict[int, list[Row]] = {}
-            for change in temporary:
-                upserts.setdefault(change.table_id, []).extend(change.upserts)
-            self.ctx.temporary.check_capacity(upserts)
+            await self.ctx.temporary.check_capacity(temporary)
         return changes, temporary
 
     def _collect_changes(self, changes: list[TableChange]) -> Iterator[None]:
@@ -268,7 +260,7 @@ class Transaction:
             self._log_counters()
             self.discard()
         if temporary:
-            ctx.temporary.apply(temporary)
+            await ctx.temporary.apply(temporary)
         ctx.seen_lsn = max(ctx.seen_lsn, lsn)
         return lsn
 

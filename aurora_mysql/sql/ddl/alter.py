@@ -10,8 +10,9 @@ from functools import partial
 
 from aurora_mysql.catalog.duckdb_schema import drop_table_statements, has_old_keys, with_current_keys
 from aurora_mysql.catalog.model import CatalogDelta, Table
+from aurora_mysql.engine.rows.changes import insertion
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
-from aurora_mysql.redo.record import Row, RowsBefore, TableChange
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.ddl.alter_definition import AlteredTable, alter_definition
 from aurora_mysql.sql.ddl.definition_warnings import warn_about_definition
 from aurora_mysql.sql.ddl.functional_indexes import expand_functional_keys
@@ -82,13 +83,13 @@ async def alter_table(run: DdlRun, spec: AlterSpec) -> Result:
             await run_on_column_store(run, Rebuild(run, table, altered).count_rows) if rebuild or reports_rows else 0
         )
         statements: list[str] = []
-        changes: list[TableChange] = []
+        computed: list[Row] | None = None
         new = altered.table
         if rebuild:
-            new, statements, changes = await _plan_data_change(run, table, altered, spec)
+            new, statements, computed = await _plan_data_change(run, table, altered, spec)
         if rebuild or altered.auto_increment is not None:
-            new = await _set_counter(run, table, new, altered, changes[0].upserts if changes else None)
-        computed = changes[0].upserts if changes else None
+            new = await _set_counter(run, table, new, altered, computed)
+        changes = insertion(new, computed or ())
         if run.foreign_key_checks and altered.new_foreign_keys:
             await refuse_orphans(run, table, altered, computed)
         if checks := select_checks_to_validate(table, altered):
@@ -109,7 +110,7 @@ async def alter_table(run: DdlRun, spec: AlterSpec) -> Result:
 
 async def _plan_data_change(
     run: DdlRun, table: Table, altered: AlteredTable, spec: AlterSpec
-) -> tuple[Table, list[str], list[TableChange]]:
+) -> tuple[Table, list[str], list[Row] | None]:
     """Return the table under a new id, the applier's statements and any computed rows."""
     plan = Rebuild(run, table, altered)
     new = replace(
@@ -120,7 +121,7 @@ async def _plan_data_change(
         await run_on_column_store(run, plan.inspect)
     if is_in_place and not plan.fills_numbers:
         await run_on_column_store(run, plan.refuse_implicit_defaults)
-        return *alter_in_place(table, new, altered, plan.build_value_sql), []
+        return *alter_in_place(table, new, altered, plan.build_value_sql), None
     for clause in spec.online_clauses:
         run.ctx.warn("Warning", 1846, f"{clause} was not followed: the table is copied under an exclusive lock.")
     if has_old_keys(new):
@@ -139,16 +140,16 @@ async def _plan_data_change(
 
 async def _plan_copy(
     run: DdlRun, table: Table, altered: AlteredTable, new: Table
-) -> tuple[Table, list[str], list[TableChange]]:
+) -> tuple[Table, list[str], list[Row] | None]:
     """Plan to copy the rows of `table` into `new`."""
     plan = Rebuild(run, table, altered)
     await run_on_column_store(run, plan.validate)
     creates, drops = build_create_statements(new), drop_table_statements([table])
     if not plan.needs_python:
-        return new, [*creates, plan.build_copy_statement(new), *drops], []
+        return new, [*creates, plan.build_copy_statement(new), *drops], None
     rows = await fill_generated(run, new, await plan.compute_rows())
-    refuse_duplicates(new, rows)
-    return new, [*creates, *drops], [TableChange(new.id, rows, (), RowsBefore())]
+    await asyncio.to_thread(refuse_duplicates, new, rows)
+    return new, [*creates, *drops], rows
 
 
 def _build_delta(run: DdlRun, table: Table, new: Table, altered: AlteredTable) -> CatalogDelta:

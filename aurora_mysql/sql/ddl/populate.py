@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from aurora_mysql.catalog.model import Column, Index, Table
-from aurora_mysql.engine.rows.changes import parts_of
+from aurora_mysql.engine.rows.changes import insertion
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows, next_temporary_id
 from aurora_mysql.engine.transaction.bulk_rows import prepare_initial_rows
 from aurora_mysql.engine.transaction.queries import convert_to_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.column_rows import ColumnRows
-from aurora_mysql.redo.record import RowsBefore, TableChange
+from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
@@ -59,9 +59,7 @@ async def open_scratch_table(run: DdlRun, table: Table) -> AsyncIterator[Tempora
 
 def to_table_changes(rows: TemporaryRows, columns: ColumnRows | None, table: Table) -> list[TableChange]:
     """Return the changes that insert `columns`, or else `rows`, into the empty `table`."""
-    if columns is not None:
-        return [TableChange(table.id, part, (), RowsBefore()) for part in parts_of(columns)]
-    return [TableChange(table.id, list(rows.rows.values()), (), RowsBefore())]
+    return insertion(table, list(rows.rows.values()) if columns is None else columns)
 
 
 @dataclass

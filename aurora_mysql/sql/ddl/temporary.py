@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import dataclasses
 import time
 from collections.abc import Sequence
 
+import duckdb
+
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.rows.temporary_tables import next_temporary_id
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.redo.record import TableChange
+from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.ddl.alter_definition import alter_definition
 from aurora_mysql.sql.ddl.create import build_table, build_table_like
 from aurora_mysql.sql.ddl.definition_warnings import warn_about_definition
@@ -18,7 +21,7 @@ from aurora_mysql.sql.ddl.plan import DdlRun, ok_with_note
 from aurora_mysql.sql.ddl.populate import add_selected_columns, insert_selected, run_select
 from aurora_mysql.sql.ddl.rows.constraint_validation import select_checks_to_validate
 from aurora_mysql.sql.ddl.rows.generated import fill_generated, refuse_duplicates, validate_checks
-from aurora_mysql.sql.ddl.rows.rebuild import Rebuild
+from aurora_mysql.sql.ddl.rows.rebuild import Rebuild, run_on_column_store
 from aurora_mysql.sql.ddl.session_rules import (
     add_generated_key,
     apply_implicit_timestamps,
@@ -128,23 +131,25 @@ async def alter_temporary(run: DdlRun, table: Table, spec: AlterSpec) -> Result:
     assert old is not None, "a temporary table has rows"
     source = f"aurora_alter_{table.id}"
     plan = Rebuild(run, table, altered, source=source)
-    cursor = run.engine.column_store.borrow()
-    try:
+
+    def convert(cursor: duckdb.DuckDBPyConnection) -> tuple[int, list[Row], int]:
         cursor.register(source, old.arrow())
-        row_count = plan.count_rows(cursor)
-        plan.validate(cursor)
-        rows = plan.fetch(cursor)
-        counter = plan.compute_counter(cursor, rows)
-    finally:
-        cursor.unregister(source)
-        run.engine.column_store.release(cursor)
+        try:
+            row_count = plan.count_rows(cursor)
+            plan.validate(cursor)
+            rows = plan.fetch(cursor)
+            return row_count, rows, plan.compute_counter(cursor, rows)
+        finally:
+            cursor.unregister(source)
+
+    row_count, rows, counter = await run_on_column_store(run, convert)
     new = dataclasses.replace(
         altered.table, id=next_temporary_id(), database=target[0], name=target[1], auto_increment=counter
     )
     rows = await fill_generated(run, new, await plan.fill_defaults(rows))
-    refuse_duplicates(new, rows)
+    await asyncio.to_thread(refuse_duplicates, new, rows)
     await validate_checks(run, new, select_checks_to_validate(table, altered), rows)
     run.ctx.temporary.remove(key)
     _add(run, new)
-    run.ctx.temporary.apply([TableChange(new.id, upserts=rows)])
+    await run.ctx.temporary.apply([TableChange(new.id, upserts=rows)])
     return Ok(affected_rows=row_count, info=f"Records: {row_count}  Duplicates: 0  Warnings: {len(run.ctx.warnings)}")

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change
 from aurora_mysql.engine.transaction.locking import get_for_update, unlock_absent
 from aurora_mysql.engine.transaction.queries import convert_to_rows
@@ -143,6 +143,8 @@ class DeletePlan:
                     ctx.warn("Warning", error.errno, error.message)
                     continue
                 affected += 1
+            await clear_in_slices(done)
+        await clear_in_slices(rows)
         return Ok(affected)
 
 

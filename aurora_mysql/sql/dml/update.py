@@ -11,7 +11,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Table, View
 from aurora_mysql.core.types import LockMode
-from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change
 from aurora_mysql.engine.transaction.locking import get_for_update, has_whole_table, unlock_absent
 from aurora_mysql.engine.transaction.queries import convert_to_rows, query_columns
@@ -210,6 +210,8 @@ class UpdatePlan:
                     if not self.ignore or not is_ignorable(error):
                         raise
                     ctx.warn("Warning", error.errno, error.message)
+            await clear_in_slices(done)
+        await clear_in_slices(rows)
         return _build_result(ctx, matched, changed)
 
     async def _try_bulk_update(

@@ -95,7 +95,7 @@ async def commit(engine: Engine, ctx: SessionContext, xid: Xid, *, one_phase: bo
             engine.xa.detach(xid)
     elif branch.state is XaState.PREPARED and not one_phase:
         await _end_attached(engine, ctx, xid, commits=True)
-        ctx.temporary.apply(branch.temporary_changes)
+        await ctx.temporary.apply(branch.temporary_changes)
     else:
         raise _state_error(ctx)
 

@@ -45,7 +45,7 @@ async def refuse_orphans(run: DdlRun, old: Table, altered: AlteredTable, compute
         await run_on_column_store(run, partial(_check_new_keys, run, altered, source))
         return
     async with open_scratch_table(run, altered.table) as memory:
-        memory.apply(TableChange(memory.table.id, upserts=computed))
+        await run.ctx.temporary.apply([TableChange(memory.table.id, upserts=computed)])
 
         def check(cursor: duckdb.DuckDBPyConnection) -> None:
             cursor.register(_COMPUTED, memory.arrow())

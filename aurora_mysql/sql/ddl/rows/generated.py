@@ -6,12 +6,14 @@ catalog.
 
 from __future__ import annotations
 
+import asyncio
 import dataclasses
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import Catalog, Check, Column, ColumnType, Index, IndexPart, Table
 from aurora_mysql.catalog.values.converters import converter, render_key
 from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row, TableChange
@@ -54,7 +56,9 @@ async def evaluate(
     engine, ctx = run.engine, run.ctx
     width = len(table.columns)
     async with open_scratch_table(run, _add_row_number(table)) as memory:
-        memory.apply(TableChange(memory.table.id, upserts=[(*row[:width], n) for n, row in enumerate(rows)]))
+        numbered = await asyncio.to_thread(lambda: [(*row[:width], n) for n, row in enumerate(rows)])
+        await ctx.temporary.apply([TableChange(memory.table.id, upserts=numbered)])
+        await clear_in_slices(numbered)
         catalog = Catalog(tables={(memory.table.database, memory.table.name): memory.table})
         sql = f"SELECT {', '.join(expressions)} FROM {backtick(memory.table.name)} ORDER BY `{_ROW_NUMBER}`"
         plan_ctx = PlanContext(
@@ -71,7 +75,12 @@ async def evaluate(
             result = await run_query(transaction, select.sql, values, tables=select.tables)
         finally:
             await transaction.rollback()
-    return [tuple(int(v) if isinstance(v, bool) else v for v in row) for row in result.rows]
+        await clear_in_slices(memory.rows)
+    return await asyncio.to_thread(_replace_booleans, result.rows)
+
+
+def _replace_booleans(rows: Sequence[Row]) -> list[tuple[Value, ...]]:
+    return [tuple(int(v) if isinstance(v, bool) else v for v in row) for row in rows]
 
 
 async def fill_generated(run: DdlRun, table: Table, rows: Sequence[Row], *, before: int | None = None) -> list[Row]:
@@ -80,19 +89,26 @@ async def fill_generated(run: DdlRun, table: Table, rows: Sequence[Row], *, befo
     Raises:
         MySQLError: 1048 and conversion errors.
     """
-    filled = [list(row) for row in rows]
+    filled = list(rows)
     for position in list_generated_positions(table):
         if before is not None and position >= before:
             break
         column = table.columns[position]
         assert column.generated is not None, "only generated columns are asked for"
-        values = await evaluate(run, table, [tuple(row) for row in filled], [column.generated], [column])
-        convert = converter(column, strict=run.strict, zone=run.ctx.settings.tzinfo, table=table.name, dates=run.dates)
-        for number, (row, (value,)) in enumerate(zip(filled, values, strict=True), 1):
-            if value is None and not column.nullable:
-                raise mysql_error(1048, column.name)
-            row[position] = None if value is None else convert(value, number, run.ctx.warn)
-    return [tuple(row) for row in filled]
+        values = await evaluate(run, table, filled, [column.generated], [column])
+        await asyncio.to_thread(_store_values, run, table, position, values, filled)
+    return filled
+
+
+def _store_values(run: DdlRun, table: Table, position: int, values: Sequence[Row], rows: list[Row]) -> None:
+    """Convert `values`, and put them into one column of `rows`."""
+    column = table.columns[position]
+    convert = converter(column, strict=run.strict, zone=run.ctx.settings.tzinfo, table=table.name, dates=run.dates)
+    for at, (row, (value,)) in enumerate(zip(rows, values, strict=True)):
+        if value is None and not column.nullable:
+            raise mysql_error(1048, column.name)
+        stored = None if value is None else convert(value, at + 1, run.ctx.warn)
+        rows[at] = (*row[:position], stored, *row[position + 1 :])
 
 
 async def validate_checks(run: DdlRun, table: Table, checks: Sequence[Check], rows: Sequence[Row]) -> None:
@@ -100,7 +116,10 @@ async def validate_checks(run: DdlRun, table: Table, checks: Sequence[Check], ro
     enforced = [check for check in checks if check.enforced]
     if not enforced or not rows:
         return
+    time_slice = TimeSlice(run.ctx)
     for row in await evaluate(run, table, rows, [f"({check.expression})" for check in enforced]):
+        if time_slice.is_over():
+            await time_slice.yield_now()
         for check, value in zip(enforced, row, strict=True):
             if value is not None and not is_true(value):
                 raise mysql_error(3819, check.name)

@@ -243,13 +243,17 @@ class Rebuild:
             if generated & referenced_columns(column.default or ""):
                 rows = await fill_generated(run, new, rows, before=position)
             values = await evaluate(run, new, rows, [column.default or "NULL"], [column])
-            convert = converter(column, strict=run.strict, zone=self._run.zone, dates=run.dates)
-            filled = []
-            for number, (row, (value,)) in enumerate(zip(rows, values, strict=True), 1):
-                stored = self._replace_null(column) if value is None else convert(value, number, run.ctx.warn)
-                filled.append((*row[:position], stored, *row[position + 1 :]))
-            rows = filled
+            rows = await asyncio.to_thread(self._store_defaults, position, values, rows)
         return rows
+
+    def _store_defaults(self, position: int, values: list[Row], rows: list[Row]) -> list[Row]:
+        run, column = self._run, self._altered.table.columns[position]
+        convert = converter(column, strict=run.strict, zone=run.zone, dates=run.dates)
+        filled = []
+        for number, (row, (value,)) in enumerate(zip(rows, values, strict=True), 1):
+            stored = self._replace_null(column) if value is None else convert(value, number, run.ctx.warn)
+            filled.append((*row[:position], stored, *row[position + 1 :]))
+        return filled
 
     def _replace_null(self, column: Column) -> Any:
         """Return the value to store when the default expression of `column` gives NULL. Raises 1048."""

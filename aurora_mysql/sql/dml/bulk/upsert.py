@@ -11,6 +11,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Index
+from aurora_mysql.engine.rows.arrow_rows import arrow_range
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.bulk_rows import try_lock_conflicts
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -116,5 +117,5 @@ class BulkUpsert:
 
 def _split_rows(rows: ColumnRows, positions: Any) -> tuple[ColumnRows, ColumnRows]:
     """Split `rows` into those not at `positions` and those at them."""
-    mask = pc.is_in(pa.array(range(len(rows))), value_set=positions)
+    mask = pc.is_in(arrow_range(len(rows)), value_set=positions)
     return ColumnRows(rows.table.filter(pc.invert(mask))), ColumnRows(rows.table.take(positions))
