@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+import heapq
+from collections.abc import Callable, Iterator, Sequence
+from itertools import islice
 from time import perf_counter
-from typing import Any
+from typing import Any, TypeVar
 
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.errors import mysql_error
 
-_SLICE_S = 0.002
-_FREED_PER_STEP = 10_000
+_Item = TypeVar("_Item")
+
+SLICE_S = 0.002
+_ITEMS_PER_STEP = 10_000
 
 
 async def ensure_task() -> None:
@@ -33,11 +37,30 @@ async def run_to_end(steps: Iterator[None]) -> None:
 async def clear_in_slices(items: list[Any] | set[Any] | dict[Any, Any]) -> None:
     """Empty a collection, and let other sessions run meanwhile. Freeing a million rows at once takes 0.2 s."""
     remove = items.popitem if isinstance(items, dict) else items.pop
-    while len(items) > _FREED_PER_STEP:
-        for _ in range(_FREED_PER_STEP):
+    while len(items) > _ITEMS_PER_STEP:
+        for _ in range(_ITEMS_PER_STEP):
             remove()
         await asyncio.sleep(0)
     items.clear()
+
+
+async def sort_in_slices(items: Sequence[_Item], key: Callable[[_Item], Any]) -> list[_Item]:
+    """Return the items in a stable order, and let other sessions run meanwhile. `sorted` would block even a thread."""
+    if len(items) <= _ITEMS_PER_STEP:
+        return sorted(items, key=key)
+    runs: list[list[_Item]] = []
+    for start in range(0, len(items), _ITEMS_PER_STEP):
+        run = sorted(items[start : start + _ITEMS_PER_STEP], key=key)
+        if runs and key(runs[-1][-1]) <= key(run[0]):
+            runs[-1] += run
+        else:
+            runs.append(run)
+        await asyncio.sleep(0)
+    merged, result = heapq.merge(*runs, key=key), list[_Item]()
+    while part := list(islice(merged, _ITEMS_PER_STEP)):
+        result += part
+        await asyncio.sleep(0)
+    return result
 
 
 class TimeSlice:
@@ -50,7 +73,7 @@ class TimeSlice:
 
     def __init__(self, ctx: Interruptible) -> None:
         self._ctx = ctx
-        self._until_s = perf_counter() + _SLICE_S
+        self._until_s = perf_counter() + SLICE_S
 
     def is_over(self) -> bool:
         return perf_counter() > self._until_s
@@ -60,4 +83,4 @@ class TimeSlice:
         await asyncio.sleep(0)
         if self._ctx.kill_query:
             raise mysql_error(1317)
-        self._until_s = perf_counter() + _SLICE_S
+        self._until_s = perf_counter() + SLICE_S

@@ -110,7 +110,7 @@ class DeletePlan:
                     if await BulkConstraintChecker(plan_ctx, ctx, tx).delete(table, to_delete):
                         return Ok(len(to_delete))
                     tx.rollback_to_mark(savepoint)
-                matches = list(self.query.in_key_order(await convert_to_rows(tx, matches)))
+                matches = list(await self.query.in_key_order(await convert_to_rows(tx, matches)))
             rows = matches
             if self.sequential is not None:
                 row_filter = await self.sequential.begin_filter(rows, self.query, ctx, tx, params)

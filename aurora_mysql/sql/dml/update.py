@@ -164,7 +164,7 @@ class UpdatePlan:
                 counts = await self._try_bulk_update(matches, ctx, tx, params)
                 if counts is not None:
                     return _build_result(ctx, *counts)
-                matches = list(self.query.in_key_order(await convert_to_rows(tx, matches)))
+                matches = list(await self.query.in_key_order(await convert_to_rows(tx, matches)))
             rows = matches
         ctx.id_from_function = 0
         matched = changed = 0

@@ -10,7 +10,7 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.core.types import LockMode
-from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.locking import get_last_lsn, has_whole_table, lock_keys, lock_ranges
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -104,9 +104,10 @@ async def lock_rows(
     services: Any,
     limit: int | None = None,
 ) -> list[set[KeyValues]]:
-    """Lock the rows that `rows` finds, repeating until no new ones appear. Return the locked keys of each target.
+    """Lock the rows that `rows` finds, repeating until no new ones appear.
 
-    The searched ranges are locked against inserts, except with SKIP LOCKED, which locks at most `limit` rows.
+    The searched ranges are locked against inserts, except with SKIP LOCKED. That locks at most `limit` rows, and
+    returns the locked keys of each target.
 
     Raises:
         MySQLError: 1205, 1213, 3572, 1836.
@@ -123,7 +124,7 @@ async def lock_rows(
         relations = await load_system_tables(rows.relations, ctx, services)
         find = partial(run_query, tx, rows.sql, tables=rows.tables, latest=True, relations=relations)
         result = await calls.run_until_resolved(params, find)
-        candidates = rows.in_key_order(result.rows)
+        candidates = await rows.in_key_order(result.rows)
         if clause.skip_locked:
             return await _lock_free_rows(rows, candidates, clause, tx, limit)
         locked_more, time_slice = False, TimeSlice(ctx)
@@ -138,7 +139,11 @@ async def lock_rows(
                     await lock_keys(tx, target.table, new_keys, mode=clause.mode, nowait=clause.nowait)
                     held_keys.update(new_keys)
                     locked_more = True
-        if not locked_more or seen_lsns == [get_last_lsn(tx, table) for table in rows.tables]:
+        is_complete = not locked_more or seen_lsns == [get_last_lsn(tx, table) for table in rows.tables]
+        for many in (result.rows, candidates, *(locked if is_complete else ())):
+            if isinstance(many, list | set):
+                await clear_in_slices(many)
+        if is_complete:
             return locked  # no new rows, or no concurrent commit
     raise mysql_error(1205)
 

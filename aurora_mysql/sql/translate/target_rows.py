@@ -9,6 +9,7 @@ from operator import itemgetter
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.time_slice import sort_in_slices
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.plan import PlanContext
@@ -45,14 +46,14 @@ class RowsSql(SelectSql):
     ordered: bool = False
     keys_only: bool = False
 
-    def in_key_order(self, rows: Sequence[Row]) -> Sequence[Row]:
+    async def in_key_order(self, rows: Sequence[Row]) -> Sequence[Row]:
         """Sort `rows` by key, the order in which InnoDB would lock them, unless the statement specifies an order."""
         if self.ordered or len(rows) < 2 or not self.targets:
             return rows
         start, table = self.targets[0].start, self.targets[0].table
         key = range(len(table.key_positions)) if self.keys_only else table.key_positions
         try:
-            return sorted(rows, key=itemgetter(*[start + p for p in key]))
+            return await sort_in_slices(rows, itemgetter(*[start + p for p in key]))
         except TypeError:
             return rows  # NULLs of an outer join
 

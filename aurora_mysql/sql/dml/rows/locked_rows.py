@@ -86,7 +86,7 @@ async def find_and_lock_rows(
                 continue
             rows = await convert_to_rows(tx, result) if isinstance(result, ColumnRows) else result.rows
         stable = True
-        rows = query.in_key_order(rows)
+        rows = await query.in_key_order(rows)
         # A table lock makes row locks unnecessary.
         row_locked = [target for target in query.targets if not has_whole_table(tx, target.table)]
         if row_locked and len(rows) > _BATCH_LOCK_THRESHOLD:

@@ -42,7 +42,7 @@ class SequentialWrite:
         """Return the filter for the `rows` of `query`. If MySQL would sort them, test them all now, in key order."""
         row_filter = RowFilter(self.conditions, query.extra_start, self.begin(ctx, tx, params))
         if not self.follows_index:
-            in_key_order = replace(query, ordered=False).in_key_order(rows)
+            in_key_order = await replace(query, ordered=False).in_key_order(rows)
             row_filter.accepted = {id(row) for row in in_key_order if await row_filter.matches(row)}
         row_filter.remaining = None if self.offset_limit is None else self.offset_limit(params)[1]
         return row_filter
