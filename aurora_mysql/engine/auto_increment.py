@@ -108,6 +108,8 @@ class AutoIncrement:
                 self._next_separate_key[table.id] = max(current, round(value) + 1)
             else:
                 self.bump(table, value)
+        if highest:
+            self.apply_table_option(table)  # the core can't use a counter that the definition still decides
         self.counters.mark_checked(table.id)
 
     def reset_checks(self) -> None:

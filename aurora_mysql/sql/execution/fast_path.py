@@ -101,6 +101,10 @@ class Shortcuts:
         """Neither the catalog (schema, grants) nor a global variable has changed."""
         return self._engine.catalog is self._catalog and self._variables.version == self._version
 
+    @property
+    def has_current_variables(self) -> bool:
+        return self._variables.version == self._version
+
     def of_text(self, ctx: SessionContext, key: tuple[str, ...]) -> Any:
         """The shortcut of a text, None when it has none (yet)."""
         found = self._found.get(key)
@@ -205,13 +209,28 @@ class ShortcutTables:
         key = (environment, ctx.user.user, ctx.user.host, ctx.roles, ctx.autocommit, encoding, ways)
         table = self._tables.get(key)
         if table is None or not table.hold():
-            # Those of an older catalog serve nobody any more, and hold many texts.
-            gone = [kind for kind, other in self._tables.items() if not other.hold()]
-            if len(self._tables) - len(gone) >= _MAX_TABLES:
-                gone = list(self._tables)
-            for kind in gone:
-                self._tables.pop(kind).clear()
-            table = self._tables[key] = Shortcuts(self, ctx, environment, encoding, ways)
+            table = self._replace(key, Shortcuts(self, ctx, environment, encoding, ways), ctx)
+        return table
+
+    def _replace(self, key: Hashable, table: Shortcuts, ctx: SessionContext) -> Shortcuts:
+        """Add a table, with the compiled statements of its predecessor that a change of the catalog has left valid."""
+        older = self._tables.pop(key, None)
+        if older is not None:
+            if older.has_current_variables:
+                table.native.inherit(ctx, older.native)
+            older.clear()
+        # An outdated table stays only for its compiled statements, until a session of its kind returns.
+        stale = [kind for kind, other in self._tables.items() if not other.hold()]
+        gone = [
+            kind
+            for kind in stale
+            if not self._tables[kind].has_current_variables or not self._tables[kind].native.compiled
+        ]
+        if len(self._tables) - len(gone) >= _MAX_TABLES:
+            gone = stale or list(self._tables)
+        for kind in gone:
+            self._tables.pop(kind).clear()
+        self._tables[key] = table
         return table
 
 

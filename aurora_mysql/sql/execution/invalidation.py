@@ -1,30 +1,62 @@
-"""Decide which cached plans a schema change invalidates."""
+"""Decides which cached plans a change of the catalog invalidates."""
 
 from __future__ import annotations
 
-from aurora_mysql.catalog.model import DELTA_KINDS, Catalog, Table
+from collections.abc import Iterable, Mapping
+from typing import TypeVar
 
-#: A change to more tables than this invalidates all plans.
-_MAX_NAMES = 8
-#: Databases that expose the definitions of other tables.
+from aurora_mysql.catalog.model import Catalog
+
+_Key = TypeVar("_Key")
+_Definition = TypeVar("_Definition")
+
+#: A change that affects more objects than this invalidates all plans, because each name is searched in each text.
+_MAX_NAMES = 64
+#: Databases that expose the definitions of other objects.
 _SYSTEM_DATABASES = ("information_schema", "performance_schema", "mysql", "sys")
 
 
-def changed_tables(before: Catalog, after: Catalog) -> tuple[str, ...] | None:
-    """Return lower-case words such that every statement whose plan may have changed contains one of them. Return None
-    if any plan may have changed: the change is not limited to tables, or other objects depend on the table."""
-    if any(getattr(before, kind) is not getattr(after, kind) for kind in DELTA_KINDS if kind != "tables"):
+def list_affected_names(before: Catalog, after: Catalog) -> tuple[str, ...] | None:
+    """Return lower-case words, one of which is in each statement whose plan may have changed. None means all plans.
+
+    No plan depends on accounts or grants: privileges are checked again for each version of the catalog.
+    """
+    if before.globals is not after.globals or any(after.databases.get(k) is not v for k, v in before.databases.items()):
         return None
-    changed: list[Table] = [table for key, table in after.tables.items() if before.tables.get(key) is not table]
-    changed += [table for key, table in before.tables.items() if after.tables.get(key) is not table]
-    names = {table.name.lower() for table in changed}
+    tables = _list_changed(before.tables, after.tables)
+    names = _lower(table.name for table in tables)
+    names |= _lower(key.ref_table for table in tables for key in table.foreign_keys)
+    names |= _lower(view.name for view in _list_changed(before.views, after.views))
+    names |= _lower(routine.name for routine in _list_changed(before.routines, after.routines))
+    names |= _lower(trigger.table for trigger in _list_changed(before.triggers, after.triggers))
+    added = names
+    while added and len(names) <= _MAX_NAMES:
+        added = _list_dependents(after, added) - names
+        names = names | added
     if len(names) > _MAX_NAMES or not all(name.isascii() and name.isidentifier() for name in names):
         return None  # other names can be quoted or spelled in several ways
-    for table in changed:
-        key = (table.database, table.name)
-        if table.foreign_keys or key in before.referencing or key in after.referencing:
-            return None
-    texts = [view.definition for view in after.views.values()]
-    if any(name in text.lower() for text in texts for name in names):
-        return None
     return (*names, *_SYSTEM_DATABASES)
+
+
+def _list_changed(before: Mapping[_Key, _Definition], after: Mapping[_Key, _Definition]) -> list[_Definition]:
+    if before is after:
+        return []
+    changed = [definition for key, definition in after.items() if before.get(key) is not definition]
+    return changed + [definition for key, definition in before.items() if after.get(key) is not definition]
+
+
+def _list_dependents(catalog: Catalog, names: set[str]) -> set[str]:
+    """Return the objects whose text has one of `names`, and the tables that a foreign key links with one of them."""
+    texts = [(view.name, view.definition) for view in catalog.views.values()]
+    texts += [(routine.name, routine.body) for routine in catalog.routines.values()]
+    texts += [(trigger.table, trigger.body) for trigger in catalog.triggers.values()]
+    found = _lower(owner for owner, text in texts if any(map(text.lower().__contains__, names)))
+    for (_, parent), references in catalog.referencing.items():
+        for child, _ in references:
+            if not names.isdisjoint(linked := _lower((parent, child.name))):
+                found |= linked
+    return found
+
+
+def _lower(names: Iterable[str]) -> set[str]:
+    return {name.lower() for name in names}

@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from aurora_mysql.core import _native
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.access.privileges import check_required
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.native_statistics import StatementTag
 from aurora_mysql.sql.context.prepared_statement import Prepared
@@ -55,11 +56,36 @@ class NativeStatements:
         #: A reason marks a statement that the core can't run.
         self.compiled: dict[Hashable, _native.Statement | PythonReason] = {}
         self._executions: dict[Hashable, int] = {}
+        #: The text cache entry of each compiled statement, and its text unless it is prepared.
+        self._sources: dict[Hashable, tuple[KnownStatement, str | None]] = {}
 
     def clear(self) -> None:
         self.cache.clear()
         self.compiled.clear()
         self._executions.clear()
+        self._sources.clear()
+
+    def inherit(self, ctx: SessionContext, older: NativeStatements) -> None:
+        """Take over an older catalog's statements whose plans are still cached, and that the session may still run."""
+        for key, (known, sql) in older._sources.items():
+            if self._text_cache.get(key, self._environment) is known and self._is_allowed(ctx, known):
+                self._keep(key, known, sql, older.compiled[key])
+
+    def _is_allowed(self, ctx: SessionContext, known: KnownStatement) -> bool:
+        try:
+            check_required(self._planning.catalog, ctx, () if known.found is None else known.found.needs)
+        except MySQLError:
+            return False  # the general path reports the error
+        return True
+
+    def _keep(
+        self, key: Hashable, known: KnownStatement, sql: str | None, statement: _native.Statement | PythonReason
+    ) -> None:
+        self.compiled[key] = statement
+        if isinstance(statement, _native.Statement):
+            self._sources[key] = known, sql
+            if sql is not None:
+                self.cache.add(sql, statement)
 
     def is_cached(self, key: Hashable) -> bool:
         """Return True if a statement is in the text cache, so that further executions lead to compiling it."""
@@ -93,9 +119,7 @@ class NativeStatements:
         del ctx.warnings[warning_count:]
         if isinstance(statement, _native.Statement):
             self._planning.memory.add(_PLAN_BYTES_PER_CHAR * len(source if isinstance(source, str) else source.sql))
-            if isinstance(source, str):
-                self.cache.add(source, statement)
-        self.compiled[key] = statement
+        self._keep(key, known, source if isinstance(source, str) else None, statement)
         return statement
 
     def _build(

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.plan import Plan, PlanContext
@@ -15,7 +16,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import uses_tables
 from aurora_mysql.sql.execution.cache_budget import CacheBudget, CachedPlan, detach_and_measure
 from aurora_mysql.sql.execution.dispatch import PARAMETERIZED_STATEMENTS, plan_parameterized, plan_text
-from aurora_mysql.sql.execution.invalidation import changed_tables
+from aurora_mysql.sql.execution.invalidation import list_affected_names
 from aurora_mysql.sql.execution.list_padding import ListPadding
 from aurora_mysql.sql.execution.long_views import find_long_views
 from aurora_mysql.sql.execution.plan_cache import PlanCache
@@ -71,6 +72,10 @@ class Planning:
         self._views: object = None
         self._long_views = frozenset[str]()
 
+    @property
+    def catalog(self) -> Catalog:
+        return self._engine.catalog
+
     def environment(self, ctx: SessionContext) -> tuple[Any, ...]:
         """Return everything that a plan depends on apart from its SQL text."""
         if self._engine.catalog is not self._catalog:
@@ -90,7 +95,7 @@ class Planning:
     def _invalidate(self) -> None:
         """Evict the plans that a catalog change may have invalidated."""
         before, self._catalog = self._catalog, self._engine.catalog
-        words = changed_tables(before, self._catalog)
+        words = list_affected_names(before, self._catalog)
         self._version += words is None
         self.memory.evict(words)
 

@@ -59,7 +59,8 @@ def record_lookups(accounts: Accounts, patch: pytest.MonkeyPatch) -> Iterator[tu
     before = engine.catalog
     kinds: Any = {kind: RecordingDict(getattr(before, kind), asked) for kind in ("tables", "views", "routines")}
     patch.setattr(privileges, "check_required", noted)
-    engine.catalog = replace(before, version=next(_VERSIONS), **kinds)  # invalidates every cached plan
+    # New globals invalidate every cached plan.
+    engine.catalog = replace(before, version=next(_VERSIONS), globals=dict(before.globals), **kinds)
     try:
         yield asked, needed
     finally:
