@@ -154,8 +154,10 @@ def test_nothing_is_imported_from_the_working_directory(tmp_path: Path, monkeypa
 
 def test_only_one_module_starts_python_processes() -> None:
     packages = (ROOT / "aurora_mysql", ROOT / "replicas")
-    found = [
-        path.name for package in packages for path in package.rglob("*.py") if "sys.executable" in path.read_text()
+    # The crate's build directory has the earlier releases that the upgrade tests have built.
+    paths = [
+        path for package in packages for path in package.rglob("*.py") if "target" not in path.relative_to(ROOT).parts
     ]
+    found = [path.name for path in paths if "sys.executable" in path.read_text()]
     # aurora_mysql.testing starts a cluster from outside, as a user does.
     assert sorted(found) == ["process.py", "subprocesses.py"]
