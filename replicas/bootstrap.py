@@ -15,6 +15,8 @@ import duckdb
 from aurora_mysql.engine.columnstore.database import Bootstrap
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.rowstore.catch_up import RedoSource
+from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE_NAME
 from aurora_mysql.errors import AuroraError, StorageError, UnappliableError
 from aurora_mysql.redo.codec import archived_commits
 from aurora_mysql.redo.record import Commit
@@ -46,6 +48,7 @@ async def open_engine(
     checkpoints: CheckpointStore,
     first_lsn: int,
     hydrate_above_bytes: int,
+    redo: RedoSource | None = None,
 ) -> Engine:
     """Return an engine that can continue with the log, which begins at `first_lsn`.
 
@@ -83,6 +86,7 @@ async def open_engine(
                 bootstrap=bootstrap,
                 hydrating=hydrating,
                 failed_before=failed_before,
+                redo=redo,
             )
             if restored is not None:
                 await _replay_checkpoint_redo(engine, checkpoints, restored)
@@ -145,9 +149,11 @@ def _next_batch(commits: Iterator[Commit]) -> list[Commit]:
 
 
 def _discard(directory: Path) -> None:
-    """Remove the DuckDB file, its auxiliary and temporary files, and finally the marker files."""
+    """Remove the DuckDB file, its auxiliary and temporary files, the row store, and finally the marker files."""
     directory.mkdir(parents=True, exist_ok=True)
-    for path in [*directory.glob(FILE_NAME + "*"), directory / "checkpoint.copy"]:
+    if path_checks.exists(directory / ROW_STORE_NAME):
+        log.warning("the row store's file is discarded: the DuckDB file from which it was loaded is replaced")
+    for path in [*directory.glob(FILE_NAME + "*"), directory / "checkpoint.copy", directory / ROW_STORE_NAME]:
         path.unlink(missing_ok=True)
     shutil.rmtree(directory / "spill", ignore_errors=True)
     for marker in (_HYDRATING, UNUSABLE):

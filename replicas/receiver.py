@@ -23,6 +23,7 @@ from aurora_mysql.redo.frames import (
     PROTOCOL_VERSION,
     READ_VIEWS,
     REDO,
+    STORED_TABLES,
     SYNC,
     SYNCED,
     TABLES_LOCKED,
@@ -97,6 +98,8 @@ class Receiver:
         #: The LSN of each instance's oldest snapshot, as last reported by the writer.
         self.oldest_views: Mapping[str, int] = {}
         self.connected = False
+        #: True once a writer has said which tables its row store has.
+        self.knows_stored_tables = False
         self.sync = WriterSync()
         #: The VDL in the first handshake with a writer, or None until then.
         self.first_writer_vdl: int | None = None
@@ -265,6 +268,7 @@ class Receiver:
                     self.sync.handle_locked_tables()
                 elif kind == HEARTBEAT:
                     vdl, _, sent_us, self.topology = body
+                    self.knows_stored_tables = True  # an older writer names none
                     now_us = time.time_ns() // 1000
                     self.lag.heartbeat(vdl, sent_us, now_us, engine.visible_lsn)
                     transport.write(
@@ -273,6 +277,9 @@ class Receiver:
                     )
                 elif kind == READ_VIEWS:
                     self.oldest_views = body
+                elif kind == STORED_TABLES:
+                    self.knows_stored_tables = True
+                    engine.row_store.warming.follow(body)
                 elif kind == PROGRESS:
                     self.progress = body
                 return None

@@ -260,6 +260,19 @@ def stored_names(table: Table) -> dict[str, str]:
     return names | hidden
 
 
+def add_column_statement(storage_name: str, stored_name: str, column: Column, value: str) -> str:
+    """Return the statement that adds a column to a DuckDB table. `value` is the SQL of its value in existing rows."""
+    collation = duckdb_collation(column.type)
+    kind = f"{duckdb_type(column.type)}{f' COLLATE {collation}' if collation else ''}"
+    return f"ALTER TABLE vol.main.{storage_name} ADD COLUMN {quote(stored_name)} {kind} DEFAULT {value}"
+
+
+def find_added_value(statement: str, storage_name: str, stored_name: str) -> str | None:
+    """Return the `value` of a logged :func:`add_column_statement` for this column, or None for another statement."""
+    start = f"ALTER TABLE vol.main.{storage_name} ADD COLUMN {quote(stored_name)} "
+    return (statement[len(start) :].partition(" DEFAULT ")[2] or None) if statement.startswith(start) else None
+
+
 def view_statement(table: Table) -> str:
     """Return the CREATE VIEW for a table that was altered in place."""
     return f"CREATE VIEW vol.main.{table.physical_name} AS {view_query(table)}"

@@ -15,6 +15,10 @@ _NetChanges: TypeAlias = tuple[list[_Row], list[_Row | None], list[_Row]]
 #: replacement of each character.
 _Rules: TypeAlias = tuple[WeightTable, bool, bool] | _Row | dict[str, str] | None
 #: A row count, and each column's Arrow buffers: validity, fixed-width values or offsets, and string data.
+#: See `StoreLayout.schema`.
+_Schema: TypeAlias = tuple[
+    Sequence[str], int, Sequence[tuple[int, Collation] | None], Sequence[Sequence[tuple[int, Collation | None]]]
+]
 _Batch: TypeAlias = tuple[int, list[tuple[bytes, bytes, bytes]]]
 
 FIRST_TEMPORARY_TABLE_ID: int
@@ -276,18 +280,33 @@ class Session:
 
 @final
 class Store:
-    """Keeps tables in an empty temporary `file`. Any thread may call the methods of a store and of its tables."""
+    """Keeps tables in `file`, which is empty or has a saved state. Any thread may call the methods of these classes.
+
+    A store that was opened from a saved state needs `read_saved`, `open_table` and `finish_opening` before any write.
+    """
 
     memtable_bytes: int
     cache_bytes: int
     file_bytes: int
     pages_read: int
 
-    def __init__(self, file: IO[bytes], cache_bytes: int, limit_bytes: int) -> None: ...
-    def create_table(
-        self, kinds: Sequence[str], width: int, indexes: Sequence[Sequence[tuple[int, Collation | None]]]
-    ) -> Table:
-        """Add a table. Values after the first `width` occur only in `indexes`, of which the first is the key."""
+    def __init__(self, file: IO[bytes], secret: bytes, cache_bytes: int, limit_bytes: int) -> None: ...
+    def read_saved(self) -> tuple[str, list[SavedTable]]:
+        """Return the volume and the tables of the last save."""
+    def open_table(self, saved: SavedTable, schema: _Schema) -> Table: ...
+    def finish_opening(self) -> None:
+        """Delete all saved tables that were not opened."""
+    def create_table(self, schema: _Schema) -> Table: ...
+    def get_position(self) -> tuple[int, int]:
+        """Return the LSN and the time of the newest commit that the store may have rows of."""
+    def advance(self, lsn: int, commit_time_us: int) -> None:
+        """Move the position forward. This must precede the rows of that commit."""
+    def save(self, volume: str, tables: Sequence[tuple[Table, bytes]], spares_disk: bool) -> bool:
+        """Make the position and `tables` durable, each with a note. Return False if one of them has been redefined."""
+    def hurry(self) -> None:
+        """Let a running save use the disk's full speed. All other writes to the file wait for it."""
+    def close(self) -> None:
+        """Wait for the running write, and refuse later ones."""
     def flush(self, horizon_lsn: int) -> int:
         """Move the row versions up to `horizon_lsn` to the file, and return the number of bytes freed."""
     def set_file_limit(self, limit_bytes: int) -> None: ...
@@ -297,6 +316,7 @@ class Table:
     """Reads return None if `lsn` is too old, a key has the wrong type, or they would take too long."""
 
     memtable_bytes: int
+    has_unbuilt_indexes: bool
 
     def get(self, key: _Row, lsn: int) -> Rows | None: ...
     def scan(
@@ -313,10 +333,43 @@ class Table:
     def apply(self, deleted: Iterable[_Row], rows: Iterable[_Row], lsn: int, horizon_lsn: int) -> None:
         """Add the commit `lsn` without I/O. No open snapshot is older than `horizon_lsn`."""
     def apply_batch(self, batch: _Batch, lsn: int, horizon_lsn: int) -> None: ...
-    def load(self, batches: Sequence[_Batch], is_last: bool) -> None:
-        """Write initial rows to the file. They never replace rows of commits. The last call completes the indexes."""
+    def redefine(
+        self,
+        schema: _Schema,
+        columns: Sequence[int | None],
+        indexes: Sequence[int | None],
+        added: _Batch | None,
+        lsn: int,
+    ) -> Table:
+        """Return the same rows under a new definition, which replaces this one from the commit `lsn` on.
+
+        `columns` and `indexes` have the old position of each column and the old number of each secondary index, or None
+        for a new one. `added` is one row with the values of the new columns. A new index needs a build.
+        """
+    def encode_for_load(self, batches: Sequence[_Batch]) -> LoadedRows: ...
+    def begin_load(self) -> Filler: ...
+    def begin_build(self, lsn: int) -> Filler:
+        """Prepare to build the indexes that were added up to the commit `lsn`."""
     def finish_load(self, min_lsn: int) -> None: ...
     def drop(self) -> None: ...
+
+@final
+class SavedTable:
+    note: bytes
+
+@final
+class LoadedRows: ...
+
+@final
+class Filler:
+    """Loads a new table or builds new indexes, while commits continue."""
+
+    def load(self, rows: LoadedRows) -> None:
+        """Write initial rows to the file. They never replace rows of commits."""
+    def build(self) -> bool:
+        """Index some of the stored rows. Return False when none is left."""
+    def finish(self) -> None:
+        """Complete the indexes."""
 
 @final
 class RowEncoder:

@@ -26,6 +26,7 @@ from aurora_mysql.engine.commit_log import CommitLog, InFlight, WritableVolume
 from aurora_mysql.engine.ddl_lock import DdlLock
 from aurora_mysql.engine.native_commits import NativeCommits
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.registry import XaRegistry
@@ -59,11 +60,13 @@ class Engine(EngineState):
         bootstrap: Sequence[Bootstrap] = (),
         hydrating: HydratingFile | None = None,
         failed_before: range = range(0),
+        redo: RedoSource | None = None,
     ) -> Engine:
         """Open or create the column store in `directory`, start the applier, and return the engine as a reader.
 
         `hydrating` is the file if it is still being fetched (see :class:`Hydration`). `failed_before` has the LSNs of
-        the redo that made the instance exit last time (see :class:`CrashedTables`).
+        the redo that made the instance exit last time (see :class:`CrashedTables`). With `redo`, the row store
+        survives the process.
         """
         engine = cls(
             directory,
@@ -72,8 +75,10 @@ class Engine(EngineState):
             bootstrap=bootstrap,
             hydrating=hydrating,
             failed_before=failed_before,
+            redo=redo,
         )
         engine.native_commits = NativeCommits(engine)
+        await engine.row_store.open()
         engine.apply_queue.start()
         if engine.hydration is not None:
             engine.hydration.start()
@@ -146,7 +151,7 @@ class Engine(EngineState):
             self._ingest(commit, vdl)
             if commit.schema is not None:
                 await self.apply_queue.wait(commit.lsn)
-                self._swap_catalog(commit.schema.delta, commit.lsn)
+                self._swap_catalog(commit)
                 self._make_visible(commit)
         if not self.apply_queue.has_capacity:
             await self.apply_queue.wait_for_capacity()
@@ -162,6 +167,7 @@ class Engine(EngineState):
         if self.visible_lsn < volume.vdl:
             raise StorageError(f"visible LSN {self.visible_lsn} is behind the volume's VDL {volume.vdl}")
         self.auto_increment.reset_checks()
+        self.row_store.become_writer()
         self._log = CommitLog(
             volume,
             timeout_s=self.options.commit_timeout_s,
@@ -264,7 +270,7 @@ class Engine(EngineState):
             ctx.schema_changes = ()
             if changes:
                 self.auto_increment.reset_checks()
-            self._swap_catalog(delta, lsn)
+            self._swap_catalog(commit)
             ctx.seen_lsn = max(ctx.seen_lsn, lsn)
             return lsn
 
@@ -282,7 +288,9 @@ class Engine(EngineState):
                 raise
             return commit.lsn
 
-    def _swap_catalog(self, delta: CatalogDelta, lsn: int) -> None:
+    def _swap_catalog(self, commit: Commit) -> None:
+        assert commit.schema is not None
+        delta = commit.schema.delta
         # Plans and privileges may change. A waiting statement's metadata locks keep its plan valid, except for the
         # foreign keys that reference its table.
         if any(table is not None and table.foreign_keys for table in delta.tables.values()):
@@ -291,23 +299,18 @@ class Engine(EngineState):
             self.native.take_back_unless_waiting()
         before = self.catalog
         self.catalog = before.apply(delta)
-        self.row_store.schema_changed(lsn)
-        for key in delta.tables:
-            table = before.tables.get(key)
-            if table is None:
-                continue
-            table_id, current = table.id, self.catalog.tables_by_id.get(table.id)
-            if current is table:
-                continue
-            # A new definition may change the row key, so drop cached rows. DuckDB's data stays valid.
-            self.row_store.forget_table(table_id)
-            self._keys.pop(table_id, None)
-            self._layouts.pop(table_id, None)
+        named = [table for key in delta.tables if (table := before.tables.get(key)) is not None]
+        replaced = [table for table in named if self.catalog.tables_by_id.get(table.id) is not table]
+        for table in replaced:
+            self._keys.pop(table.id, None)
+            self._layouts.pop(table.id, None)
+            current = self.catalog.tables_by_id.get(table.id)
             if current is None:
-                self.row_store.table_ended(table_id, lsn)
-                self.auto_increment.forget(table_id)
+                self.row_store.table_ended(table.id, commit.lsn)
+                self.auto_increment.forget(table.id)
             elif current.auto_increment > table.auto_increment:
                 self.auto_increment.apply_table_option(current)
+        self.row_store.change_schema(commit, replaced)
         if delta.globals and self.on_persisted is not None:
             self.on_persisted(delta.globals)
 
@@ -323,7 +326,8 @@ class Engine(EngineState):
         return await self.apply_queue.checkpoint()
 
     async def checkpoint_for_shutdown(self) -> None:
-        """Try to checkpoint before :meth:`close`. If that fails, the next start replays more redo."""
+        """Try to checkpoint and to save the row store before :meth:`close`, so that a start replays little redo."""
+        await self.row_store.saver.save_for_shutdown()
         try:
             await self.checkpoint()
         except CheckpointBlockedError as error:

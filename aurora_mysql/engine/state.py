@@ -31,6 +31,7 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.read_views import ReadViews
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
+from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Commit
@@ -61,6 +62,7 @@ class EngineState:
         bootstrap: Sequence[Bootstrap] = (),
         hydrating: HydratingFile | None = None,
         failed_before: range = range(0),
+        redo: RedoSource | None = None,
     ) -> None:
         self.instance_id = instance_id
         self.options = options
@@ -120,7 +122,10 @@ class EngineState:
             self.column_store,
             self.apply_queue,
             self.executor,
-            keys_of=self._keys_of_id,
+            redo=redo,
+            position=(self.visible_lsn, self.last_commit_time_us),
+            get_catalog=lambda: self.catalog,
+            keys_of=self.keys_of,
             get_horizon_lsn=self.native.core.get_horizon_lsn,
             on_readable=self._publish_table,
             take_native_hits=self.native.core.take_hits,
@@ -194,10 +199,6 @@ class EngineState:
         if layout is None or layout.table is not table:
             layout = self._layouts[table.id] = ArrowLayout(table, self.irregular_values, self.case_stats)
         return layout
-
-    def _keys_of_id(self, table_id: int) -> TableKeys | None:
-        table = self.catalog.tables_by_id.get(table_id)
-        return None if table is None else self.keys_of(table)
 
     def temporary_rows(self, table: Table) -> TemporaryRows:
         """Return the empty row container for a new temporary table."""

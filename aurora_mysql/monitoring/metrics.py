@@ -117,6 +117,7 @@ def collect_engine(engine: Engine) -> Sequence[Family]:
         ),
         gauge("cache_file_bytes", rows.file.size_bytes, "Size of the row store's file."),
         counter("cache_file_reads", rows.file.reads, "Pages read from the row store's file."),
+        gauge("row_store_warm_ratio", rows.warming.percent / 100, "Share of the rows in use that the row store has."),
         counter("deadlocks", locks.deadlocks, "Deadlocks: deadlocks detected and resolved."),
         counter("lock_waits", locks.waits, "BlockedTransactions: lock requests that had to wait."),
         counter("lock_timeouts", locks.timeouts, "Waits for a lock that ended with error 1205."),

@@ -11,6 +11,8 @@ import msgpack
 from aurora_mysql.errors import StorageError
 
 HELLO, WELCOME, GONE, REDO, HEARTBEAT, ACK, PROGRESS, SYNC, SYNCED, TABLES_LOCKED, READ_VIEWS = range(1, 12)
+#: The id and the number of rows of each table in the writer's row store. Older readers ignore this frame.
+STORED_TABLES = 12
 PROTOCOL_VERSION = 1
 #: The length of the body, and the frame's type.
 HEAD = struct.Struct("<IB")

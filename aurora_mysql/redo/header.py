@@ -36,6 +36,13 @@ class StoredRecord(Protocol):
     def payload(self) -> bytes: ...
 
 
+def find_first_lsn(record: StoredRecord) -> int:
+    """Return the LSN of the first record of the commit that `record` belongs to."""
+    payload = record.payload
+    is_part = len(payload) >= 2 + PART_HEADER.size and payload[1] & FLAG_PARTIAL
+    return record.lsn - (int(PART_HEADER.unpack_from(payload, 2)[0]) if is_part else 0)
+
+
 def peek_commit_time(record: StoredRecord) -> int | None:
     """Return the commit time (Unix microseconds) from a commit's first record, or None for a later part.
 

@@ -29,6 +29,7 @@ from aurora_mysql.redo.frames import (
     PROTOCOL_VERSION,
     READ_VIEWS,
     REDO,
+    STORED_TABLES,
     SYNC,
     SYNCED,
     TABLES_LOCKED,
@@ -121,6 +122,9 @@ class RedoStreamServer:
         self.table_lockers: Collection[int] = ()
         #: Returns the LSN of the writer's oldest snapshot, by the writer's id.
         self.get_own_view: Callable[[], Mapping[str, int]] = dict
+        #: Returns the body of STORED_TABLES.
+        self.list_stored_tables: Callable[[], Sequence[tuple[int, int]]] = list
+        self._stored_ids: list[int] = []
 
     async def start(self, host: str = "127.0.0.1", port: int = 0) -> int:
         """Listen and return the port; 0 picks a free one."""
@@ -209,7 +213,16 @@ class RedoStreamServer:
                 if self.sends_progress:
                     self._send(encode_frame(PROGRESS, {name: one.visible_lsn for name, one in self.followers.items()}))
             self._flush()  # a heartbeat's VDL never runs ahead of the records
+            if number % _TOPOLOGY_HEARTBEATS == 0 and self.followers:
+                self._send_stored_tables()
             self._send(encode_frame(HEARTBEAT, [self.vdl, self.epoch, time.time_ns() // 1000, rows]))
+
+    def _send_stored_tables(self) -> None:
+        tables = self.list_stored_tables()
+        ids = [table_id for table_id, _ in tables]
+        if ids != self._stored_ids:
+            self._stored_ids = ids
+            self._send(encode_frame(STORED_TABLES, tables))
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()
@@ -283,7 +296,9 @@ class RedoStreamServer:
         if from_lsn < self._first_lsn or from_lsn > self.vdl + 1 or sum(map(len, missed)) > self._backlog_bytes // 2:
             writer.write(encode_frame(GONE, [self.vdl, self.epoch]))
             return None
-        writer.writelines([encode_frame(WELCOME, [self.vdl, self.epoch]), *missed])
+        self._send_stored_tables()
+        stored = encode_frame(STORED_TABLES, self.list_stored_tables())
+        writer.writelines([encode_frame(WELCOME, [self.vdl, self.epoch]), *missed, stored])
         earlier = self.followers.get(follower.id)
         if earlier is not None:
             self._drop(earlier)

@@ -10,7 +10,7 @@ import pytest
 from sqlglot import exp, parse_one
 
 import aurora_mysql.sql.syntax.dialect
-from aurora_mysql.engine.rowstore import loader, store_file
+from aurora_mysql.engine.rowstore import store_file, table_copy
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.redo.record import Row
@@ -47,7 +47,7 @@ def encoder(positions: Sequence[int]) -> Callable[[Row], tuple[Any, ...]]:
 def flush_constantly(patch: pytest.MonkeyPatch) -> None:
     """Make the row store flush after every commit, and apply all but the smallest changes on a worker thread."""
     patch.setattr(store_file, "_FLUSH_INTERVAL_S", 0)
-    patch.setattr(loader, "MAX_INLINE_ROWS", 3)
+    patch.setattr(table_copy, "MAX_INLINE_ROWS", 3)
 
 
 class QuerySession:

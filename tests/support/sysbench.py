@@ -101,7 +101,7 @@ def describe_connection(server: Server) -> str:
     return _execute(server, str(script), "describe", ["--verbosity=1"], 60).strip()
 
 
-def _execute(server: Server, script: str, command: str, arguments: list[str], timeout_s: float) -> str:
+def build_command(server: Server, script: str, command: str, arguments: list[str]) -> list[str]:
     connection = [
         "--db-driver=mysql",
         f"--mysql-host={server.host}",
@@ -111,7 +111,11 @@ def _execute(server: Server, script: str, command: str, arguments: list[str], ti
         f"--mysql-db={server.database}",
         f"--mysql-ssl={'on' if server.tls_directory else 'off'}",
     ]
-    words = ["sysbench", script, *connection, *arguments, command]
+    return ["sysbench", script, *connection, *arguments, command]
+
+
+def _execute(server: Server, script: str, command: str, arguments: list[str], timeout_s: float) -> str:
+    words = build_command(server, script, command, arguments)
     done = subprocess.run(words, capture_output=True, text=True, timeout=timeout_s, cwd=server.tls_directory)
     text = done.stdout + done.stderr
     if done.returncode or "FATAL" in text:

@@ -114,6 +114,7 @@ def _format_instances(instances: Sequence[Mapping[str, Any]], addresses: Mapping
                 "STATE": item["state"],
                 "LSN": str(item["applied_lsn"]),
                 "LAG": _format_ms(item["lag_ms"]),
+                "WARM": "" if item.get("warm_percent") is None else f"{item['warm_percent']:g}%",
             }
             for item in instances
         ]

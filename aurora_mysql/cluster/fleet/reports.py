@@ -60,7 +60,10 @@ class Report:
         """Return the fields without copying them deeply: every other machine asks ten times a second."""
         values = {field.name: getattr(self, field.name) for field in dataclasses.fields(self)}
         claim = {"term": self.claim.term, "machine": self.claim.machine}
-        candidates = [{"id": one.id, "lsn": one.lsn, "tier": one.tier, "lag_ms": one.lag_ms} for one in self.candidates]
+        candidates = [
+            {"id": one.id, "lsn": one.lsn, "tier": one.tier, "lag_ms": one.lag_ms, "is_warm": one.is_warm}
+            for one in self.candidates
+        ]
         return {**values, "claim": claim, "candidates": candidates}
 
     @classmethod
@@ -70,6 +73,7 @@ class Report:
         values.update({name: tuple(value) for name, value in values.items() if isinstance(value, list)})
         values["claim"] = LeaderTerm(document["claim"]["term"], document["claim"]["machine"])
         values["candidates"] = tuple(
-            Candidate(one["id"], one["lsn"], one["tier"], one.get("lag_ms", 0.0)) for one in document["candidates"]
+            Candidate(one["id"], one["lsn"], one["tier"], one.get("lag_ms", 0.0), one.get("is_warm", True))
+            for one in document["candidates"]
         )
         return cls(**values)

@@ -41,6 +41,7 @@ from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.managed_settings import RELOAD
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.errors import (
     AuroraError,
     FencedError,
@@ -64,6 +65,7 @@ from replicas.bootstrap import open_engine
 from replicas.catch_up import wait_until_caught_up
 from replicas.checkpointer import Checkpointer
 from replicas.receiver import Receiver
+from replicas.warm_up import wait_until_warm
 
 log = logging.getLogger(__name__)
 
@@ -161,6 +163,8 @@ class Instance(InstanceContext):
     async def _wait_until_caught_up(self) -> None:
         assert self.receiver is not None
         await wait_until_caught_up(self.engine, self.receiver, self._reader.recoverable_vdl)
+        self.engine.row_store.mark_current()
+        await wait_until_warm(self.engine, self.receiver, self.config.warm_timeout_s)
 
     async def _accept_clients(self) -> None:
         """Listen on this instance's address and on the endpoints assigned so far. The caller holds the role lock."""
@@ -230,6 +234,7 @@ class Instance(InstanceContext):
             checkpoints=self.checkpoints,
             first_lsn=first_lsn,
             hydrate_above_bytes=config.hydrate_above_bytes,
+            redo=RedoSource(self.state.cluster_id, reader.read),
         )
         engine.on_failure = self._on_engine_failure
         if engine.failure is not None:
@@ -335,6 +340,8 @@ class Instance(InstanceContext):
             "checkpoint_wanted": any(
                 part is not None and part.wants_checkpoint for part in (volume, self._role.space_reclaimer)
             ),
+            "warm_percent": 0.0 if engine is None else engine.row_store.warming.percent,
+            "is_warm": engine is not None and engine.row_store.warming.is_warm,
             "hydrating": engine is not None and not engine.column_store.is_hydrated,
             # Gateways and routers send clients as soon as they learn this port.
             **({"passed_port": self._routing.port} if self.accepts_clients else {}),

@@ -81,6 +81,7 @@ class WriterTerm:
             topology=lambda: topology.to_wire(self.replica_host_status()),
         )
         self.stream.get_own_view = lambda: {instance.spec.id: instance.engine.oldest_view_lsn}
+        self.stream.list_stored_tables = instance.engine.row_store.list_loaded
         self.chunk_scrubber = ChunkScrubber(
             instance.checkpoints,
             interval_s=instance.config.scrub_interval_s,

@@ -22,10 +22,11 @@ class Candidate:
     lsn: int
     tier: int
     lag_ms: float = 0.0
+    is_warm: bool = True
 
 
 def choose_writer(candidates: Sequence[Candidate]) -> str | None:
-    """Return the instance to promote: lowest promotion tier, then highest LSN, then id. None if there is no candidate.
+    """Return the instance to promote, if any: by lowest promotion tier, a warm row store, highest LSN and id.
 
     Any choice is safe, because the volume has every durable record. A reader that lags badly is passed over, because
     clients would have to wait until it has caught up.
@@ -34,7 +35,13 @@ def choose_writer(candidates: Sequence[Candidate]) -> str | None:
         return None
     newest = max(candidates, key=lambda c: (c.lsn, -c.lag_ms))
     current = (c for c in candidates if not _lags_badly(c, newest))
-    return min(current, key=lambda c: (c.tier, -c.lsn, c.id)).id
+    return min(current, key=lambda c: (c.tier, not c.is_warm, -c.lsn, c.id)).id
+
+
+def is_target_warm(candidates: Sequence[Candidate], target: str | None) -> bool:
+    """Return False if a planned failover to `target`, or to the best candidate, should wait for its row store."""
+    chosen = target or choose_writer(candidates)
+    return all(one.is_warm for one in candidates if one.id == chosen)
 
 
 def _lags_badly(candidate: Candidate, newest: Candidate) -> bool:

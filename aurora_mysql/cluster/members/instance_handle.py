@@ -77,6 +77,11 @@ class InstanceHandle:
         return self.is_writer or (self.available and not self.heartbeat.get("catching_up"))
 
     @property
+    def is_warm(self) -> bool:
+        """True unless its row store is still loading tables. An instance of an earlier release doesn't say."""
+        return bool(self.heartbeat.get("is_warm", True))
+
+    @property
     def is_unknown(self) -> bool:
         """True if the process was adopted and has not reported its role yet, so it may be the writer."""
         return self.process is not None and self._adopted and not self.heartbeat
@@ -101,7 +106,7 @@ class InstanceHandle:
 
     def candidate(self) -> Candidate:
         lsn, lag_ms = int(self.heartbeat.get("visible_lsn", 0)), self.heartbeat.get("lag_ms") or 0.0
-        return Candidate(self.id, lsn, self.spec.tier, lag_ms)
+        return Candidate(self.id, lsn, self.spec.tier, lag_ms, self.is_warm)
 
     def record_heartbeat(self, heartbeat: dict[str, Any]) -> None:
         if self.process is None or heartbeat.get("pid") != self.process.pid:
@@ -201,6 +206,8 @@ class InstanceHandle:
             "state": "stopping" if self.stopping and self.process is not None else state,
             "applied_lsn": self.heartbeat.get("applied_lsn", 0),
             "lag_ms": 0.0 if self.is_writer else self.heartbeat.get("lag_ms"),
+            "warm_percent": self.heartbeat.get("warm_percent"),
+            "is_warm": self.is_warm and self.process is not None,
             "replication_error": self.heartbeat.get("replication_error") if self.is_writer else None,
             "modes": self.heartbeat.get("modes", []) if self.is_writer else [],
             "tier": self.spec.tier,

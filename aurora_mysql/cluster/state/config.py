@@ -124,6 +124,7 @@ class ClusterConfig:
     silence_timeout_s: float = 5.0
     stall_timeout_s: float = 10.0
     busy_timeout_s: float = 120.0
+    warm_timeout_s: float = 30.0
     drain_timeout_s: float = 5.0
     machine_timeout_s: float = 0.0
     target_cpu_percent: float = 0.0
@@ -334,6 +335,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "silence_timeout_s": "silence_timeout_s",
         "stall_timeout_s": "stall_timeout_s",
         "busy_timeout_s": "busy_timeout_s",
+        "warm_timeout_s": "warm_timeout_s",
         "drain_timeout_s": "drain_timeout_s",
         "machine_timeout_s": "machine_timeout_s",
     },

@@ -72,6 +72,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "silence_timeout_s": (0.3, 600),
     "stall_timeout_s": (1, 600),
     "busy_timeout_s": (1, 86_400),
+    "warm_timeout_s": (0, 60),  # the requests that wait for it time out after 90 s or more
     "drain_timeout_s": (0, 3600),
     "target_cpu_percent": (0, 100),
     "target_connections": (0, 100_000),

@@ -71,6 +71,8 @@ class Requests:
             if (op == "reset_administrator" or is_administrator) and fleet is not None:
                 await fleet.requests.broadcast_password()
             return answer
+        if op == "failover":
+            await supervisor.wait_for_warm_target(args.get("target"))
         async with supervisor.exclusive():
             if op == "failover":
                 return await supervisor.fail_over(args.get("target"))

@@ -115,6 +115,8 @@ class InstanceRequests:
     async def remove(self, id: str, only_reader: bool = False) -> dict[str, Any]:
         """Stop an instance and delete its files. A writer fails over first, or is refused with `only_reader`."""
         supervisor, fleet = self._supervisor, self._supervisor.fleet
+        if not only_reader and id in supervisor.members and supervisor.members[id].is_writer:
+            await supervisor.wait_for_warm_target(None)
         async with supervisor.exclusive():
             member = supervisor.members.get(id)
             if member is None:
@@ -183,7 +185,8 @@ class InstanceRequests:
             elif member.process is not None and not member.is_stepping_down:
                 await self._ask_reader_to_exit(member)
         await self._wait_for_exit(member)
-        if not await _wait_until(lambda: member.is_serving or member.stopping, _RESTART_TIMEOUT_S):
+        timeout_s = _RESTART_TIMEOUT_S + supervisor.config.warm_timeout_s
+        if not await _wait_until(lambda: member.is_serving or member.stopping, timeout_s):
             raise ControlError(f"{id} has not come back: see {supervisor.directory.log(id)}")
         return {"id": id}
 

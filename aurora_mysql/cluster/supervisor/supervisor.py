@@ -18,7 +18,14 @@ from typing import IO, Any
 from aurora_mysql.cluster.fleet.fleet import Fleet
 from aurora_mysql.cluster.fork_server import ForkServer
 from aurora_mysql.cluster.members.child_process import DUMP_STACKS_SIGNAL, InstanceProcess
-from aurora_mysql.cluster.members.failover import Assignment, Verdict, assign_endpoints, choose_writer
+from aurora_mysql.cluster.members.failover import (
+    Assignment,
+    Candidate,
+    Verdict,
+    assign_endpoints,
+    choose_writer,
+    is_target_warm,
+)
 from aurora_mysql.cluster.members.group import InstanceGroup
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.process.heartbeat import HeartbeatReceiver
@@ -275,6 +282,21 @@ class Supervisor(InstanceGroup):
         log.info(
             "%s is the writer of epoch %d after %.0f ms", member.id, self.epoch, (time.monotonic() - begun_s) * 1e3
         )
+
+    async def wait_for_warm_target(self, target: str | None) -> None:
+        """Wait up to `warm_timeout_s` before a planned failover. The caller must not hold the lock."""
+        writer, deadline_s = self.writer(), time.monotonic() + self.config.warm_timeout_s
+        while writer is not None and writer is self.writer() and not is_target_warm(self._list_candidates(), target):
+            if time.monotonic() >= deadline_s:
+                log.warning("failing over although the target's row store is not warm yet")
+                return
+            await asyncio.sleep(TICK_S)
+
+    def _list_candidates(self) -> list[Candidate]:
+        """Return the readers of all machines that could be promoted."""
+        local = [m.candidate() for m in self.members.values() if m.available and not m.is_writer]
+        reports = () if self.fleet is None else filter(None, (peer.report for peer in self.fleet.peers.values()))
+        return [*local, *(candidate for report in reports for candidate in report.candidates)]
 
     async def fail_over(self, target: str | None) -> dict[str, Any]:
         """Perform a planned failover. The writer steps down first, so only open transactions are lost."""

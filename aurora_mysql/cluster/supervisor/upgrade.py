@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY, STORAGE
+from aurora_mysql.cluster.members.failover import choose_writer
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.data_dir import ROUTER
@@ -59,6 +60,8 @@ class RollingUpgrade:
     async def restart_process(self, name: str) -> bool:
         """Restart one process, and return when the cluster is healthy again."""
         supervisor, fleet = self._supervisor, self._supervisor.fleet
+        if name in supervisor.members and supervisor.members[name].is_writer:
+            await supervisor.wait_for_warm_target(self._choose_successor())
         old_process = supervisor.directory.find_process(name)
         async with supervisor.exclusive():
             if name in supervisor.members:
@@ -82,6 +85,11 @@ class RollingUpgrade:
         await _wait_until_clear(find_problems)
         return True
 
+    def _choose_successor(self) -> str | None:
+        """Return the best reader of this machine, which runs the new release, or None if there is none."""
+        members = self._supervisor.members.values()
+        return choose_writer([member.candidate() for member in members if member.available and not member.is_writer])
+
     async def _retire(self, member: InstanceHandle) -> None:
         supervisor, fleet = self._supervisor, self._supervisor.fleet
         control, process = member.control, member.process
@@ -89,9 +97,9 @@ class RollingUpgrade:
             return  # it has already exited, and restarts with the new release
         await control.call("carry_sessions")
         member.follows_upgrade = True
-        readers = [other for other in supervisor.members.values() if other.available and other is not member]
-        if member.is_writer and (readers or (fleet is not None and fleet.other_readers())):
-            await supervisor.fail_over(min(readers, key=lambda reader: reader.spec.tier).id if readers else None)
+        successor = self._choose_successor()
+        if member.is_writer and (successor or (fleet is not None and fleet.other_readers())):
+            await supervisor.fail_over(successor)
         else:
             member.is_stepping_down = True
             supervisor.wake()

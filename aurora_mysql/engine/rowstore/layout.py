@@ -20,7 +20,7 @@ from aurora_mysql.catalog.values.wide_decimal import from_bignum, is_wide
 from aurora_mysql.catalog.values.zero_date import ZeroDate, decode_day_number
 from aurora_mysql.core._native import Collation, register_zero_dates
 from aurora_mysql.engine.keys import HASHED_TYPES, TableKeys
-from aurora_mysql.engine.ordering import find_sort_collation, get_kind
+from aurora_mysql.engine.ordering import find_sort_collation, get_kind, load_collation
 from aurora_mysql.engine.rows.arrow_rows import arrow_type, collation_keys
 from aurora_mysql.engine.rowstore.ordinals import has_order, is_coarse
 from aurora_mysql.redo.record import Row
@@ -41,6 +41,7 @@ _BUFFER_TYPES = {
 }  # fmt: skip
 #: Arrow prints small decimals of a larger scale with an exponent.
 _MAX_PLAIN_SCALE = 6
+_CONVERT_ROWS = 16_384
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +55,7 @@ class StoredIndex:
 @dataclass(frozen=True, slots=True)
 class _Derived:
     position: int
+    collation: str | None
     of_value: Callable[[Any], Any]
     of_array: Callable[[Any], Any]
 
@@ -76,7 +78,8 @@ class StoreLayout:
     """
 
     def __init__(self, keys: TableKeys) -> None:
-        table = self._table = keys.table
+        self.keys = keys
+        table = self.table = keys.table
         self.kinds = [get_kind(column) for column in table.columns]
         self._derived: dict[int, _Derived] = {}
         key = tuple(table.key_positions)
@@ -87,13 +90,13 @@ class StoreLayout:
             self._add_index(list_stored_columns(table, index), orders_strings=keys.is_integer)
 
     def _add_index(self, positions: Positions, *, orders_strings: bool) -> None:
-        columns = [self._table.columns[at] for at in positions]
+        columns = [self.table.columns[at] for at in positions]
         parts = tuple(
             (at if column.type.name == "decimal" else self._add_normalized(at), None)
             for at, column in zip(positions, columns, strict=True)
         )
         for count, column in enumerate(columns, 1):
-            searched, is_exact = positions[:count], positions[count:] in ((), self._table.key_positions)
+            searched, is_exact = positions[:count], positions[count:] in ((), self.table.key_positions)
             if not is_coarse(column):
                 self._register(self.by_order, searched, parts, is_exact)
             elif orders_strings:
@@ -114,15 +117,42 @@ class StoreLayout:
 
     def _add_normalized(self, position: int) -> int:
         """Return the position of a column's normalized value."""
-        column = self._table.columns[position]
+        column = self.table.columns[position]
         if not needs_collation_key(column):
             return position
-        collation = key_collation(self._table, column)
+        collation = key_collation(self.table, column)
         of_array = partial(collation_keys, collation=collation)
         if position not in self._derived:
-            self._derived[position] = _Derived(position, lambda value: physical_key(value, collation), of_array)
+            self._derived[position] = _Derived(
+                position, collation, lambda value: physical_key(value, collation), of_array
+            )
             self.kinds.append("text")
-        return len(self._table.columns) + list(self._derived).index(position)
+        return len(self.table.columns) + list(self._derived).index(position)
+
+    @property
+    def schema(self) -> tuple[list[str], int, list[tuple[int, Collation] | None], list[Parts]]:
+        """The values' kinds, the number of columns, how the store can compute each derived value, and the indexes."""
+        columns = self.table.columns
+        derived = [
+            (at, load_collation(one.collation))
+            if one.collation and one.collation == columns[at].type.collation
+            else None
+            for at, one in self._derived.items()
+        ]
+        return self.kinds, len(columns), derived, self.indexes
+
+    def name_indexes(self) -> list[list[tuple[str, str]]]:
+        """Describe each index by what stays the same when the table is altered: its stored columns, and their keys."""
+        table, width, derived = self.table, len(self.table.columns), list(self._derived.values())
+
+        def name_part(position: int, order: Collation | None) -> tuple[str, str]:
+            if position >= width:
+                one = derived[position - width]
+                return table.stored_columns[one.position], f"equality in {one.collation}"
+            key = "value" if order is None else f"order in {table.columns[position].type.collation}"
+            return table.stored_columns[position], key
+
+        return [[name_part(*part) for part in parts] for parts in self.indexes]
 
     def extend(self, rows: Sequence[Row]) -> Sequence[Row]:
         """Append the derived values to each row."""
@@ -131,14 +161,21 @@ class StoreLayout:
         derived = self._derived.values()
         return [(*row, *[None if (v := row[d.position]) is None else d.of_value(v) for d in derived]) for row in rows]
 
-    def build_select(self) -> str:
-        """Return the DuckDB query whose result :meth:`to_batch` accepts."""
-        items = ", ".join(map(_select_column, self._table.columns))
-        return f"SELECT {items} FROM vol.main.{self._table.physical_name}"
+    def build_select(self, source: str = "") -> str:
+        """Return the DuckDB query, of the table or of `source`, whose result :meth:`convert` accepts."""
+        items = ", ".join(map(_select_column, self.table.columns))
+        return f"SELECT {items} FROM {source or 'vol.main.' + self.table.physical_name}"
 
-    def to_batch(self, rows: pa.RecordBatch) -> Batch:
-        """Convert Arrow rows, and append the derived columns."""
-        columns = self._table.columns
+    def convert(self, batches: list[pa.RecordBatch]) -> list[Batch]:
+        """Convert Arrow rows, and append the derived columns.
+
+        The parts are few and large, because each call of Arrow has to wait for the GIL when it returns.
+        """
+        merged = pa.Table.from_batches(batches).combine_chunks().to_batches(_CONVERT_ROWS) if batches else []
+        return [self._convert_part(batch) for batch in merged if batch.num_rows]
+
+    def _convert_part(self, rows: pa.RecordBatch) -> Batch:
+        columns = self.table.columns
         stored = [array.cast(arrow_type(column.type)) for array, column in zip(rows.columns, columns, strict=True)]
         arrays = [_format_decimals(column, array) for column, array in zip(columns, stored, strict=True)]
         arrays += [derived.of_array(stored[derived.position]) for derived in self._derived.values()]

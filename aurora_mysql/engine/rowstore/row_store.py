@@ -4,19 +4,30 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Executor
 from pathlib import Path
 
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.model import Table as TableDefinition
 from aurora_mysql.core._native import Store, Table
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.options import EngineOptions
-from aurora_mysql.engine.rowstore.loader import TableLoader, count_rows
+from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
+from aurora_mysql.engine.rowstore.load_policy import is_like_dump
+from aurora_mysql.engine.rowstore.loader import TableLoader
+from aurora_mysql.engine.rowstore.redefinition import plan_redefinition
+from aurora_mysql.engine.rowstore.saved_state import Saver, open_saved_state
 from aurora_mysql.engine.rowstore.store_file import StoreFile
-from aurora_mysql.engine.rowstore.table_rows import TableRows
+from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows
+from aurora_mysql.engine.rowstore.table_rows import MAX_WAIT_S, TableRows
+from aurora_mysql.engine.rowstore.warming import Warming
+from aurora_mysql.engine.rowstore.workers import Workers
+from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.column_rows import is_columnar
 from aurora_mysql.redo.record import Commit, TableChange
 
@@ -25,10 +36,19 @@ log = logging.getLogger(__name__)
 #: Columnar changes, and those that take a commit beyond this many rows, are bulk changes. They are too large to overlay
 #: on DuckDB row by row, so DuckDB reads and new snapshots wait for the applier.
 BULK_ROWS = 10_000
+#: The store is saved after this long, and earlier after this many changed rows, which a crash would have to replay.
+#: More saves would write the same pages to the disk more often.
+_SAVE_INTERVAL_S, _SAVE_ROWS = 30.0, 50_000
+_SAVE_CHECKS_PER_INTERVAL = 3
+#: Unused tables are looked for this often.
+_EVICTION_INTERVAL_S = 60.0
 
 
 class RowStore:
-    """Belongs to the event loop. `get_horizon_lsn` returns the LSN of the oldest open or future snapshot."""
+    """Belongs to the event loop. `get_horizon_lsn` returns the LSN of the oldest open or future snapshot.
+
+    `position` is the LSN and the time of DuckDB's last commit. Without `redo`, the store is not saved.
+    """
 
     def __init__(
         self,
@@ -38,16 +58,32 @@ class RowStore:
         apply_queue: ApplyQueue,
         executor: Executor,
         *,
-        keys_of: Callable[[int], TableKeys | None],
+        redo: RedoSource | None,
+        position: tuple[int, int],
+        get_catalog: Callable[[], Catalog],
+        keys_of: Callable[[TableDefinition], TableKeys],
         get_horizon_lsn: Callable[[], int],
         on_readable: Callable[[int, Table | None], None],
         take_native_hits: Callable[[], dict[int, int]],
     ) -> None:
         self._on_readable, self._take_native_hits = on_readable, take_native_hits
         self._keys_of, self._get_horizon_lsn = keys_of, get_horizon_lsn
-        self.file = StoreFile(directory, options, executor, get_horizon_lsn, self._replace_store)
-        self.loader = TableLoader(self.file, column_store, apply_queue, executor, self.changed_lsn)
+        self._redo, self._get_catalog = redo, get_catalog
+        self.file = StoreFile(directory, options, executor, get_horizon_lsn, self._replace_store, is_kept=bool(redo))
+        self.file.position = position
+        self._workers = Workers(executor, column_store)
+        self.loader = TableLoader(self.file, self._workers, apply_queue, self.changed_lsn)
         self._tables: dict[int, TableRows] = {}
+        self.warming = Warming(self.loader, self._tables, self.table)
+        self.saver = Saver(self.file, self._workers, redo.volume_id if redo else "", self._list_saveable)
+        #: The saved tables while they catch up, the task that runs that, and until when statements wait for it.
+        self._catch_up: tuple[CatchUp, asyncio.Task[None]] | None = None
+        self._catch_up_wait_until_s: float | None = None
+        self._services: list[asyncio.Task[None]] = []
+        #: The LSN of the last schema change that was installed. It may not be in the catalog yet.
+        self._installed_schema_lsn = 0
+        self._is_writer = False
+        self._unsaved_rows = 0
         self._last_lsn: dict[int, int] = {}
         #: The LSN of each table's last schema change.
         self._defined_lsn: dict[int, int] = {}
@@ -58,6 +94,97 @@ class RowStore:
         self.bulk_lsn = 0
         self.misses = 0
         self._earlier_hits = 0
+
+    async def open(self) -> None:
+        """Start catching up with what the previous process has saved, and saving. This precedes all commits."""
+        self._services.append(asyncio.create_task(self._evict_regularly(), name="row-store-eviction"))
+        if self._redo is None:
+            return
+        saved = await self._workers.run(open_saved_state, self.file, self._redo.volume_id)
+        if saved is not None and saved.tables:
+            catch_up = CatchUp(saved, self._redo, self.file.position, self.file, self._workers)
+            self._catch_up = catch_up, self._workers.start(self._run_catch_up(catch_up, saved.store))
+            self.warming.pause(True)
+        elif saved is not None:
+            self.file.discard()
+        self._services.append(asyncio.create_task(self._save_regularly(), name="row-store-saver"))
+
+    async def _run_catch_up(self, catch_up: CatchUp, store: Store) -> None:
+        began_s = time.monotonic()
+        try:
+            copies = await catch_up.run(lambda: self._schema_lsn >= self._installed_schema_lsn)
+            for copy in copies:
+                self._adopt(copy)
+            log.info(
+                "the row store has caught up after %.1f s, with %d tables", time.monotonic() - began_s, len(copies)
+            )
+        except (StorageError, OSError) as error:
+            self._catch_up = None
+            self._replace_store(store, error, may_be_full=False)
+        finally:
+            self._catch_up = None
+            catch_up.abandon()
+            for key in catch_up.lost:
+                if (table := self._get_catalog().tables.get(key)) and (stored := self.table(table.id)):
+                    stored.policy.want()
+                    self.warming.watch(table.id)
+            self.warming.pause(False)
+
+    def _adopt(self, copy: TableCopy) -> None:
+        stored = self.table(copy.layout.table.id)
+        if stored is None or stored.keys.table != copy.layout.table or stored.copy or stored.loading:
+            copy.drop()
+            return
+        stored.policy.rows = copy.rows
+        copy.complete(self.file.position[0])
+        stored.attach(copy)
+
+    def mark_current(self) -> None:
+        """Record that the engine has every commit that an earlier process may have had."""
+        if self._catch_up is not None:
+            self._catch_up[0].mark_current()
+
+    def become_writer(self) -> None:
+        self._is_writer = True
+        self.mark_current()
+        self.warming.stop_following()
+
+    def list_loaded(self) -> list[tuple[int, int]]:
+        """Return the id and the approximate number of rows of each table that readers should have too."""
+        return [(copy.last_layout.table.id, copy.rows) for copy in self._list_used()]
+
+    def _list_used(self) -> list[TableCopy]:
+        self._collect_hits()
+        loaded = [one for one in self._tables.values() if one.is_loaded and not one.policy.is_provisional(one.hits)]
+        return [one.copy for one in loaded if one.copy is not None]
+
+    def _list_saveable(self) -> tuple[list[TableCopy], int] | None:
+        if self._catch_up is not None or self._schema_lsn < self._installed_schema_lsn:
+            return None
+        return self._list_used(), self.file.position[0]
+
+    async def _save_regularly(self) -> None:
+        while True:
+            for _ in range(_SAVE_CHECKS_PER_INTERVAL):
+                await asyncio.sleep(_SAVE_INTERVAL_S / _SAVE_CHECKS_PER_INTERVAL)
+                if self._unsaved_rows >= _SAVE_ROWS:
+                    break
+            self._unsaved_rows = 0
+            if self._catch_up is None and not any(one.copy or one.loading for one in self._tables.values()):
+                if self.file.store is not None:
+                    self.file.discard()  # the file would keep most of its size
+            else:
+                await self.saver.save(_SAVE_INTERVAL_S)
+
+    async def _evict_regularly(self) -> None:
+        while True:
+            await asyncio.sleep(_EVICTION_INTERVAL_S)
+            self._collect_hits()
+            for table_id, stored in self._tables.items():
+                is_own = stored.is_loaded and table_id not in self.warming.followed
+                if is_own and stored.policy.check_unused(stored.hits, time.monotonic()):
+                    stored.policy.record_load(stored.hits)  # its earlier searches no longer count
+                    stored.unload()
 
     @property
     def hits(self) -> int:
@@ -74,8 +201,9 @@ class RowStore:
     def table(self, table_id: int) -> TableRows | None:
         """Return the state of a table, or None if the catalog has no such table."""
         stored = self._tables.get(table_id)
-        if stored is None and (keys := self._keys_of(table_id)) is not None:
-            stored = self._tables[table_id] = TableRows(keys, self.file, self._on_readable)
+        if stored is None and (table := self._get_catalog().tables_by_id.get(table_id)) is not None:
+            stored = TableRows(self._keys_of(table), self.file, self._on_readable, self.warming.watch)
+            self._tables[table_id] = stored
         return stored
 
     async def load(self, stored: TableRows, *, only_if_small: bool = False) -> bool:
@@ -83,16 +211,43 @@ class RowStore:
         if stored.readable is None and self._tables.get(stored.keys.table.id) is stored:
             self.misses += 1
             stored.policy.misses += not only_if_small
+            if self._catch_up is not None and stored.keys.table.storage_name in self._catch_up[0].storage_names:
+                await self._wait_for_catch_up(self._catch_up[1])
+                return stored.readable is not None
             self.loader.request(stored)
+            if stored.loading is not None:
+                self.warming.watch(stored.keys.table.id)
             if stored.waited is not None:
                 await asyncio.shield(stored.waited)
         return stored.readable is not None
 
-    def forget_table(self, table_id: int) -> None:
-        stored = self._tables.pop(table_id, None)
-        if stored is not None:
-            self._earlier_hits += stored.hits
-            stored.unload()
+    async def _wait_for_catch_up(self, task: asyncio.Task[None]) -> None:
+        self._catch_up_wait_until_s = self._catch_up_wait_until_s or time.monotonic() + MAX_WAIT_S
+        if (wait_s := self._catch_up_wait_until_s - time.monotonic()) > 0:
+            await asyncio.wait((task,), timeout=wait_s)
+
+    def change_schema(self, commit: Commit, replaced: Sequence[TableDefinition]) -> None:
+        """Pass on the rows of the definitions that the catalog has `replaced`, or else the demand for them."""
+        self._schema_lsn = commit.lsn
+        self._collect_hits()
+        old_tables = [stored for table in replaced if (stored := self._tables.pop(table.id, None)) is not None]
+        for old in old_tables:
+            copy = old.copy
+            redefinition = plan_redefinition(copy.last_layout, commit) if copy and copy.is_complete else None
+            if copy and redefinition and (stored := self.table(redefinition.layout.table.id)):
+                old.detach()
+                stored.policy, stored.hits = old.policy, old.hits
+                copy.add_redefinition(commit.lsn, redefinition)
+                stored.attach(copy)
+                continue
+            self._earlier_hits += old.hits
+            old.unload()
+            successor = self._get_catalog().tables.get((old.keys.table.database, old.keys.table.name))
+            if successor is not None and (stored := self.table(successor.id)):
+                stored.policy.misses += old.policy.misses
+                self.warming.watch(successor.id)
+        if self._catch_up is not None:
+            self._catch_up[0].wake()
 
     def table_ended(self, table_id: int, lsn: int) -> None:
         """Record that the commit `lsn` dropped a table, and forget the tables dropped before every read view."""
@@ -102,9 +257,6 @@ class RowStore:
             self._last_lsn.pop(dropped, None)
             self._defined_lsn.pop(dropped, None)
         self._dropped.append((lsn, table_id))
-
-    def schema_changed(self, lsn: int) -> None:
-        self._schema_lsn = lsn
 
     def last_lsn(self, table_id: int) -> int:
         """Return the LSN of the last commit that changed the table's rows, or 0 if there was none since the start."""
@@ -128,7 +280,13 @@ class RowStore:
         horizon_lsn, is_changed = self._get_horizon_lsn(), False
         for commit in commits:
             lsn, rows = commit.lsn, 0
+            self.file.position = lsn, commit.commit_time_us
+            if (store := self.file.store) is not None:
+                store.advance(lsn, commit.commit_time_us)
+            if self._catch_up is not None:
+                self._catch_up[0].add(commit)
             if commit.schema is not None:
+                self._installed_schema_lsn = lsn
                 self._defined_lsn.update({table.id: lsn for table in commit.schema.delta.tables.values() if table})
             for change in commit.changes:
                 stored = self.table(change.table_id)
@@ -136,25 +294,35 @@ class RowStore:
                     continue
                 self._last_lsn[change.table_id] = lsn
                 rows += count_rows(change)
-                if commit.schema is not None:
+                table = stored.keys.table
+                if commit.schema is not None and (table.database, table.name) in commit.schema.delta.tables:
                     stored.unload()  # the rows may already have the new definition
                 if rows > BULK_ROWS or is_columnar(change):
-                    self._record_bulk_change(stored, lsn, change)
+                    self._record_bulk_change(stored, commit, change)
                 else:
                     stored.unapplied.add(lsn, change)
-                if stored.native is not None:
-                    self.loader.apply(stored, lsn, change, horizon_lsn, rows)
+                if (copy := stored.copy) is not None:
+                    copy.add_change(lsn, change, horizon_lsn, rows)
+                    if not copy.is_idle:
+                        stored.refresh()
                     is_changed = True
+            self._unsaved_rows += rows
         if is_changed and not self.file.schedule_flush():
             self._shed_load()
 
-    def _record_bulk_change(self, stored: TableRows, lsn: int, change: TableChange) -> None:
-        stored.bulk_lsn = self.bulk_lsn = lsn
+    def _record_bulk_change(self, stored: TableRows, commit: Commit, change: TableChange) -> None:
+        stored.bulk_lsn = self.bulk_lsn = commit.lsn
         if stored.duplicates:
             stored.duplicates, stored.duplicates_searched = {}, False
+        if self._is_writer and is_like_dump(stored.keys.table, commit):
+            stored.policy.record_dump(count_rows(change), time.monotonic())
+            if stored.policy.is_being_filled:
+                self.loader.request(stored)
+            return
         self._collect_hits()
-        stored.policy.record_bulk_change(count_rows(change), stored.hits)
-        if stored.policy.should_unload():
+        stored.policy.record_bulk_change(count_rows(change), stored.hits, time.monotonic())
+        is_own = stored.keys.table.id not in self.warming.followed
+        if is_own and stored.copy is not None and stored.policy.should_unload(stored.copy.rows):
             stored.unload()
 
     def applied(self, commits: Sequence[Commit]) -> None:
@@ -164,27 +332,34 @@ class RowStore:
 
     def _shed_load(self) -> None:
         """Bound the memtables by unloading the table with the largest one."""
-        sizes = {stored: stored.native.memtable_bytes for stored in self._tables.values() if stored.native is not None}
+        sizes = {stored: stored.copy.native.memtable_bytes for stored in self._tables.values() if stored.copy}
         # The memtables of tables that were just unloaded don't count: the next flush frees them.
         if sum(sizes.values()) >= self.file.overload_bytes:
             max(sizes, key=sizes.__getitem__).suspend("its changes arrive faster than they can be written")
 
-    def _replace_store(self, store: Store, error: Exception) -> None:
-        """Start again with an empty store. The largest table stays out for a while, in case the file was full."""
+    def _replace_store(self, store: Store, error: Exception, *, may_be_full: bool = True) -> None:
+        """Start again with an empty store. If the file `may_be_full`, the largest table stays out for a while."""
         # The traceback would keep the store, and thus its file, alive until the next full garbage collection.
         error.__traceback__ = None
         if store is not self.file.store:
             return
-        log.warning("the row store's file is rebuilt: %s", error)
-        self.file.discard()
-        loaded = [stored for stored in self._tables.values() if stored.native is not None]
-        if loaded:
-            max(loaded, key=lambda stored: stored.policy.rows).suspend(error)
-        for stored in self._tables.values():
+        self.file.discard(error)
+        if self._catch_up is not None:
+            self._catch_up[1].cancel()
+        self._collect_hits()
+        sizes = {stored: stored.copy.rows for stored in self._tables.values() if stored.copy}
+        if sizes and may_be_full:
+            max(sizes, key=sizes.__getitem__).suspend(error)
+        for stored in sizes:
             stored.unload()
 
     async def close(self) -> None:
-        for table_id in list(self._tables):
-            self.forget_table(table_id)
-        await self.loader.wait_until_idle()
-        self.file.discard()
+        """Stop all work. The file keeps its last saved state."""
+        self.warming.close()
+        for task in (*self._services, *(self._catch_up or ())[1:]):
+            task.cancel()
+        await self.file.close()  # first, because a running save would leave out the tables that are unloaded
+        for stored in self._tables.values():
+            stored.unload()
+        await self._workers.wait_until_idle()
+        await asyncio.gather(*self._services, return_exceptions=True)

@@ -1,8 +1,9 @@
-"""Owns the native store and its temporary file: sizes them, flushes the memtables, and reports failures."""
+"""Owns the native store and its file: opens and sizes them, flushes the memtables, and reports failures."""
 
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import shutil
 import sys
@@ -11,10 +12,15 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Executor
 from pathlib import Path
+from typing import IO
 
 from aurora_mysql.core._native import Store, StoreError
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.errors import StorageError
 
+log = logging.getLogger(__name__)
+
+FILE_NAME = "row-store"
 #: The LSN of a read that sees every commit.
 NEWEST = sys.maxsize
 
@@ -34,7 +40,8 @@ _OVERLOAD_FACTOR, _MIN_OVERLOAD_BYTES = 4, 64 << 20
 class StoreFile:
     """Belongs to the event loop, apart from the methods that say otherwise.
 
-    `get_horizon_lsn` returns the LSN of the oldest snapshot. `on_failure` receives a failed store and its error.
+    `get_horizon_lsn` returns the LSN of the oldest snapshot. `on_failure` receives a failed store and its error. The
+    file has a name only if `is_kept`: an engine that can't read the redo could not make a saved store catch up.
     """
 
     def __init__(
@@ -44,7 +51,12 @@ class StoreFile:
         executor: Executor,
         get_horizon_lsn: Callable[[], int],
         on_failure: Callable[[Store, Exception], None],
+        *,
+        is_kept: bool,
     ) -> None:
+        self._path = directory / FILE_NAME if is_kept else None
+        #: The LSN and the time of the last commit that the engine has installed.
+        self.position = 0, 0
         self._directory, self._options, self._executor = directory, options, executor
         self.get_horizon_lsn, self.on_failure = get_horizon_lsn, on_failure
         self.store: Store | None = None
@@ -53,7 +65,7 @@ class StoreFile:
         spare_bytes = options.row_store_bytes // 4
         self.overload_bytes = max(_OVERLOAD_FACTOR * self._flush_bytes, spare_bytes, _MIN_OVERLOAD_BYTES)
         self._memory_file_limit_bytes = max(options.row_store_bytes // 2, _MIN_MEMORY_BYTES)
-        self._is_in_memory = False
+        self._is_in_memory = self._is_closed = False
         self._open_lock = threading.Lock()
         self._timer: asyncio.TimerHandle | None = None
         self._flushing: asyncio.Future[None] | None = None
@@ -73,23 +85,69 @@ class StoreFile:
     def reads(self) -> int:
         return self._earlier_reads + (0 if self.store is None else self.store.pages_read)
 
-    def open(self) -> Store:
-        """Return the store, which the first call creates. Call this on a worker thread."""
-        with self._open_lock:
-            store = self.store
-            if store is None:
-                self._is_in_memory = self._measure_disk_limit(0) < self._memory_file_limit_bytes
-                cache_bytes = self._options.row_store_bytes * (1 if self._is_in_memory else 3) // 4
-                with (
-                    open(os.memfd_create("row-store"), "r+b")
-                    if self._is_in_memory
-                    else tempfile.TemporaryFile(dir=self._directory)
-                ) as file:
-                    store = self.store = Store(file, cache_bytes, _MIN_MEMORY_BYTES)
-            return store
+    @property
+    def is_durable(self) -> bool:
+        return self._path is not None and not self._is_in_memory
 
-    def discard(self) -> None:
-        """Drop the store. Its file disappears with the last reference to one of its tables."""
+    def create(self) -> None:
+        """Create an empty store unless there is one. Call this on a worker thread."""
+        with self._open_lock:
+            if self._is_closed:
+                raise StorageError("the instance is shutting down")
+            if self.store is not None:
+                return
+            self._is_in_memory = self._measure_disk_limit(0) < self._memory_file_limit_bytes
+            if self._is_in_memory:
+                self._open(open(os.memfd_create("row-store"), "r+b"))  # noqa: SIM115
+            elif self._path is None:
+                self._open(tempfile.TemporaryFile(dir=self._directory))  # noqa: SIM115
+            else:
+                self._path.unlink(missing_ok=True)  # a discarded store may still be writing to its file
+                self._open(open(os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600), "r+b"))  # noqa: SIM115
+
+    def open_saved(self) -> Store | None:
+        """Open the previous process's file, if there is one. Call this on a worker thread. Raises StoreError."""
+        if self._path is None or not self._path.exists():
+            return None
+        size_bytes = self._path.stat().st_size
+        if self._measure_disk_limit(size_bytes) < max(size_bytes, self._memory_file_limit_bytes):
+            raise StoreError("it doesn't fit in cache_file_bytes or the free disk space")
+        store = self._open(self._path.open("r+b"))
+        self.update_limit(store)
+        return store
+
+    def _open(self, file: IO[bytes]) -> Store:
+        root, cache_bytes = (
+            self._options.root_key,
+            self._options.row_store_bytes * (1 if self._is_in_memory else 3) // 4,
+        )
+        # Without a root key the cipher only detects damage, and the file is as readable as DuckDB's beside it.
+        secret = b"" if root is None else root.derive("row store", b"")
+        with file:
+            store = self.store = Store(file, secret, cache_bytes, _MIN_MEMORY_BYTES)
+        return store
+
+    def discard(self, reason: object = None) -> None:
+        """Drop the store and delete its file, whose space is freed with the last reference to one of its tables."""
+        if reason is not None:
+            log.warning("the row store's file is discarded: %s", reason)
+        with self._open_lock:
+            self._release()
+            try:
+                if self._path is not None:
+                    self._path.unlink(missing_ok=True)
+            except OSError as error:
+                log.warning("the row store's file can't be deleted: %s", error)
+
+    async def close(self) -> None:
+        """Drop the store, and leave its last saved state in the file."""
+        with self._open_lock:
+            store, self._is_closed = self.store, True
+            self._release()
+        if store is not None:
+            await asyncio.get_running_loop().run_in_executor(self._executor, store.close)
+
+    def _release(self) -> None:
         self._earlier_reads, self.store = self.reads, None
         self._cancel_timer()
 
@@ -134,6 +192,8 @@ class StoreFile:
             return True
         if self._flushing is not None:
             self._needs_flush = True
+            if store.memtable_bytes >= self.overload_bytes // 4:
+                store.hurry()  # the flush may be waiting for a save
             return store.memtable_bytes < self.overload_bytes
         if store.memtable_bytes >= self._flush_bytes:
             self._start_flush(store)

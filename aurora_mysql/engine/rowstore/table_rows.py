@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections import deque
 from collections.abc import Callable, Sequence
 from functools import cached_property
 
@@ -15,35 +14,45 @@ from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
 from aurora_mysql.engine.rowstore.load_policy import LoadPolicy
 from aurora_mysql.engine.rowstore.store_file import StoreFile
-from aurora_mysql.engine.rowstore.unapplied import LoggedChange, UnappliedRows
+from aurora_mysql.engine.rowstore.table_copy import ReloadError, TableCopy
+from aurora_mysql.engine.rowstore.unapplied import UnappliedRows
 from aurora_mysql.redo.record import Row
 
 log = logging.getLogger(__name__)
+
+#: Statements stop waiting for a table after this time, and DuckDB serves them.
+MAX_WAIT_S = 1.0
 
 #: Ranges of an index. Both bounds are inclusive, and may be prefixes of a key.
 KeyRanges = Sequence[tuple[Key, Key]]
 
 
 class TableRows:
-    """Belongs to the event loop. Reads return None if DuckDB must answer."""
+    """Belongs to the event loop. Reads return None if DuckDB must answer.
+
+    `on_cold` receives the table's id when the table leaves the store, or falls behind with its commits.
+    """
 
     def __init__(
-        self, keys: TableKeys, file: StoreFile, on_readable: Callable[[int, _native.Table | None], None]
+        self,
+        keys: TableKeys,
+        file: StoreFile,
+        on_readable: Callable[[int, _native.Table | None], None],
+        on_cold: Callable[[int], None],
     ) -> None:
-        self.keys, self._file, self._on_readable = keys, file, on_readable
+        self.keys, self._file, self._on_readable, self._on_cold = keys, file, on_readable, on_cold
         self.policy = LoadPolicy()
         self.unapplied = UnappliedRows(keys)
         #: The LSN of the newest bulk change, which `unapplied` lacks.
         self.bulk_lsn = 0
-        #: The native table, from the start of its load.
-        self.native: _native.Table | None = None
+        #: The table in the native store, from the start of its load.
+        self.copy: TableCopy | None = None
         self._readable: _native.Table | None = None
-        #: The changes that `task` has yet to apply to the native table.
-        self.backlog: deque[LoggedChange] = deque()
-        self.backlog_rows = 0
-        self.task: asyncio.Task[None] | None = None
-        #: Statements wait for this future, which is resolved when `task` ends or turns out to be slow.
+        self.loading: asyncio.Task[None] | None = None
+        #: Statements wait for this future, which is resolved when the table is readable, or that turns out to be slow.
         self.waited: asyncio.Future[None] | None = None
+        self._wait_timer: asyncio.TimerHandle | None = None
+        self._is_behind = False
         #: The keys for which DuckDB has several rows (see duplicate_rows.py). Such a table can't be loaded.
         self.duplicates: dict[Key, list[Row]] = {}
         self.duplicates_searched = False
@@ -54,10 +63,10 @@ class TableRows:
         """The native table, while it has every commit."""
         return self._readable
 
-    @readable.setter
-    def readable(self, table: _native.Table | None) -> None:
-        self._readable = table
-        self._on_readable(self.keys.table.id, table)
+    @property
+    def is_loaded(self) -> bool:
+        """True if the store has all rows, although commits may be waiting to be applied."""
+        return self.copy is not None and self.copy.is_complete
 
     @cached_property
     def layout(self) -> StoreLayout:
@@ -99,23 +108,58 @@ class TableRows:
         assert self._file.store is not None
         self._file.on_failure(self._file.store, error)
 
+    def attach(self, copy: TableCopy) -> None:
+        self.copy, copy.on_idle, copy.on_failure = copy, self.refresh, self._handle_failure
+        self.refresh()
+
+    def detach(self) -> TableCopy | None:
+        """Give up the copy without dropping it, and stop loading."""
+        copy, self.copy = self.copy, None
+        if self.loading is not None:
+            self.loading.cancel()
+            self.loading = None
+        self.refresh()
+        return copy
+
+    def refresh(self) -> None:
+        """Publish whether the copy has every commit, and make statements wait if it soon will."""
+        copy = self.copy
+        was_behind, self._is_behind = self._is_behind, copy is not None and copy.is_complete and not copy.is_idle
+        readable = copy.native if copy is not None and copy.is_complete and copy.is_idle else None
+        if readable is not self._readable:
+            self._readable = readable
+            self._on_readable(self.keys.table.id, readable)
+        if self._is_behind and not was_behind:
+            self.hold_waiters()
+            self._on_cold(self.keys.table.id)
+        elif not self._is_behind and self.loading is None:
+            self.release_waiters()
+
+    def hold_waiters(self) -> None:
+        if self.waited is None:
+            loop = asyncio.get_running_loop()
+            self.waited, self._wait_timer = loop.create_future(), loop.call_later(MAX_WAIT_S, self.release_waiters)
+
     def release_waiters(self) -> None:
-        if self.waited is not None:
+        if self.waited is not None and self._wait_timer is not None:
+            self._wait_timer.cancel()
             self.waited.set_result(None)
-            self.waited = None
+            self.waited = self._wait_timer = None
 
     def unload(self) -> None:
-        """Remove the table from the native store, and stop loading it."""
-        if self.native is not None:
-            self.native.drop()
-            self._file.schedule_flush()
-        if self.task is not None:
-            self.task.cancel()
-        self.native = self.readable = self.task = None
-        self.backlog.clear()
-        self.backlog_rows = 0
-        self.policy.reset()
-        self.release_waiters()
+        """Remove the table from the native store, and stop loading it. It returns by itself if it was in demand."""
+        if (copy := self.detach()) is not None:
+            copy.drop()
+        self.policy.record_unload(self.hits)
+        self._on_cold(self.keys.table.id)
+
+    def _handle_failure(self, error: Exception) -> None:
+        if isinstance(error, ReloadError):
+            table = self.keys.table
+            log.info("%r leaves the row store: %s", f"{table.database}.{table.name}", error)
+            self.unload()
+        else:
+            self.suspend(error)
 
     def suspend(self, reason: object) -> None:
         """Unload the table after a failure, and delay the next load."""

@@ -13,6 +13,7 @@ from aurora_mysql.core._native import Store, StoreError, UnstorableError
 from aurora_mysql.engine.rowstore.layout import _copy_buffers
 
 KINDS = ["int", "int", "text"]
+SCHEMA = KINDS, 3, [], [[(0, None)], [(1, None)], [(2, None), (1, None)]]
 EVERYTHING = [((), ())]
 
 
@@ -23,13 +24,17 @@ def file(tmp_path):
 
 
 def create(file, limit_bytes=1 << 30, cache_bytes=0):
-    store = Store(file, cache_bytes, limit_bytes)
-    return store, store.create_table(KINDS, 3, [[(0, None)], [(1, None)], [(2, None), (1, None)]])
+    store = Store(file, b"secret", cache_bytes, limit_bytes)
+    return store, store.create_table(SCHEMA)
 
 
-def load(table, rows, is_last=True):
+def load(table, rows, filler=None):
+    """Load all rows, or with `filler` a part of them."""
     columns = [_copy_buffers(pa.array([row[at] for row in rows]), kind) for at, kind in enumerate(KINDS)]
-    table.load([(len(rows), columns)], is_last)
+    used = filler or table.begin_load()
+    used.load(table.encode_for_load([(len(rows), columns)]))
+    if filler is None:
+        used.finish()
 
 
 def read_all(table, lsn, index=0):
@@ -118,10 +123,12 @@ def test_commits_take_precedence_over_rows_that_are_loaded_later(file):
 
 def test_commits_may_change_loaded_rows_before_their_index_entries_are_written(file):
     store, table = create(file)
-    load(table, [(1, 10, "old"), (2, 20, "old"), (3, 30, "old")], is_last=False)
+    filler = table.begin_load()
+    load(table, [(1, 10, "old"), (2, 20, "old"), (3, 30, "old")], filler)
     table.apply([(3,)], [(1, 25, "old"), (2, 20, "new"), (4, 40, "new")], 1, 0)
     store.flush(1)
-    load(table, [(4, 40, "old"), (5, 5, "old")])
+    load(table, [(4, 40, "old"), (5, 5, "old")], filler)
+    filler.finish()
     table.finish_load(1)
     for index in range(3):
         assert read_all(table, 1, index) == [(1, 25, "old"), (2, 20, "new"), (4, 40, "new"), (5, 5, "old")]
@@ -165,9 +172,46 @@ def test_pages_of_replaced_rows_and_dropped_tables_are_reused(file):
     store, kept = create(file, 8 << 20)
     for lsn in range(1, 60):
         rows = [(key, lsn, "x" * 100) for key in range(500)]
-        dropped = store.create_table(KINDS, 3, [[(0, None)], [(2, None)]])
+        dropped = store.create_table((KINDS, 3, [], [[(0, None)], [(2, None)]]))
         load(dropped, rows)
         dropped.drop()
         kept.apply((), rows, lsn, lsn)
         store.flush(lsn)
     assert store.file_bytes < 4 << 20
+
+
+def test_copies_of_a_file_encrypt_equal_pages_differently(file, tmp_path):
+    store, table = create(file)
+    load(table, [(key, key, "x" * 100) for key in range(100)])
+    store.save("volume", [(table, b"")], False)
+    saved, written = os.pread(file.fileno(), store.file_bytes, 0), []
+    for _ in range(2):
+        with tempfile.TemporaryFile(dir=tmp_path, buffering=0) as copy:
+            copy.write(saved)
+            store = Store(copy, b"secret", 0, 1 << 30)
+            table = store.open_table(store.read_saved()[1][0], SCHEMA)
+            table.apply((), [(key, 0, "y" * 100) for key in range(100)], 1, 1)
+            store.flush(1)
+            store.save("volume", [(table, b"")], False)
+            written.append(os.pread(copy.fileno(), store.file_bytes, 0))
+    assert len(written[0]) == len(written[1]) and len(written[0]) % 4096 == 0
+    # With a repeated key and nonce, the same change would give the same ciphertext.
+    old, first, second = ({data[at : at + 4096] for at in range(0, len(data), 4096)} for data in (saved, *written))
+    assert len(first - old) > 5 and first & second <= old | {bytes(4096)}
+
+
+def test_a_longer_index_serves_the_scans_of_one_that_is_not_built_yet(file):
+    store, table = create(file)
+    rows = [(key, -key, "ab"[key % 2]) for key in range(10)]
+    load(table, rows)
+    table.finish_load(0)
+    indexes = [*SCHEMA[3], [(2, None)], [(1, None), (2, None)]]
+    new = table.redefine((KINDS, 3, [], indexes), [0, 1, 2], [1, 2, None, None], None, 1)
+    assert read_all(table, 1) is None and read_all(new, 0) is None and read_all(new, 1, index=4) is None
+    for _ in ("before the build", "after it"):
+        assert list(new.scan(3, [(("a",), ("a",))], 1, 3, 1, False, False)) == rows[2:8:2]
+        assert list(new.scan(3, EVERYTHING, 1, 2, 0, True, False)) == [rows[9], rows[7]]
+        filler = new.begin_build(1)
+        assert not filler.build()
+        filler.finish()
+    assert read_all(new, 1, index=4) == rows and store.memtable_bytes == 0

@@ -15,7 +15,7 @@ def test_missing_changed_and_extra_rows_are_detected(tmp_path):
         await engine.row_store.load(stored)
         await engine.row_store.loader.wait_until_idle()
         assert await find_mismatched_keys(engine, schema.ctx, table) == []
-        stored.native.apply([(1,)], [(2, 21), (9, 90)], engine.visible_lsn, 0)
+        stored.copy.native.apply([(1,)], [(2, 21), (9, 90)], engine.visible_lsn, 0)
         assert await find_mismatched_keys(engine, schema.ctx, table) == [(1,), (2,), (9,)]
 
     with_session(tmp_path, work)

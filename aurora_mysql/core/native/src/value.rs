@@ -1,6 +1,6 @@
 //! Column values, and the encoding of a row as a sequence of tagged values.
 //!
-//! Encoded rows never outlive the process, so the encoding may change between releases.
+//! The row store's file has encoded rows, so a change to the encoding needs a new `store::cipher::FORMAT_VERSION`.
 
 /// The store keeps only the keys of a larger row, and DuckDB serves the row.
 pub const MAX_ROW_BYTES: usize = 1 << 20;

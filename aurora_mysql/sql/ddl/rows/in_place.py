@@ -10,10 +10,10 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from aurora_mysql.catalog.duckdb_schema import (
+    add_column_statement,
     collation_key_columns,
     duckdb_collation,
     duckdb_type,
-    quote,
     view_statement,
 )
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, StoredIn, Table
@@ -83,11 +83,7 @@ def alter_in_place(
             continue
         # This name is unique even among dropped columns, because MySQL names cannot end with a space.
         stored.append(f"{column.name} {new.id} ")
-        kind, collation = _get_physical_type(column)
-        statements.append(
-            f"ALTER TABLE vol.main.{old.storage_name} ADD COLUMN {quote(stored[-1])} {kind}"
-            f"{f' COLLATE {collation}' if collation else ''} DEFAULT {default(column)}"
-        )
+        statements.append(add_column_statement(old.storage_name, stored[-1], column, default(column)))
     table_id = old.id if old.stored is None else old.stored.table_id
     new = replace(new, stored=StoredIn(table_id, tuple(stored)))
     if old.stored is not None:

@@ -15,6 +15,7 @@ from aurora_mysql.cluster.members.failover import (
     RestartBackoff,
     assign_endpoints,
     choose_writer,
+    is_target_warm,
 )
 
 
@@ -188,3 +189,11 @@ def test_backoff_grows_after_crashes_and_resets_after_a_long_run() -> None:
     backoff = RestartBackoff(first_s=0.1, max_s=0.4, healthy_s=10)
     assert [backoff.next_delay_s(1) for _ in range(5)] == [0.0, 0.1, 0.2, 0.4, 0.4]
     assert backoff.next_delay_s(60) == 0.0
+
+
+def test_a_warm_reader_is_preferred_within_its_tier_and_a_planned_failover_waits_for_its_target() -> None:
+    cold, warm = Candidate("cold", 9, 1, is_warm=False), Candidate("warm", 8, 1)
+    first_tier = Candidate("first", 8, 0, is_warm=False)
+    assert [choose_writer(all_) for all_ in ([cold, warm], [cold, warm, first_tier])] == ["warm", "first"]
+    assert [is_target_warm([cold, warm], target) for target in (None, "cold", "unknown")] == [True, False, True]
+    assert not is_target_warm([warm, first_tier], None) and is_target_warm([], None)

@@ -10,7 +10,7 @@ import pytest
 from aurora_mysql.backup.redo_diff import RedoDiff
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
-from aurora_mysql.engine.rowstore import loader
+from aurora_mysql.engine.rowstore import table_copy
 from aurora_mysql.engine.transaction.bulk_rows import (
     can_bulk_change,
     change_columns,
@@ -137,7 +137,7 @@ def test_changes_are_applied_isolated_and_reversible(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("inline_rows", [1, 2000])
 def test_row_store_follows_columnar_changes(inline_rows: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(loader, "MAX_INLINE_ROWS", inline_rows)
+    monkeypatch.setattr(table_copy, "MAX_INLINE_ROWS", inline_rows)
 
     async def work(w: World) -> None:
         await w.put(ITEMS, *(old(key) for key in range(1, 9)))

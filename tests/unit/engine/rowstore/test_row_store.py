@@ -94,7 +94,7 @@ def test_large_table_is_loaded_on_demand_while_it_changes(tmp_path, monkeypatch)
         await w.put(ITEMS, *rows)
         await w.rows()
         stored = await load(w.engine)
-        assert stored.native is None
+        assert stored.copy is None
         while stored.readable is None:
             changed = items(rng.sample(range(5000), rng.choice([1, 5])), rng.randrange(100))
             await update(w, changed)
@@ -132,7 +132,7 @@ def test_old_snapshot_cannot_make_the_memtable_grow(tmp_path):
         assert await read_row(old, ITEMS, (1,)) == (1, "code 1", 0)
         for v in range(1, 5):
             await update(w, items(range(500), v))
-        await until(lambda: stored.native.memtable_bytes < 1 << 17, "the flush")
+        await until(lambda: stored.copy.native.memtable_bytes < 1 << 17, "the flush")
         assert stored.get((1,), old.snapshot_lsn) is None
         assert await read_row(old, ITEMS, (1,)) == (1, "code 1", 0)
 
@@ -147,7 +147,7 @@ def test_commits_continue_while_a_flush_is_stuck(tmp_path):
             await w.put(ITEMS, *items(range(start, start + 500)))
         del file.flush
         resume.set()
-        assert stored.native is None
+        assert stored.copy is None
         assert await get(w, 1999) == (1999, "code 1999", 0)
 
     with_world(tmp_path, work, row_store_bytes=1 << 20)
@@ -157,7 +157,7 @@ def test_full_file_leaves_the_table_to_duckdb(tmp_path, caplog):
     async def work(w):
         stored = await load(w.engine)
         await w.put(ITEMS, *[(key, f"{key:01000}", 0) for key in range(1000)])
-        await until(lambda: stored.native is None, "the failed flush")
+        await until(lambda: stored.copy is None, "the failed flush")
         assert (await get(w, 999))[0] == 999
         assert "size limit" in caplog.text and w.engine.row_store.file.size_bytes == 0
 
@@ -176,14 +176,14 @@ def test_file_is_released_when_the_disk_is_nearly_full(tmp_path, monkeypatch, re
         return any(link.resolve().match(f"{tmp_path}/writer/* (deleted)") for link in Path("/proc/self/fd").iterdir())
 
     async def work(w):
-        await w.put(ITEMS, (1, "a", 0))
+        await w.put(ITEMS, (1, "a", 0), *[(key, f"{key:01000}", 0) for key in range(2, 1000)])
         await load(w.engine)
         assert has_file()
         usage[0] = usage[0]._replace(free=0)
         await until(lambda: w.engine.row_store.file.store is None and not has_file(), "the file to be closed")
         assert await get(w, 1) == (1, "a", 0)
 
-    with_world(tmp_path, work)
+    with_world(tmp_path, work, row_store_bytes=1 << 20)
 
 
 @pytest.mark.parametrize(

@@ -52,7 +52,7 @@ mod _native {
         rows::Rows,
         session::Session,
         statement::{Statement, StatementCache},
-        store::{Store, Table},
+        store::{Filler, LoadedRows, SavedTable, Store, Table},
         tls::{TlsConfig, TlsError, TlsSession},
         transaction::Transaction,
         write_set::TableWrites,

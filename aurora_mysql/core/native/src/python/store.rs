@@ -1,12 +1,13 @@
 //! The row store's Python classes. Calls that write to the file release the GIL.
 
-use std::sync::Arc;
+use std::fs::File;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex};
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
-use pyo3::types::PyTuple;
+use pyo3::types::{PyBytes, PyTuple};
 
 use super::UnstorableError;
 use super::collation::{Collation, parse_kind};
@@ -15,9 +16,12 @@ use super::rows::Rows;
 use crate::columns::Column;
 use crate::error::Result;
 use crate::ids::Lsn;
-use crate::store::record::{IndexPart, Record, Schema, Write};
+use crate::store::cipher::Secret;
+use crate::store::definition::Origin;
+use crate::store::record::{IndexPart, Record, Schema};
+use crate::store::save::Position;
 use crate::store::scan::{KeyRange, Scan};
-use crate::value::Values;
+use crate::value::{Kind, Value, Values};
 use crate::{key, store};
 
 /// A number of rows, and the three buffers of each of their columns.
@@ -26,28 +30,108 @@ type Batch = (usize, Vec<(PyBackedBytes, PyBackedBytes, PyBackedBytes)>);
 /// A column of an index, and the collation that orders it.
 type Part<'py> = (usize, Option<Bound<'py, Collation>>);
 
+/// The fields of a `Schema`, in the order of `StoreLayout.schema`.
+type Layout<'py> = (Vec<String>, usize, Vec<Option<(usize, Bound<'py, Collation>)>>, Vec<Vec<Part<'py>>>);
+
+fn parse_schema((kinds, width, derived, indexes): Layout) -> PyResult<Schema> {
+    let kinds = kinds.iter().map(|name| parse_kind(name)).collect::<PyResult<Vec<_>>>()?;
+    let has_unknown_part = indexes.iter().flatten().any(|part| part.0 >= kinds.len());
+    if width + derived.len() != kinds.len() || indexes.is_empty() || has_unknown_part {
+        return Err(PyValueError::new_err("the indexes don't match the columns"));
+    }
+    let convert = |(position, collation): &Part| IndexPart {
+        position: *position,
+        collation: collation.as_ref().map(|collation| collation.get().0.clone()),
+    };
+    let indexes = indexes.iter().map(|parts| parts.iter().map(convert).collect()).collect();
+    let derived = derived.into_iter().map(|one| one.map(|(at, collation)| (at, collation.get().0.clone()))).collect();
+    Ok(Schema { kinds, width, derived, indexes })
+}
+
+/// Passes the values of each row of a batch to `visit`.
+fn visit_rows(kinds: &[Kind], (count, buffers): &Batch, mut visit: impl FnMut(&[Value]) -> Result<()>) -> Result<()> {
+    let columns: Vec<_> = (kinds.iter().zip(buffers))
+        .map(|(&kind, (validity, fixed, strings))| Column { kind, validity, fixed, strings })
+        .collect();
+    let mut values = Vec::with_capacity(columns.len());
+    (0..*count).try_for_each(|row| {
+        values.clear();
+        values.extend(columns.iter().map(|column| column.get(row)));
+        visit(&values)
+    })
+}
+
+#[pyclass(frozen)]
+pub struct SavedTable(store::save::SavedTable);
+
+#[pymethods]
+impl SavedTable {
+    #[getter]
+    fn note<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
+        PyBytes::new(py, &self.0.note)
+    }
+}
+
 #[pyclass(frozen)]
 pub struct Store(Arc<store::Store>);
 
 #[pymethods]
 impl Store {
     #[new]
-    fn new(py: Python, file: &Bound<PyAny>, cache_bytes: usize, limit_bytes: u64) -> PyResult<Self> {
-        let file = duplicate_descriptor(file)?;
-        Ok(Self(Arc::new(py.detach(|| store::Store::create(file.into(), cache_bytes, limit_bytes))?)))
+    fn new(py: Python, file: &Bound<PyAny>, secret: Vec<u8>, cache_bytes: usize, limit_bytes: u64) -> PyResult<Self> {
+        let disk = Box::new(File::from(duplicate_descriptor(file)?));
+        let store = py.detach(|| store::Store::open(disk, Secret(secret), cache_bytes, limit_bytes))?;
+        store.discard_on_panic();
+        Ok(Self(Arc::new(store)))
     }
 
-    fn create_table(&self, kinds: Vec<String>, width: usize, indexes: Vec<Vec<Part>>) -> PyResult<Table> {
-        let kinds = kinds.iter().map(|name| parse_kind(name)).collect::<PyResult<Vec<_>>>()?;
-        if width > kinds.len() || indexes.is_empty() || indexes.iter().flatten().any(|part| part.0 >= kinds.len()) {
-            return Err(PyValueError::new_err("the indexes don't match the columns"));
+    fn read_saved(&self, py: Python) -> PyResult<(String, Vec<SavedTable>)> {
+        let (volume, tables) = py.detach(|| self.0.read_saved())?;
+        Ok((volume, tables.into_iter().map(SavedTable).collect()))
+    }
+
+    fn open_table(&self, py: Python, saved: &SavedTable, layout: Layout) -> PyResult<Table> {
+        let schema = parse_schema(layout)?;
+        Ok(Table { table: py.detach(|| self.0.open_table(&saved.0, schema))?, store: self.0.clone() })
+    }
+
+    fn finish_opening(&self, py: Python) -> PyResult<()> {
+        Ok(py.detach(|| self.0.finish_opening())?)
+    }
+
+    fn create_table(&self, layout: Layout) -> PyResult<Table> {
+        Ok(Table { table: self.0.create_table(parse_schema(layout)?)?, store: self.0.clone() })
+    }
+
+    fn get_position(&self) -> (u64, u64) {
+        let position = self.0.position.lock().unwrap();
+        (position.lsn, position.commit_time_us)
+    }
+
+    fn advance(&self, lsn: u64, commit_time_us: u64) {
+        let mut position = self.0.position.lock().unwrap();
+        if lsn > position.lsn {
+            *position = Position { lsn, commit_time_us };
         }
-        let convert = |(position, collation): &Part| IndexPart {
-            position: *position,
-            collation: collation.as_ref().map(|collation| collation.get().0.clone()),
-        };
-        let indexes = indexes.iter().map(|parts| parts.iter().map(convert).collect()).collect();
-        Ok(Table { table: self.0.create_table(Schema { kinds, width, indexes }), store: self.0.clone() })
+    }
+
+    fn save(
+        &self,
+        py: Python,
+        volume: &str,
+        tables: Vec<(Bound<Table>, PyBackedBytes)>,
+        spares_disk: bool,
+    ) -> PyResult<bool> {
+        let tables: Vec<_> = tables.iter().map(|(table, note)| (table.get().table.clone(), note.to_vec())).collect();
+        Ok(py.detach(|| self.0.save(volume, &tables, spares_disk))?)
+    }
+
+    fn hurry(&self) {
+        self.0.file.hurry();
+    }
+
+    fn close(&self, py: Python) {
+        py.detach(|| self.0.close());
     }
 
     fn flush(&self, py: Python, horizon_lsn: Lsn) -> PyResult<usize> {
@@ -55,7 +139,7 @@ impl Store {
     }
 
     fn set_file_limit(&self, limit_bytes: u64) {
-        self.0.usage.limit_bytes.store(limit_bytes, Relaxed);
+        self.0.file.limit_bytes.store(limit_bytes, Relaxed);
     }
 
     #[getter]
@@ -70,12 +154,12 @@ impl Store {
 
     #[getter]
     fn file_bytes(&self) -> u64 {
-        self.0.usage.size_bytes.load(Relaxed)
+        self.0.file.size_bytes.load(Relaxed)
     }
 
     #[getter]
     fn pages_read(&self) -> u64 {
-        self.0.usage.pages_read.load(Relaxed)
+        self.0.file.pages_read.load(Relaxed)
     }
 }
 
@@ -87,38 +171,22 @@ pub struct Table {
 
 impl Table {
     fn encode_key(&self, index: usize, values: &Bound<PyTuple>) -> PyResult<Vec<u8>> {
-        if self.table.schema.indexes.get(index).is_none_or(|positions| values.len() > positions.len()) {
+        if self.table.schema().indexes.get(index).is_none_or(|positions| values.len() > positions.len()) {
             return Err(PyValueError::new_err("the key doesn't match the index"));
         }
         let (mut row, mut key) = (Vec::with_capacity(64), Vec::with_capacity(64));
         encode_tuple(values, &mut row)?;
-        self.table.schema.append_key(&mut key, index, Values(&row))?;
+        self.table.schema().append_key(&mut key, index, Values(&row))?;
         Ok(key)
     }
 
     fn encode_range(&self, index: usize, low: &Bound<PyTuple>, high: &Bound<PyTuple>) -> PyResult<KeyRange> {
         let (start, mut end) = (self.encode_key(index, low)?, self.encode_key(index, high)?);
-        if index == 0 && start == end && low.len() == self.table.schema.indexes[0].len() {
+        if index == 0 && start == end && low.len() == self.table.schema().indexes[0].len() {
             return Ok(KeyRange::Point(start));
         }
         end.push(key::END);
         Ok(KeyRange::Between(start, end))
-    }
-
-    fn encode_batches(&self, batches: &[Batch], is_loaded: bool) -> Result<Vec<Write>> {
-        let schema = &self.table.schema;
-        let (mut writes, mut values, mut scratch) = (Vec::new(), Vec::new(), Vec::new());
-        for (count, buffers) in batches {
-            let columns: Vec<_> = (schema.kinds.iter().zip(buffers))
-                .map(|(&kind, (validity, fixed, strings))| Column { kind, validity, fixed, strings })
-                .collect();
-            for row in 0..*count {
-                values.clear();
-                values.extend(columns.iter().map(|column| column.get(row)));
-                writes.push(schema.encode(&values, is_loaded, &mut scratch)?);
-            }
-        }
-        Ok(writes)
     }
 
     /// Runs a scan, unless a bound has another type than its column: comparing those needs SQL's conversion rules.
@@ -150,7 +218,7 @@ impl Table {
         backwards: bool,
         sort_by_key: bool,
     ) -> PyResult<Option<Rows>> {
-        if index >= self.table.schema.indexes.len() {
+        if index >= self.table.schema().indexes.len() {
             return Err(PyValueError::new_err("no such index"));
         }
         let ranges = ranges.iter().map(|(low, high)| self.encode_range(index, low, high)).collect();
@@ -164,7 +232,7 @@ impl Table {
         }
         for row in rows.try_iter()? {
             encode_tuple(row?.cast()?, &mut encoded)?;
-            writes.push(self.table.schema.encode(&Values(&encoded).collect::<Vec<_>>(), false, &mut scratch)?);
+            writes.push(self.table.definition.encode(&Values(&encoded).collect::<Vec<_>>(), &mut scratch)?);
         }
         self.store.apply(&self.table, writes, lsn, horizon_lsn);
         Ok(())
@@ -172,13 +240,68 @@ impl Table {
 
     fn apply_batch(&self, py: Python, batch: Batch, lsn: Lsn, horizon_lsn: Lsn) -> PyResult<()> {
         py.detach(|| {
-            self.store.apply(&self.table, self.encode_batches(std::slice::from_ref(&batch), false)?, lsn, horizon_lsn);
+            let (mut writes, mut scratch) = (Vec::with_capacity(batch.0), Vec::new());
+            visit_rows(&self.table.schema().kinds, &batch, |values| {
+                self.table.definition.encode(values, &mut scratch).map(|write| writes.push(write))
+            })?;
+            self.store.apply(&self.table, writes, lsn, horizon_lsn);
             Ok(())
         })
     }
 
-    fn load(&self, py: Python, batches: Vec<Batch>, is_last: bool) -> PyResult<()> {
-        Ok(py.detach(|| self.store.load(&self.table, self.encode_batches(&batches, true)?, is_last))?)
+    fn redefine(
+        &self,
+        layout: Layout,
+        columns: Vec<Option<usize>>,
+        indexes: Vec<Option<usize>>,
+        added: Option<Batch>,
+        lsn: Lsn,
+    ) -> PyResult<Self> {
+        let (schema, mut row) = (parse_schema(layout)?, Vec::new());
+        if let Some(batch) = &added {
+            visit_rows(&schema.kinds, batch, |values| {
+                values.iter().for_each(|value| value.write(&mut row));
+                Ok(())
+            })?;
+        }
+        let mut values = Values(&row);
+        let columns = columns.into_iter().map(|origin| match (origin, values.next()) {
+            (Some(position), _) => Ok(Origin::Kept(position)),
+            (None, Some(value)) => {
+                let mut encoded = Vec::new();
+                value.write(&mut encoded);
+                Ok(Origin::Added(encoded))
+            }
+            (None, None) => Err(PyValueError::new_err("an added column has no value")),
+        });
+        let indexes = indexes.into_iter().map(|origin| origin.map_or(Origin::Added(()), Origin::Kept)).collect();
+        let history = self.table.describe().evolve(columns.collect::<PyResult<_>>()?, indexes)?;
+        Ok(Self { table: self.store.redefine(&self.table, schema, history, lsn)?, store: self.store.clone() })
+    }
+
+    fn encode_for_load(&self, py: Python, batches: Vec<Batch>) -> PyResult<LoadedRows> {
+        let buffers = batches.iter().flat_map(|batch| &batch.1);
+        let size_bytes = buffers.map(|(_, fixed, strings)| fixed.len() + strings.len()).sum::<usize>();
+        let mut rows =
+            store::load::LoadedRows::with_capacity(batches.iter().map(|batch| batch.0).sum(), size_bytes * 3 / 2);
+        let kinds = &self.table.schema().kinds;
+        py.detach(|| batches.iter().try_for_each(|batch| visit_rows(kinds, batch, |row| rows.push(&self.table, row))))?;
+        Ok(LoadedRows(rows))
+    }
+
+    fn begin_load(&self) -> Filler {
+        Filler(Mutex::new(store::load::Filler::for_load(self.store.clone(), self.table.clone())))
+    }
+
+    fn begin_build(&self, py: Python, lsn: Lsn) -> PyResult<Filler> {
+        Ok(Filler(Mutex::new(
+            py.detach(|| store::load::Filler::for_build(self.store.clone(), self.table.clone(), lsn))?,
+        )))
+    }
+
+    #[getter]
+    fn has_unbuilt_indexes(&self) -> bool {
+        (1..self.table.schema().indexes.len()).any(|number| !self.table.is_built(number))
     }
 
     fn finish_load(&self, min_lsn: Lsn) {
@@ -192,5 +315,26 @@ impl Table {
     #[getter]
     fn memtable_bytes(&self) -> usize {
         self.table.memtable_bytes()
+    }
+}
+
+#[pyclass(frozen)]
+pub struct LoadedRows(store::load::LoadedRows);
+
+#[pyclass(frozen)]
+pub struct Filler(Mutex<store::load::Filler>);
+
+#[pymethods]
+impl Filler {
+    fn load(&self, py: Python, rows: &LoadedRows) -> PyResult<()> {
+        Ok(py.detach(|| self.0.lock().unwrap().load(&rows.0))?)
+    }
+
+    fn build(&self, py: Python) -> PyResult<bool> {
+        Ok(py.detach(|| self.0.lock().unwrap().build())?)
+    }
+
+    fn finish(&self, py: Python) -> PyResult<()> {
+        Ok(py.detach(|| self.0.lock().unwrap().finish())?)
     }
 }

@@ -17,6 +17,10 @@ impl EntryBuffer {
         self.data.extend_from_slice(entry);
     }
 
+    pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        self.entries.iter().map(|(_, span)| &self.data[span.start as usize..span.end as usize])
+    }
+
     pub fn size_bytes(&self) -> usize {
         self.data.len() + size_of_val(&self.entries[..])
     }
@@ -24,6 +28,6 @@ impl EntryBuffer {
     pub fn sort(&mut self) -> impl Iterator<Item = &[u8]> {
         let get = |span: &Range<u32>| &self.data[span.start as usize..span.end as usize];
         self.entries.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| get(&a.1).cmp(get(&b.1))));
-        self.entries.iter().map(move |(_, span)| get(span))
+        self.iter()
     }
 }

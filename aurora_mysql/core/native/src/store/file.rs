@@ -1,136 +1,196 @@
-//! The file under redb: temporary, never synced, and encrypted page by page with a key that only this process has.
+//! The file under redb, encrypted page by page.
+//!
+//! The file has two headers, and then groups of 128 pages, each after a page with their seals. All pages are aligned with
+//! the disk's. redb never overwrites a page of the saved state, and a write of seals repeats those of the saved pages, so a
+//! torn write damages nothing that is needed. A save replaces the older header, after it has synced the pages.
 //!
 //! Unencrypted clusters use the cipher too, because redb does not verify checksums when it reads a page.
 
 use std::cell::Cell;
-use std::fs::File;
+use std::fmt;
 use std::io;
-use std::os::unix::fs::FileExt;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use redb::{BackendError, StorageBackend};
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use ring::rand::{SystemRandom, generate};
 
-const PAGE_BYTES: usize = 4096;
-/// A page is stored as its nonce, its ciphertext and a 16-byte tag.
-const STORED_PAGE_BYTES: usize = NONCE_LEN + PAGE_BYTES + 16;
+use super::cipher::{Cipher, PAGE_BYTES, ROOT_BYTES, SEAL_BYTES, SavedState, Seal, Secret};
+use super::disk::Disk;
+
+const PAGE: u64 = PAGE_BYTES as u64;
+const HEADER_PAGES: u64 = 2;
+const GROUP_PAGES: u64 = (PAGE_BYTES / SEAL_BYTES) as u64;
 
 thread_local! {
     /// The total time that this thread has spent reading the file.
     pub static READ_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-#[derive(Debug, Default)]
-pub struct FileUsage {
+pub struct EncryptedFile {
+    disk: Box<dyn Disk>,
+    cipher: Cipher,
+    /// What the next header will say.
+    state: Mutex<SavedState>,
+    /// redb's syncs count only while this is set. Those with which it opens and closes a file change nothing on disk.
+    is_saving: AtomicBool,
+    /// The running save writes slowly.
+    spares_disk: AtomicBool,
+    is_closed: AtomicBool,
     pub size_bytes: AtomicU64,
     /// A write that would grow the file beyond this size fails.
     pub limit_bytes: AtomicU64,
     pub pages_read: AtomicU64,
 }
 
-#[derive(Debug)]
-pub struct EncryptedFile {
-    file: File,
-    cipher: LessSafeKey,
-    pages_written: AtomicU64,
-    /// The length that redb has set. The real file grows only when pages are written.
-    logical_bytes: AtomicU64,
-    usage: Arc<FileUsage>,
-}
-
 impl EncryptedFile {
-    pub fn new(file: File, usage: Arc<FileUsage>) -> io::Result<Self> {
-        let key = generate::<[u8; 32]>(&SystemRandom::new())
-            .and_then(|secret| UnboundKey::new(&AES_256_GCM, &secret.expose()))
-            .map_err(|_| io::Error::other("no random key is available"))?;
-        let cipher = LessSafeKey::new(key);
-        let this = Self { file, cipher, pages_written: 0.into(), logical_bytes: 0.into(), usage };
-        // redb's header is the only partial page that it writes, and a partial write reads the page first.
-        this.store(0, &[0; PAGE_BYTES])?;
-        Ok(this)
+    /// Opens the saved state of a file, or begins a new one in an empty file.
+    pub fn open(disk: Box<dyn Disk>, secret: Secret, limit_bytes: u64) -> io::Result<Arc<Self>> {
+        let size_bytes = disk.measure()?;
+        let (cipher, state) = if size_bytes == 0 {
+            (Cipher::new(secret, &[])?, SavedState { number: 0, logical_bytes: 0, root: [0; ROOT_BYTES] })
+        } else {
+            let mut headers = [[0; PAGE_BYTES]; 2];
+            disk.read(0, &mut headers.as_flattened_mut()[..size_bytes.min(HEADER_PAGES * PAGE) as usize])?;
+            Cipher::resume(secret, headers)?
+        };
+        Ok(Arc::new(Self {
+            disk,
+            cipher,
+            state: Mutex::new(state),
+            is_saving: false.into(),
+            spares_disk: false.into(),
+            is_closed: false.into(),
+            size_bytes: size_bytes.into(),
+            limit_bytes: limit_bytes.into(),
+            pages_read: 0.into(),
+        }))
     }
 
-    fn fetch(&self, page: u64, skip_bytes: usize, out: &mut [u8]) -> io::Result<()> {
-        let mut stored = [0; STORED_PAGE_BYTES];
-        let start = Instant::now();
-        self.file.read_exact_at(&mut stored, page * STORED_PAGE_BYTES as u64)?;
+    /// Runs a durable commit of redb, whose state the file then keeps.
+    pub fn save<T>(&self, spares_disk: bool, commit: impl FnOnce() -> T) -> T {
+        self.spares_disk.store(spares_disk, SeqCst);
+        self.is_saving.store(true, SeqCst);
+        let result = commit();
+        self.is_saving.store(false, SeqCst);
+        result
+    }
+
+    pub fn hurry(&self) {
+        self.spares_disk.store(false, SeqCst);
+    }
+
+    /// Refuses all further writes. The saved state stays.
+    pub fn close(&self) {
+        self.is_closed.store(true, SeqCst);
+    }
+
+    /// Makes the file unusable for the next process.
+    pub fn erase_headers(&self) -> io::Result<()> {
+        self.check_open()?;
+        self.disk.write(0, &[0; HEADER_PAGES as usize * PAGE_BYTES])
+    }
+
+    fn check_open(&self) -> io::Result<()> {
+        if self.is_closed.load(SeqCst) { Err(io::Error::other("the file is closed")) } else { Ok(()) }
+    }
+
+    fn read_page(&self, number: u64, page: &mut [u8]) -> io::Result<()> {
+        let (mut seal, (seal_at, page_at), start) = (Seal::default(), locate(number), Instant::now());
+        let read = self.disk.read(seal_at, &mut seal).and_then(|()| self.disk.read(page_at, page));
         READ_TIME.set(READ_TIME.get() + start.elapsed());
-        self.usage.pages_read.fetch_add(1, Relaxed);
-        let (nonce, sealed) = stored.split_at_mut(NONCE_LEN);
-        let content = Nonce::try_assume_unique_for_key(nonce)
-            .and_then(|nonce| self.cipher.open_in_place(nonce, Aad::from(page.to_be_bytes()), sealed))
-            .map_err(|_| io::Error::other(format!("page {page} is damaged")))?;
-        out.copy_from_slice(&content[skip_bytes..][..out.len()]);
-        Ok(())
+        self.pages_read.fetch_add(1, Relaxed);
+        read.map_err(|error| io::Error::other(format!("page {number} can't be read: {error}")))?;
+        self.cipher.open(number, page, &seal).ok_or_else(|| io::Error::other(format!("page {number} is damaged")))
     }
 
-    fn store(&self, page: u64, content: &[u8]) -> io::Result<()> {
-        let end = (page + 1) * STORED_PAGE_BYTES as u64;
-        if end > self.usage.size_bytes.load(Relaxed).max(self.usage.limit_bytes.load(Relaxed)) {
+    fn write_page(&self, number: u64, content: &[u8; PAGE_BYTES]) -> io::Result<()> {
+        let (seal_at, page_at) = locate(number);
+        if page_at + PAGE > self.size_bytes.load(Relaxed).max(self.limit_bytes.load(Relaxed)) {
             return Err(io::Error::other("the file has reached its size limit"));
         }
-        let mut stored = [0; STORED_PAGE_BYTES];
-        let (nonce, rest) = stored.split_at_mut(NONCE_LEN);
-        let (body, tag) = rest.split_at_mut(PAGE_BYTES);
-        nonce[..8].copy_from_slice(&self.pages_written.fetch_add(1, Relaxed).to_be_bytes());
-        body.copy_from_slice(content);
-        let computed = Nonce::try_assume_unique_for_key(nonce)
-            .and_then(|nonce| self.cipher.seal_in_place_separate_tag(nonce, Aad::from(page.to_be_bytes()), body))
-            .map_err(|_| io::Error::other("a page could not be encrypted"))?;
-        tag.copy_from_slice(computed.as_ref());
-        self.file.write_all_at(&stored, page * STORED_PAGE_BYTES as u64)?;
-        self.usage.size_bytes.fetch_max(end, Relaxed);
-        Ok(())
+        let mut page = *content;
+        let seal = self.cipher.seal(number, &mut page);
+        self.disk.write(page_at, &page)?;
+        self.size_bytes.fetch_max(page_at + PAGE, Relaxed);
+        self.disk.write(seal_at, &seal)
     }
 }
 
-/// Splits a request at page boundaries. Yields the page, the offset in it, and the matching part of the buffer.
-fn split_by_page(offset: u64, length: usize) -> impl Iterator<Item = (u64, usize, std::ops::Range<usize>)> {
-    let (start, end) = (offset as usize, offset as usize + length);
-    (start / PAGE_BYTES..end.div_ceil(PAGE_BYTES)).map(move |page| {
-        let (from, to) = (start.max(page * PAGE_BYTES), end.min((page + 1) * PAGE_BYTES));
-        (page as u64, from % PAGE_BYTES, from - start..to - start)
-    })
+/// Returns the offsets of the seal and of the content of one of redb's pages.
+fn locate(number: u64) -> (u64, u64) {
+    let (seals, place) = (HEADER_PAGES + number / GROUP_PAGES * (GROUP_PAGES + 1), number % GROUP_PAGES);
+    (seals * PAGE + place * SEAL_BYTES as u64, (seals + 1 + place) * PAGE)
 }
 
-impl StorageBackend for EncryptedFile {
+/// Returns the number of the first page of a request, which must cover whole pages.
+fn find_first_page(offset: u64, length: usize) -> io::Result<u64> {
+    let is_aligned = offset > 0 && offset.is_multiple_of(PAGE) && length.is_multiple_of(PAGE_BYTES);
+    is_aligned
+        .then_some(offset / PAGE)
+        .ok_or_else(|| io::Error::other(format!("{length} bytes at {offset} are no pages")))
+}
+
+pub struct Backend(pub Arc<EncryptedFile>);
+
+impl fmt::Debug for Backend {
+    fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
+        formatter.write_str("the row store's file")
+    }
+}
+
+impl StorageBackend for Backend {
     fn len(&self) -> Result<u64, BackendError> {
-        Ok(self.logical_bytes.load(Relaxed))
+        Ok(self.0.state.lock().unwrap().logical_bytes)
     }
 
+    /// The real file grows only when pages are written, and shrinks only after a save.
     fn set_len(&self, length: u64) -> Result<(), BackendError> {
-        self.logical_bytes.store(length, Relaxed);
-        let stored_bytes = length.div_ceil(PAGE_BYTES as u64) * STORED_PAGE_BYTES as u64;
-        if self.usage.size_bytes.fetch_min(stored_bytes, Relaxed) > stored_bytes {
-            self.file.set_len(stored_bytes)?;
+        self.0.state.lock().unwrap().logical_bytes = length;
+        if self.0.is_saving.load(SeqCst) {
+            let stored_bytes = locate(length.div_ceil(PAGE)).1;
+            if self.0.size_bytes.fetch_min(stored_bytes, Relaxed) > stored_bytes {
+                self.0.disk.truncate(stored_bytes)?;
+            }
         }
         Ok(())
     }
 
     fn sync_data(&self) -> Result<(), BackendError> {
+        let file = &self.0;
+        if file.is_saving.load(SeqCst) {
+            file.check_open()?;
+            file.disk.write_back(&|| file.spares_disk.load(SeqCst))?;
+            file.disk.sync()?;
+            let mut state = file.state.lock().unwrap();
+            state.number += 1;
+            let (header, place) = (file.cipher.encode_header(&state)?, state.number % HEADER_PAGES);
+            drop(state);
+            file.disk.write(place * PAGE, &header)?;
+            file.disk.sync()?;
+        }
         Ok(())
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
-        for (page, skip_bytes, part) in split_by_page(offset, out.len()) {
-            self.fetch(page, skip_bytes, &mut out[part])?;
+        if offset as usize + out.len() <= ROOT_BYTES {
+            out.copy_from_slice(&self.0.state.lock().unwrap().root[offset as usize..][..out.len()]);
+            return Ok(());
+        }
+        for (number, page) in (find_first_page(offset, out.len())?..).zip(out.chunks_mut(PAGE_BYTES)) {
+            self.0.read_page(number, page)?;
         }
         Ok(())
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
-        for (page, skip_bytes, part) in split_by_page(offset, data.len()) {
-            if part.len() == PAGE_BYTES {
-                self.store(page, &data[part])?;
-            } else {
-                let mut content = [0; PAGE_BYTES];
-                self.fetch(page, 0, &mut content)?;
-                content[skip_bytes..][..part.len()].copy_from_slice(&data[part]);
-                self.store(page, &content)?;
-            }
+        self.0.check_open()?;
+        if offset as usize + data.len() <= ROOT_BYTES {
+            self.0.state.lock().unwrap().root[offset as usize..][..data.len()].copy_from_slice(data);
+            return Ok(());
+        }
+        for (number, page) in (find_first_page(offset, data.len())?..).zip(data.as_chunks().0) {
+            self.0.write_page(number, page)?;
         }
         Ok(())
     }

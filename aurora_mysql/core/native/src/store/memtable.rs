@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
+use super::definition::IndexId;
 use super::record::{Bytes, Record, join_entry};
 use crate::ids::Lsn;
 use crate::inline_key::InlineKey;
@@ -25,31 +26,43 @@ pub fn find_visible(versions: &[Version], lsn: Lsn) -> Option<&Version> {
 /// The entries of a secondary index, each with the number of versions that have it.
 type Index = BTreeMap<InlineKey, usize>;
 
+#[derive(Default)]
 pub struct Memtable {
     pub rows: BTreeMap<InlineKey, Vec<Version>>,
+    /// The indexes by id. A version has entries only in those whose keys are in its record.
     pub indexes: Vec<Index>,
+    /// The ids of those indexes, for each shape.
+    shapes: Vec<Vec<IndexId>>,
     pub size_bytes: usize,
     /// An older snapshot can't be served, because a version that it needs may be gone.
     pub min_lsn: Lsn,
 }
 
 impl Memtable {
-    pub fn new(secondary_indexes: usize) -> Self {
-        Self { rows: BTreeMap::new(), indexes: vec![Index::new(); secondary_indexes], size_bytes: 0, min_lsn: Lsn(0) }
+    pub fn new(shapes: Vec<Vec<IndexId>>) -> Self {
+        let mut memtable = Self::default();
+        memtable.set_shapes(shapes);
+        memtable
+    }
+
+    /// Takes the shapes of a new definition, which include the earlier ones.
+    pub fn set_shapes(&mut self, shapes: Vec<Vec<IndexId>>) {
+        self.indexes.resize_with(shapes.iter().flatten().max().map_or(0, |last| last + 1), Index::new);
+        self.shapes = shapes;
     }
 
     /// Adds the newest version of a row, and drops those that no snapshot at or after `horizon_lsn` sees.
     pub fn insert(&mut self, key: &[u8], version: Version, horizon_lsn: Lsn) {
         self.size_bytes += estimate_bytes(key, &version);
-        for (index, index_key) in self.indexes.iter_mut().zip(Record(&version.record).index_keys()) {
-            *index.entry(join_entry(index_key, key)).or_default() += 1;
+        for (id, entry) in list_entries(&self.shapes, key, &version) {
+            *self.indexes[id].entry(entry).or_default() += 1;
         }
         let versions = self.rows.entry(InlineKey::concat(&[key])).or_insert_with(|| Vec::with_capacity(1));
         versions.push(version);
         let obsolete = versions.partition_point(|version| version.lsn <= horizon_lsn).saturating_sub(1);
         if obsolete > 0 {
             self.min_lsn = self.min_lsn.max(versions[obsolete].lsn);
-            self.size_bytes -= release(&mut self.indexes, key, versions.drain(..obsolete));
+            self.size_bytes -= release(&mut self.indexes, &self.shapes, key, versions.drain(..obsolete));
         }
     }
 
@@ -58,7 +71,7 @@ impl Memtable {
         let Entry::Occupied(mut entry) = self.rows.entry(key.clone()) else { return };
         let versions = entry.get_mut();
         if let Some(last) = versions.iter().position(|version| Arc::ptr_eq(&version.record, record)) {
-            self.size_bytes -= release(&mut self.indexes, key, versions.drain(..=last));
+            self.size_bytes -= release(&mut self.indexes, &self.shapes, key, versions.drain(..=last));
         }
         if versions.is_empty() {
             entry.remove();
@@ -66,13 +79,23 @@ impl Memtable {
     }
 }
 
+fn list_entries(shapes: &[Vec<IndexId>], key: &[u8], version: &Version) -> impl Iterator<Item = (IndexId, InlineKey)> {
+    let record = Record(&version.record);
+    shapes[record.shape()].iter().copied().zip(record.index_keys().map(|index_key| join_entry(index_key, key)))
+}
+
 /// Removes the index entries of dropped versions, and returns the memory that the versions used.
-fn release(indexes: &mut [Index], key: &[u8], versions: impl Iterator<Item = Version>) -> usize {
+fn release(
+    indexes: &mut [Index],
+    shapes: &[Vec<IndexId>],
+    key: &[u8],
+    versions: impl Iterator<Item = Version>,
+) -> usize {
     let mut size_bytes = 0;
     for version in versions {
         size_bytes += estimate_bytes(key, &version);
-        for (index, index_key) in indexes.iter_mut().zip(Record(&version.record).index_keys()) {
-            let Entry::Occupied(mut count) = index.entry(join_entry(index_key, key)) else {
+        for (id, entry) in list_entries(shapes, key, &version) {
+            let Entry::Occupied(mut count) = indexes[id].entry(entry) else {
                 unreachable!("every version has its index entries")
             };
             *count.get_mut() -= 1;

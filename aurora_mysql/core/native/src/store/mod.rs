@@ -3,116 +3,88 @@
 //! A commit only adds versions to a table's memtable. A flush moves the versions that every snapshot sees to a redb
 //! file in key order. It raises the table's `min_lsn`, publishes the new file snapshot, and only then trims the
 //! memtable. A reader locks the memtable before it takes the file snapshot, so it finds each version in one of them.
+//!
+//! Only a save makes the file's state durable (`save.rs`). The next process continues from the last one.
 
+pub mod cipher;
+#[cfg(test)]
+mod crash_test;
+pub mod definition;
+pub mod disk;
 mod entry_buffer;
-mod file;
+pub mod file;
+pub mod load;
 mod memtable;
 pub mod record;
+pub mod save;
 pub mod scan;
+mod sorter;
+mod table;
 mod trees;
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::ops::Bound;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, RwLock};
 
-use redb::{Database, ReadableDatabase, WriteTransaction};
+use redb::{Database, Durability, ReadableDatabase, WriteTransaction};
 
 use crate::error::Result;
 use crate::ids::Lsn;
-use crate::inline_key::InlineKey;
-use entry_buffer::EntryBuffer;
-use file::{EncryptedFile, FileUsage};
-use memtable::{Memtable, Version, find_visible};
-use record::{Bytes, Record, Schema, Write, join_entry};
-use trees::{DUPLICATE_KEY, IndexChanges, Snapshot, TreeId, insert_entries, write_records};
+use cipher::Secret;
+use definition::{Definition, History};
+use disk::Disk;
+use file::{Backend, EncryptedFile};
+use memtable::{Memtable, Version};
+use record::{Schema, Write};
+use save::Position;
+pub use table::Table;
+use table::{ROWS_PER_LOCK, define_first};
+use trees::{IndexChanges, Snapshot, TreeId, write_records};
 
-/// A background thread releases a memtable's lock after this many rows, so that statements wait only briefly.
-const ROWS_PER_LOCK: usize = 256;
 /// A flush commits after this many rows, so that it can reuse the pages that it has replaced.
 const ROWS_PER_WRITE: usize = 4096;
-/// A load writes its index entries when they take this much memory, in transactions of this many entries.
-const MAX_BUFFERED_BYTES: usize = 96 << 20;
-const ENTRIES_PER_WRITE: usize = 100_000;
-
-pub struct Table {
-    id: u64,
-    pub schema: Schema,
-    memtable: RwLock<Memtable>,
-    /// The index entries of loaded rows that are not in the file yet. Scans ignore any that a commit outdates.
-    loaded_entries: Mutex<Vec<EntryBuffer>>,
-    is_loading: AtomicBool,
-    is_dropped: AtomicBool,
-}
-
-impl Table {
-    /// Makes the table readable by snapshots at or after `min_lsn`.
-    pub fn finish_load(&self, min_lsn: Lsn) {
-        self.raise_min_lsn(min_lsn);
-        self.is_loading.store(false, SeqCst);
-    }
-
-    /// Makes the table unreadable. The next flush frees its memory and pages.
-    pub fn mark_dropped(&self) {
-        self.is_dropped.store(true, SeqCst);
-    }
-
-    pub fn memtable_bytes(&self) -> usize {
-        self.memtable.read().unwrap().size_bytes
-    }
-
-    fn raise_min_lsn(&self, lsn: Lsn) {
-        let mut memtable = self.memtable.write().unwrap();
-        memtable.min_lsn = memtable.min_lsn.max(lsn);
-    }
-
-    /// Returns the memtable's records as of `horizon_lsn`, and refuses the snapshots that don't see them all.
-    fn prepare_flush(&self, horizon_lsn: Lsn) -> Vec<(InlineKey, Bytes)> {
-        let (mut writes, mut newest_lsn, mut from) = (Vec::new(), Lsn(0), Bound::<InlineKey>::Unbounded);
-        loop {
-            let memtable = self.memtable.read().unwrap();
-            let mut rows = memtable.rows.range((from, Bound::Unbounded));
-            for (key, versions) in rows.by_ref().take(ROWS_PER_LOCK) {
-                if let Some(version) = find_visible(versions, horizon_lsn) {
-                    newest_lsn = newest_lsn.max(version.lsn);
-                    writes.push((key.clone(), version.record.clone()));
-                }
-            }
-            let Some((key, _)) = rows.next() else { break };
-            from = Bound::Included(key.clone());
-        }
-        self.raise_min_lsn(newest_lsn);
-        writes
-    }
-}
 
 pub struct Store {
     snapshot: RwLock<Arc<Snapshot>>,
     database: Database,
     /// Held from the start of a write until its snapshot is published.
     write_lock: Mutex<()>,
+    /// The current definition of each table.
     tables: Mutex<BTreeMap<u64, Arc<Table>>>,
     next_table_id: AtomicU64,
     memtable_bytes: AtomicUsize,
-    pub usage: Arc<FileUsage>,
+    /// The newest commit that the store may have rows of.
+    pub position: Mutex<Position>,
+    pub file: Arc<EncryptedFile>,
 }
 
 impl Store {
-    /// Creates a store in an empty file.
-    pub fn create(file: File, cache_bytes: usize, limit_bytes: u64) -> Result<Self> {
-        let usage = Arc::new(FileUsage { limit_bytes: limit_bytes.into(), ..FileUsage::default() });
-        let backend = EncryptedFile::new(file, usage.clone())?;
-        let database = Database::builder().set_cache_size(cache_bytes).create_with_backend(backend)?;
+    /// Opens the last saved state of a file, or creates a store in an empty one. See `read_saved` for the next step.
+    pub fn open(disk: Box<dyn Disk>, secret: Secret, cache_bytes: usize, limit_bytes: u64) -> Result<Self> {
+        let file = EncryptedFile::open(disk, secret, limit_bytes)?;
+        let database = Database::builder()
+            .set_cache_size(cache_bytes)
+            .set_repair_callback(|repair| repair.abort()) // A saved state needs none, and a load would be as fast.
+            .create_with_backend(Backend(file.clone()))?;
+        let snapshot = Snapshot::new(database.begin_read()?);
+        let next_table_id = snapshot.list_trees()?.iter().map(|tree| tree.0 + 1).max().unwrap_or(0);
         Ok(Self {
-            snapshot: RwLock::new(Snapshot::new(database.begin_read()?)),
+            snapshot: RwLock::new(snapshot),
             database,
             write_lock: Mutex::default(),
             tables: Mutex::default(),
-            next_table_id: 0.into(),
+            next_table_id: next_table_id.into(),
             memtable_bytes: 0.into(),
-            usage,
+            position: Mutex::default(),
+            file,
         })
+    }
+
+    /// Waits for the running write, and refuses later ones. Another store may then open the file.
+    pub fn close(&self) {
+        self.file.hurry();
+        let _writing = self.write_lock.lock().unwrap();
+        self.file.close();
     }
 
     pub fn memtable_bytes(&self) -> usize {
@@ -124,20 +96,28 @@ impl Store {
     }
 
     /// Adds an empty table, which accepts commits and loaded rows in any order until `finish_load`.
-    pub fn create_table(&self, schema: Schema) -> Arc<Table> {
-        let id = self.next_table_id.fetch_add(1, SeqCst);
-        let memtable = RwLock::new(Memtable::new(schema.indexes.len() - 1));
-        let loaded_entries = Mutex::new(vec![EntryBuffer::default(); schema.indexes.len() - 1]);
-        let table =
-            Arc::new(Table { id, schema, memtable, loaded_entries, is_loading: true.into(), is_dropped: false.into() });
-        self.tables.lock().unwrap().insert(id, table.clone());
+    pub fn create_table(&self, schema: Schema) -> Result<Arc<Table>> {
+        Ok(self.register(Table::new(self.next_table_id.fetch_add(1, SeqCst), define_first(schema)?, true)))
+    }
+
+    /// Gives a table's rows a new definition from the commit `lsn` on, without any I/O.
+    pub fn redefine(&self, table: &Table, schema: Schema, history: History, lsn: Lsn) -> Result<Arc<Table>> {
+        let new = self.register(table.replace(Definition::new(schema, history)?, lsn));
+        let is_dropped = |&id: &_| new.definition.list_index_ids().all(|kept| kept != id);
+        table.data.dropped_trees.lock().unwrap().extend(table.definition.list_index_ids().filter(is_dropped));
+        Ok(new)
+    }
+
+    fn register(&self, table: Table) -> Arc<Table> {
+        let table = Arc::new(table);
+        self.tables.lock().unwrap().insert(table.data.id, table.clone());
         table
     }
 
     /// Adds rows of the commit `lsn` without any I/O. No open snapshot is older than `horizon_lsn`.
     pub fn apply(&self, table: &Table, writes: Vec<Write>, lsn: Lsn, horizon_lsn: Lsn) {
         self.change_memtable(table, |memtable| {
-            if !table.is_dropped.load(SeqCst) {
+            if table.is_current() {
                 for (key, record) in writes {
                     memtable.insert(&key, Version { lsn, record }, horizon_lsn);
                 }
@@ -145,72 +125,45 @@ impl Store {
         });
     }
 
-    /// Writes a part of the table's initial rows to the file. The indexes are complete after the part that `is_last`.
-    pub fn load(&self, table: &Table, mut writes: Vec<Write>, is_last: bool) -> Result<()> {
-        writes.sort_by(|a, b| a.0.cmp(&b.0));
-        if writes.windows(2).any(|pair| pair[0].0 == pair[1].0) {
-            return Err(DUPLICATE_KEY);
-        }
-        if !writes.is_empty() {
-            self.write_table(table, |transaction| {
-                write_records(transaction, table.id, &mut IndexChanges::new(0), &writes, true)
-            })?;
-        }
-        let mut buffers = table.loaded_entries.lock().unwrap();
-        for (key, record) in writes {
-            for (buffer, index_key) in buffers.iter_mut().zip(Record(&record).index_keys()) {
-                buffer.push(&join_entry(index_key, &key));
-            }
-        }
-        if is_last || buffers.iter().map(EntryBuffer::size_bytes).sum::<usize>() > MAX_BUFFERED_BYTES {
-            for (mut buffer, index) in buffers.iter_mut().map(std::mem::take).zip(1..) {
-                let mut entries = buffer.sort().peekable();
-                while entries.peek().is_some() {
-                    let part: Vec<_> = entries.by_ref().take(ENTRIES_PER_WRITE).collect();
-                    self.write_table(table, |transaction| insert_entries(transaction, TreeId(table.id, index), &part))?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Runs `write` in a transaction of its own, unless the table was dropped.
-    fn write_table(&self, table: &Table, write: impl FnOnce(&WriteTransaction) -> Result<()>) -> Result<()> {
-        let _writing = self.write_lock.lock().unwrap();
-        if table.is_dropped.load(SeqCst) {
-            return Ok(());
-        }
-        let transaction = self.database.begin_write()?;
-        write(&transaction)?;
-        self.publish(transaction)
-    }
-
-    /// Moves the versions up to `horizon_lsn` to the file, and deletes dropped tables. Returns the freed memory.
+    /// Moves the versions up to `horizon_lsn` to the file, and deletes dropped trees. Returns the freed memory.
     pub fn flush(&self, horizon_lsn: Lsn) -> Result<usize> {
-        let _writing = self.write_lock.lock().unwrap();
         let tables: Vec<_> = self.tables.lock().unwrap().values().cloned().collect();
-        let mut transaction = self.database.begin_write()?;
+        self.flush_tables(&tables, horizon_lsn)
+    }
+
+    fn flush_tables(&self, tables: &[Arc<Table>], horizon_lsn: Lsn) -> Result<usize> {
+        let _writing = self.write_lock.lock().unwrap();
+        let mut transaction = self.begin_write()?;
         let (mut flushed, mut freed_bytes) = (Vec::new(), 0);
-        for table in &tables {
-            if table.is_dropped.load(SeqCst) {
-                self.tables.lock().unwrap().remove(&table.id);
-                freed_bytes += self.change_memtable(table, |memtable| *memtable = Memtable::new(0));
-                (0..table.schema.indexes.len()).try_for_each(|index| TreeId(table.id, index).delete(&transaction))?;
+        for listed in tables {
+            let data = &listed.data;
+            let (is_dropped, mut dropped_trees) = (data.is_dropped.load(SeqCst), Vec::new());
+            if is_dropped && let Some(table) = self.tables.lock().unwrap().remove(&data.id) {
+                dropped_trees.extend(table.definition.list_index_ids());
+                dropped_trees.append(&mut data.temporary_trees.lock().unwrap());
+            }
+            dropped_trees.append(&mut data.dropped_trees.lock().unwrap());
+            dropped_trees.into_iter().try_for_each(|id| TreeId(data.id, id).delete(&transaction))?;
+            if is_dropped {
+                freed_bytes += self.change_memtable(listed, |memtable| *memtable = Memtable::new(Vec::new()));
                 continue;
             }
-            let writes = table.prepare_flush(horizon_lsn);
+            let (writes, newest_lsn) = listed.list_recent(horizon_lsn);
             if !writes.is_empty() {
-                let mut changes = IndexChanges::new(table.schema.indexes.len() - 1);
+                listed.raise_min_lsn(newest_lsn);
+                // The definition is taken after the records, so that it knows all their shapes.
+                let table = self.tables.lock().unwrap()[&data.id].clone();
+                let mut changes = IndexChanges::new(&table.definition);
                 for part in writes.chunks(ROWS_PER_WRITE) {
-                    write_records(&transaction, table.id, &mut changes, part, table.is_loading.load(SeqCst))?;
+                    write_records(&transaction, data.id, Some(&mut changes), part, data.is_loading.load(SeqCst))?;
                     if part.len() == ROWS_PER_WRITE {
                         // Readers can't tell that the flush is incomplete, because the memtable still has these rows.
                         self.publish(transaction)?;
-                        transaction = self.database.begin_write()?;
+                        transaction = self.begin_write()?;
                     }
                 }
-                changes.write(&transaction, table.id)?;
-                flushed.push((table, writes));
+                changes.write(&transaction, data.id)?;
+                flushed.push((listed, writes));
             }
         }
         self.publish(transaction)?;
@@ -226,6 +179,24 @@ impl Store {
         Ok(freed_bytes)
     }
 
+    /// Runs `write` in a transaction of its own, unless the table was dropped or redefined.
+    fn write_table(&self, table: &Table, write: impl FnOnce(&WriteTransaction) -> Result<()>) -> Result<()> {
+        let _writing = self.write_lock.lock().unwrap();
+        if !table.is_current() {
+            return Ok(());
+        }
+        let transaction = self.begin_write()?;
+        write(&transaction)?;
+        self.publish(transaction)
+    }
+
+    /// Begins a transaction that only the next save makes durable. The caller holds the write lock.
+    fn begin_write(&self) -> Result<WriteTransaction> {
+        let mut transaction = self.database.begin_write()?;
+        transaction.set_durability(Durability::None)?;
+        Ok(transaction)
+    }
+
     fn publish(&self, transaction: WriteTransaction) -> Result<()> {
         transaction.commit()?;
         let snapshot = Snapshot::new(self.database.begin_read()?);
@@ -235,10 +206,17 @@ impl Store {
 
     /// Runs `change` under the memtable's lock, updates the total size, and returns the freed memory.
     fn change_memtable(&self, table: &Table, change: impl FnOnce(&mut Memtable)) -> usize {
-        let mut memtable = table.memtable.write().unwrap();
+        let mut memtable = table.data.memtable.write().unwrap();
         let before_bytes = memtable.size_bytes;
         change(&mut memtable);
         self.memtable_bytes.fetch_add(memtable.size_bytes.wrapping_sub(before_bytes), SeqCst);
         before_bytes.saturating_sub(memtable.size_bytes)
+    }
+}
+
+impl Drop for Store {
+    /// Keeps redb from committing as it closes, which could reuse pages of the saved state.
+    fn drop(&mut self) {
+        self.file.close();
     }
 }

@@ -3,7 +3,7 @@
 //! Keeping those keys with the row has two uses. A commit need not read the old row, because the flush finds the
 //! outdated index entries in the record that it replaces. Until then, a scan recognizes them by comparing bytes.
 //!
-//! Layout: flags, the number of index keys, each key after its 16-bit length, and the encoded row.
+//! Layout: flags, the shape (see `definition.rs`), the number of index keys, each key after its 16-bit length, and the encoded row.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::collation::Collation;
 use crate::error::{Error, Result};
 use crate::inline_key::InlineKey;
 use crate::key;
-use crate::value::{Kind, MAX_ROW_BYTES, Value};
+use crate::value::{Kind, MAX_ROW_BYTES, Value, Values};
 
 const DELETED: u8 = 1;
 const OVERSIZED: u8 = 2;
@@ -30,7 +30,7 @@ pub type Write = (Bytes, Bytes);
 pub struct Record<'a>(pub &'a [u8]);
 
 impl<'a> Record<'a> {
-    pub const TOMBSTONE: Record<'static> = Record(&[DELETED, 0]);
+    pub const TOMBSTONE: Record<'static> = Record(&[DELETED, 0, 0]);
 
     pub fn is_deleted(self) -> bool {
         self.0[0] & DELETED != 0
@@ -40,9 +40,13 @@ impl<'a> Record<'a> {
         self.0[0] & LOADED != 0
     }
 
+    pub fn shape(self) -> usize {
+        self.0[1].into()
+    }
+
     pub fn index_keys(self) -> impl Iterator<Item = &'a [u8]> {
-        let mut rest = &self.0[2..];
-        (0..self.0[1]).map(move |_| {
+        let mut rest = &self.0[3..];
+        (0..self.0[2]).map(move |_| {
             let key;
             (key, rest) = rest[2..].split_at(u16::from_le_bytes([rest[0], rest[1]]).into());
             key
@@ -51,7 +55,7 @@ impl<'a> Record<'a> {
 
     /// Returns the encoded row, or `None` if it was too large to store.
     pub fn row(self) -> Option<&'a [u8]> {
-        let start = 2 + self.index_keys().map(|key| 2 + key.len()).sum::<usize>();
+        let start = 3 + self.index_keys().map(|key| 2 + key.len()).sum::<usize>();
         (self.0[0] & OVERSIZED == 0).then(|| &self.0[start..])
     }
 }
@@ -71,6 +75,8 @@ pub fn split_entry(entry: &[u8]) -> (&[u8], &[u8]) {
 pub struct Schema {
     pub kinds: Vec<Kind>,
     pub width: usize,
+    /// For each of those values, the column and collation whose equality key it is. `None` if only Python can compute it.
+    pub derived: Vec<Option<(usize, Arc<Collation>)>>,
     /// Index 0 is the primary key.
     pub indexes: Vec<Vec<IndexPart>>,
 }
@@ -82,6 +88,11 @@ pub struct IndexPart {
 }
 
 impl IndexPart {
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.position == other.position
+            && self.collation.as_ref().map(Arc::as_ptr) == other.collation.as_ref().map(Arc::as_ptr)
+    }
+
     fn append(&self, out: &mut Vec<u8>, kind: Kind, value: Value) -> Result<()> {
         match (&self.collation, value) {
             (Some(collation), Value::Text(text)) => {
@@ -110,36 +121,59 @@ impl Schema {
             .try_for_each(|(part, value)| part.append(out, self.kinds[part.position], value))
     }
 
-    pub fn encode(&self, values: &[Value], is_loaded: bool, scratch: &mut Vec<u8>) -> Result<Write> {
+    /// Appends the key that an encoded row has in an index.
+    pub fn compute_key(&self, out: &mut Vec<u8>, index: usize, row: &[u8]) -> Result<()> {
+        const UNKNOWN: Error = Error::Unstorable("a key can't be computed");
+        let mut equality_key = Vec::new();
+        for part in &self.indexes[index] {
+            let value = match part.position.checked_sub(self.width) {
+                None => Values(row).nth(part.position).ok_or(UNKNOWN)?,
+                Some(at) => {
+                    let (position, collation) = self.derived[at].as_ref().ok_or(UNKNOWN)?;
+                    match Values(row).nth(*position).ok_or(UNKNOWN)? {
+                        Value::Text(text) => {
+                            equality_key.clear();
+                            collation.append_equality_key(&mut equality_key, text);
+                            Value::Text(&equality_key)
+                        }
+                        other => other,
+                    }
+                }
+            };
+            part.append(out, self.kinds[part.position], value)?;
+        }
+        Ok(())
+    }
+
+    /// Appends a row's primary key and then its record, and returns the length of the key.
+    pub fn encode(&self, values: &[Value], shape: u8, is_loaded: bool, out: &mut Vec<u8>) -> Result<usize> {
         if values.len() != self.kinds.len() {
             return Err(Error::Unstorable("a row has the wrong number of columns"));
         }
         let pick = |index: usize| self.indexes[index].iter().map(|part| values[part.position]);
-        scratch.clear();
-        self.append_key(scratch, 0, pick(0))?;
-        measure_key(scratch)?;
-        let primary_key = Bytes::from(&scratch[..]);
+        let key_start = out.len();
+        self.append_key(out, 0, pick(0))?;
+        let (key_bytes, flags_at) = (measure_key(&out[key_start..])?, out.len());
         let count = u8::try_from(self.indexes.len() - 1).map_err(|_| Error::Unstorable("it has too many indexes"))?;
-        scratch.clear();
-        scratch.extend([if is_loaded { LOADED } else { 0 }, count]);
+        out.extend([if is_loaded { LOADED } else { 0 }, shape, count]);
         for index in 1..self.indexes.len() {
-            scratch.extend([0, 0]);
-            let start = scratch.len();
-            self.append_key(scratch, index, pick(index))?;
-            let length = measure_key(&scratch[start..])?;
-            scratch[start - 2..start].copy_from_slice(&length.to_le_bytes());
+            out.extend([0, 0]);
+            let start = out.len();
+            self.append_key(out, index, pick(index))?;
+            let length = measure_key(&out[start..])?;
+            out[start - 2..start].copy_from_slice(&length.to_le_bytes());
         }
-        let (start, row) = (scratch.len(), &values[..self.width]);
+        let (start, row) = (out.len(), &values[..self.width]);
         let has_huge_strings = row.iter().map(Value::count_bytes).sum::<usize>() > MAX_ROW_BYTES;
-        row.iter().filter(|_| !has_huge_strings).for_each(|value| value.write(scratch));
-        if has_huge_strings || scratch.len() - start > MAX_ROW_BYTES {
-            scratch.truncate(start);
-            scratch[0] |= OVERSIZED;
+        row.iter().filter(|_| !has_huge_strings).for_each(|value| value.write(out));
+        if has_huge_strings || out.len() - start > MAX_ROW_BYTES {
+            out.truncate(start);
+            out[flags_at] |= OVERSIZED;
         }
-        Ok((primary_key, Bytes::from(&scratch[..])))
+        Ok(key_bytes.into())
     }
 }
 
-fn measure_key(key: &[u8]) -> Result<u16> {
+pub fn measure_key(key: &[u8]) -> Result<u16> {
     u16::try_from(key.len()).map_err(|_| Error::Unstorable("a key is longer than 64 KiB"))
 }

@@ -1,5 +1,6 @@
 //! Reads ranges of an index as of an LSN, by merging the memtable with the file.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -8,9 +9,10 @@ use std::time::Duration;
 
 use redb::ReadableTable;
 
+use super::definition::Definition;
 use super::file::READ_TIME;
 use super::memtable::{Memtable, find_visible};
-use super::record::{Record, split_entry};
+use super::record::{IndexPart, Record, split_entry};
 use super::trees::{Tree, TreeId};
 use super::{Store, Table};
 use crate::error::{Error, Result};
@@ -29,7 +31,7 @@ pub enum KeyRange {
     Between(Vec<u8>, Vec<u8>),
 }
 
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub struct Scan<'a> {
     pub index: usize,
     pub ranges: &'a [KeyRange],
@@ -92,18 +94,68 @@ impl Store {
         &self,
         table: &Table,
         scan: &Scan,
-        accept: impl FnMut(&[u8], &[u8]) -> bool,
+        mut accept: impl FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<Option<ScanCost>> {
-        let memtable = table.memtable.read().unwrap();
-        if scan.lsn < memtable.min_lsn || table.is_loading.load(SeqCst) || table.is_dropped.load(SeqCst) {
+        if !table.is_built(scan.index) {
+            return self.visit_longer_index(table, scan, accept);
+        }
+        self.visit_records(table, scan, |key, _, row| accept(key, row))
+    }
+
+    /// Serves a scan of an unbuilt index from one that has the same leading columns and was used for such scans before.
+    fn visit_longer_index(
+        &self,
+        table: &Table,
+        scan: &Scan,
+        mut accept: impl FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<Option<ScanCost>> {
+        let (indexes, wanted) = (&table.schema().indexes, &table.schema().indexes[scan.index]);
+        let extends =
+            |parts: &[IndexPart]| parts.len() > wanted.len() && wanted.iter().zip(parts).all(|(a, b)| a.is_same(b));
+        let Some(index) = (1..indexes.len()).find(|&other| table.is_built(other) && extends(&indexes[other])) else {
+            return Ok(None);
+        };
+        let (mut found, mut size_bytes, mut is_complete) = (Vec::new(), 0, true);
+        let whole = Scan { index, offset: 0, limit: usize::MAX, ..*scan };
+        let cost = self.visit_records(table, &whole, |key, record, row| {
+            let index_key = table.definition.read_index_key(record, scan.index);
+            size_bytes += key.len() + row.len();
+            is_complete = index_key.is_some() && size_bytes <= MAX_RESULT_BYTES;
+            found.push((index_key.map(Cow::into_owned), key.to_vec(), row.to_vec()));
+            is_complete
+        })?;
+        if cost.is_none() || !is_complete || (scan.ranges.len() > 1 && !scan.sort_by_key) {
+            return Ok(None);
+        }
+        found.sort_unstable_by(|a, b| if scan.backwards { b.cmp(a) } else { a.cmp(b) });
+        found.iter().skip(scan.offset).take_while(|_| scan.limit > 0).all(|(_, key, row)| accept(key, row));
+        Ok(cost)
+    }
+
+    fn visit_records(
+        &self,
+        table: &Table,
+        scan: &Scan,
+        accept: impl FnMut(&[u8], Record, &[u8]) -> bool,
+    ) -> Result<Option<ScanCost>> {
+        let (data, definition) = (&table.data, &table.definition);
+        let memtable = data.memtable.read().unwrap();
+        if scan.lsn < memtable.min_lsn || data.is_loading.load(SeqCst) {
             return Ok(None);
         }
         let snapshot = self.snapshot.read().unwrap().clone();
-        let rows = snapshot.tree(TreeId(table.id, 0))?;
-        let index = if scan.index == 0 { None } else { snapshot.tree(TreeId(table.id, scan.index))? };
+        // This follows the snapshot, which then has all of this definition's trees.
+        if !table.is_current() {
+            return Ok(None);
+        }
+        let rows = snapshot.tree(TreeId(data.id, 0))?;
+        let index_id = definition.get_index_id(scan.index);
+        let index = if scan.index == 0 { None } else { snapshot.tree(TreeId(data.id, index_id))? };
         let earlier_read_time = READ_TIME.get();
         let mut reader = Reader {
             scan,
+            definition,
+            scratch: Vec::new(),
             memtable: &memtable,
             rows: rows.as_deref(),
             index: index.as_deref(),
@@ -125,6 +177,9 @@ impl Store {
 
 struct Reader<'a, F> {
     scan: &'a Scan<'a>,
+    definition: &'a Definition,
+    /// Holds a row whose record has an earlier shape.
+    scratch: Vec<u8>,
     memtable: &'a Memtable,
     rows: Option<&'a Tree>,
     index: Option<&'a Tree>,
@@ -134,7 +189,7 @@ struct Reader<'a, F> {
     max_read_time: Duration,
 }
 
-impl<F: FnMut(&[u8], &[u8]) -> bool> Reader<'_, F> {
+impl<F: FnMut(&[u8], Record, &[u8]) -> bool> Reader<'_, F> {
     fn read(&mut self, range: &KeyRange) -> Step {
         let (scan, memtable) = (self.scan, self.memtable);
         match range {
@@ -147,7 +202,8 @@ impl<F: FnMut(&[u8], &[u8]) -> bool> Reader<'_, F> {
                 })
             }
             KeyRange::Between(low, high) => {
-                merge(&memtable.indexes[scan.index - 1], self.index, low..high, scan.backwards, |entry, _, _| {
+                let recent = &memtable.indexes[self.definition.get_index_id(scan.index)];
+                merge(recent, self.index, low..high, scan.backwards, |entry, _, _| {
                     let (index_key, key) = split_entry(entry);
                     self.look_up(key, Some(index_key))
                 })
@@ -170,14 +226,16 @@ impl<F: FnMut(&[u8], &[u8]) -> bool> Reader<'_, F> {
             return Err(Stop::Declined);
         }
         let record = record.map_or(Record::TOMBSTONE, Record);
-        if record.is_deleted() || (index_key.is_some() && record.index_keys().nth(self.scan.index - 1) != index_key) {
+        let is_outdated = || self.definition.read_index_key(record, self.scan.index).as_deref() != index_key;
+        if record.is_deleted() || (index_key.is_some() && is_outdated()) {
             return Ok(());
         }
         if self.skipped < self.scan.offset {
             self.skipped += 1;
             return Ok(());
         }
-        if (self.accept)(key, record.row().ok_or(Stop::Declined)?) { Ok(()) } else { Err(Stop::LimitReached) }
+        let row = self.definition.read_row(record, &mut self.scratch).ok_or(Stop::Declined)?;
+        if (self.accept)(key, record, row) { Ok(()) } else { Err(Stop::LimitReached) }
     }
 }
 

@@ -4,31 +4,37 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, Deref};
 use std::sync::{Arc, Mutex};
 
-use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, TableDefinition, TableError, WriteTransaction};
+use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, TableDefinition, TableError, TableHandle, WriteTransaction};
 
-use super::record::{Bytes, Record, join_entry};
+use super::definition::{Definition, IndexId};
+use super::record::{Record, join_entry};
 use crate::error::{Error, Result};
 use crate::inline_key::InlineKey;
 
 type Slice = &'static [u8];
 pub type Tree = ReadOnlyTable<Slice, Slice>;
-type TreeMut<'a> = redb::Table<'a, Slice, Slice>;
+pub type TreeMut<'a> = redb::Table<'a, Slice, Slice>;
 
-/// A table's number in the store, and the number of one of its indexes.
+/// A table's number in the store, and the id of one of its indexes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TreeId(pub u64, pub usize);
+pub struct TreeId(pub u64, pub IndexId);
 
 impl TreeId {
-    fn with_definition<T>(self, action: impl FnOnce(TableDefinition<Slice, Slice>) -> T) -> T {
-        action(TableDefinition::new(&format!("{}.{}", self.0, self.1)))
+    fn name(self) -> String {
+        format!("{}.{}", self.0, self.1)
     }
 
-    fn open(self, transaction: &WriteTransaction) -> Result<TreeMut<'_>> {
-        Ok(self.with_definition(|definition| transaction.open_table(definition))?)
+    fn parse(name: &str) -> Option<Self> {
+        let (table, index) = name.split_once('.')?;
+        Some(Self(table.parse().ok()?, index.parse().ok()?))
+    }
+
+    pub fn open(self, transaction: &WriteTransaction) -> Result<TreeMut<'_>> {
+        Ok(transaction.open_table(TableDefinition::new(&self.name()))?)
     }
 
     pub fn delete(self, transaction: &WriteTransaction) -> Result<()> {
-        self.with_definition(|definition| transaction.delete_table(definition))?;
+        transaction.delete_table(TableDefinition::<Slice, Slice>::new(&self.name()))?;
         Ok(())
     }
 }
@@ -50,12 +56,21 @@ impl Snapshot {
         if let Some(tree) = trees.get(&id) {
             return Ok(tree.clone());
         }
-        let tree = match id.with_definition(|definition| self.transaction.open_table(definition)) {
-            Err(TableError::TableDoesNotExist(_)) => None,
-            opened => Some(Arc::new(opened?)),
-        };
+        let tree = self.open(&id.name())?.map(Arc::new);
         trees.insert(id, tree.clone());
         Ok(tree)
+    }
+
+    pub fn open(&self, name: &str) -> Result<Option<Tree>> {
+        match self.transaction.open_table(TableDefinition::new(name)) {
+            Err(TableError::TableDoesNotExist(_)) => Ok(None),
+            opened => Ok(Some(opened?)),
+        }
+    }
+
+    /// Returns the trees of all tables.
+    pub fn list_trees(&self) -> Result<Vec<TreeId>> {
+        Ok(self.transaction.list_tables()?.filter_map(|tree| TreeId::parse(tree.name())).collect())
     }
 }
 
@@ -63,28 +78,31 @@ impl Snapshot {
 type EntryChange = (InlineKey, bool);
 
 /// Collects the changes to a table's secondary indexes, to write them in key order.
-pub struct IndexChanges(Vec<Vec<EntryChange>>);
+pub struct IndexChanges<'a> {
+    definition: &'a Definition,
+    by_index: Vec<Vec<EntryChange>>,
+}
 
-impl IndexChanges {
-    pub fn new(secondary_indexes: usize) -> Self {
-        Self(vec![Vec::new(); secondary_indexes])
+impl<'a> IndexChanges<'a> {
+    pub fn new(definition: &'a Definition) -> Self {
+        Self { definition, by_index: vec![Vec::new(); definition.schema.indexes.len() - 1] }
     }
 
+    /// A record whose key can't be computed has no entry. It fails the index's build unless it is replaced before.
     fn replace(&mut self, key: &[u8], old: Record, new: Record) {
-        let (mut old_keys, mut new_keys) = (old.index_keys(), new.index_keys());
-        for changes in &mut self.0 {
-            let (old_key, new_key) = (old_keys.next(), new_keys.next());
+        for (changes, number) in self.by_index.iter_mut().zip(1..) {
+            let [old_key, new_key] = [old, new].map(|record| self.definition.read_index_key(record, number));
             if old_key != new_key {
-                changes.extend(old_key.map(|index_key| (join_entry(index_key, key), false)));
-                changes.extend(new_key.map(|index_key| (join_entry(index_key, key), true)));
+                changes.extend(old_key.map(|index_key| (join_entry(&index_key, key), false)));
+                changes.extend(new_key.map(|index_key| (join_entry(&index_key, key), true)));
             }
         }
     }
 
     pub fn write(self, transaction: &WriteTransaction, table: u64) -> Result<()> {
-        for (mut changes, index) in self.0.into_iter().zip(1..).filter(|(changes, _)| !changes.is_empty()) {
+        for (mut changes, number) in self.by_index.into_iter().zip(1..).filter(|(changes, _)| !changes.is_empty()) {
             changes.sort_unstable();
-            let mut tree = TreeId(table, index).open(transaction)?;
+            let mut tree = TreeId(table, self.definition.get_index_id(number)).open(transaction)?;
             let (inside, after) = split_at_end(&tree, &changes, |change| &change.0)?;
             for (entry, is_inserted) in inside {
                 if *is_inserted {
@@ -105,7 +123,7 @@ fn split_at_end<'a, T>(tree: &TreeMut, items: &'a [T], key: impl Fn(&T) -> &[u8]
     Ok(items.split_at(count))
 }
 
-fn append<'a>(tree: &mut TreeMut, entries: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Result<()> {
+pub fn append<'a>(tree: &mut TreeMut, entries: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Result<()> {
     let mut cursor = tree.upper_bound_mut(Bound::<&[u8]>::Unbounded)?;
     for (key, value) in entries {
         cursor.insert_before(key, value)?;
@@ -138,8 +156,8 @@ pub const DUPLICATE_KEY: Error = Error::Unstorable("several rows have the same p
 pub fn write_records(
     transaction: &WriteTransaction,
     table: u64,
-    changes: &mut IndexChanges,
-    writes: &[(impl Deref<Target = [u8]>, Bytes)],
+    mut changes: Option<&mut IndexChanges>,
+    writes: &[(impl Deref<Target = [u8]>, impl Deref<Target = [u8]>)],
     is_loading: bool,
 ) -> Result<()> {
     let mut rows = TreeId(table, 0).open(transaction)?;
@@ -155,10 +173,12 @@ pub fn write_records(
             continue;
         }
         let old = if is_stored(record) { rows.insert(&**key, &**record)? } else { rows.remove(&**key)? };
-        changes.replace(key, old.as_ref().map_or(Record::TOMBSTONE, |old| Record(old.value())), Record(record));
+        if let Some(changes) = &mut changes {
+            changes.replace(key, old.as_ref().map_or(Record::TOMBSTONE, |old| Record(old.value())), Record(record));
+        }
     }
-    for (key, record) in after {
-        changes.replace(key, Record::TOMBSTONE, Record(record));
+    if let Some(changes) = changes {
+        after.iter().for_each(|(key, record)| changes.replace(key, Record::TOMBSTONE, Record(record)));
     }
     append(&mut rows, after.iter().map(|(key, record)| (&**key, &**record)).filter(|(_, record)| is_stored(record)))
 }

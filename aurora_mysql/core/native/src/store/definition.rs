@@ -1,0 +1,189 @@
+//! A table's definition, and how it reads the records that earlier definitions wrote.
+//!
+//! A schema change rewrites no record. Columns and secondary indexes have ids that survive it, and each record names its
+//! *shape*: the ids of its values and index keys. A reader supplies the columns and keys that the shape lacks.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::record::{Record, Schema, Write, measure_key};
+use crate::error::{Error, Result};
+use crate::value::{Value, Values};
+
+/// The id of the primary key is 0.
+pub type IndexId = usize;
+type ColumnId = usize;
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+struct Shape {
+    columns: Vec<ColumnId>,
+    indexes: Vec<IndexId>,
+}
+
+/// All that a table's schema changes have left behind. The file stores it.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct History {
+    /// The last shape is the current one.
+    shapes: Vec<Shape>,
+    /// The encoded value that each added column has in earlier rows.
+    added_values: BTreeMap<ColumnId, Vec<u8>>,
+    /// The indexes that may lack entries of earlier rows.
+    pub unbuilt: BTreeSet<IndexId>,
+}
+
+/// Where a column or a secondary index of a new definition comes from.
+pub enum Origin<T> {
+    /// Its position or number in the previous definition.
+    Kept(usize),
+    Added(T),
+}
+
+impl History {
+    pub fn new(schema: &Schema) -> Self {
+        let shape = Shape { columns: (0..schema.width).collect(), indexes: (1..schema.indexes.len()).collect() };
+        Self { shapes: vec![shape], added_values: BTreeMap::new(), unbuilt: BTreeSet::new() }
+    }
+
+    /// Records a schema change. An added column comes with its encoded value.
+    pub fn evolve(mut self, columns: Vec<Origin<Vec<u8>>>, indexes: Vec<Origin<()>>) -> Result<Self> {
+        let (old, mut new) = (self.current().clone(), Shape { columns: Vec::new(), indexes: Vec::new() });
+        let mut last_column = self.shapes.iter().flat_map(|shape| &shape.columns).copied().max().unwrap_or(0);
+        let mut last_index = self.shapes.iter().flat_map(|shape| &shape.indexes).copied().max().unwrap_or(0);
+        for origin in columns {
+            new.columns.push(match origin {
+                Origin::Kept(position) => *old.columns.get(position).ok_or(MISMATCH)?,
+                Origin::Added(value) => {
+                    last_column += 1;
+                    self.added_values.insert(last_column, value);
+                    last_column
+                }
+            });
+        }
+        for origin in indexes {
+            new.indexes.push(match origin {
+                Origin::Kept(number) => *old.indexes.get(number.wrapping_sub(1)).ok_or(MISMATCH)?,
+                Origin::Added(()) => {
+                    last_index += 1;
+                    self.unbuilt.insert(last_index);
+                    last_index
+                }
+            });
+        }
+        self.added_values.retain(|id, _| new.columns.contains(id));
+        self.unbuilt.retain(|id| new.indexes.contains(id));
+        if new != old {
+            self.shapes.push(new);
+        }
+        if self.shapes.len() > MAX_SHAPES {
+            return Err(Error::Unstorable("its columns and indexes have changed too often since it was loaded"));
+        }
+        Ok(self)
+    }
+
+    /// Returns the ids of the index keys in the records of each shape.
+    pub fn list_index_ids(&self) -> Vec<Vec<IndexId>> {
+        self.shapes.iter().map(|shape| shape.indexes.clone()).collect()
+    }
+
+    fn current(&self) -> &Shape {
+        self.shapes.last().expect("a history has a shape")
+    }
+}
+
+/// A record has one byte for its shape.
+const MAX_SHAPES: usize = 256;
+const MISMATCH: Error = Error::Unstorable("its definition doesn't match its stored rows");
+pub const UNINDEXABLE: Error = Error::Unstorable("a new index can't be built from its stored rows");
+
+/// Says where the records of one shape have the current columns and index keys.
+struct Mapping {
+    /// `None` if the shape has exactly the current columns.
+    columns: Option<Vec<Origin<Vec<u8>>>>,
+    /// The shape's columns are the first of the current ones, so its rows can be copied whole.
+    is_prefix: bool,
+    keys: Vec<Option<usize>>,
+}
+
+pub struct Definition {
+    pub schema: Schema,
+    pub history: History,
+    mappings: Vec<Mapping>,
+}
+
+impl Definition {
+    pub fn new(schema: Schema, history: History) -> Result<Self> {
+        let current = history.current();
+        if current.columns.len() != schema.width || current.indexes.len() + 1 != schema.indexes.len() {
+            return Err(MISMATCH);
+        }
+        let map = |shape: &Shape| {
+            let positions: BTreeMap<_, _> = shape.columns.iter().zip(0..).collect();
+            let find = |id| match positions.get(id) {
+                Some(&position) => Ok(Origin::Kept(position)),
+                None => history.added_values.get(id).cloned().map(Origin::Added).ok_or(MISMATCH),
+            };
+            let columns = (shape.columns != current.columns).then(|| current.columns.iter().map(find).collect());
+            let keys = current.indexes.iter().map(|id| shape.indexes.iter().position(|other| other == id)).collect();
+            Ok(Mapping { columns: columns.transpose()?, is_prefix: current.columns.starts_with(&shape.columns), keys })
+        };
+        let mappings = history.shapes.iter().map(map).collect::<Result<_>>()?;
+        Ok(Self { schema, history, mappings })
+    }
+
+    pub fn get_index_id(&self, number: usize) -> IndexId {
+        if number == 0 { 0 } else { self.history.current().indexes[number - 1] }
+    }
+
+    pub fn list_index_ids(&self) -> impl Iterator<Item = IndexId> {
+        (0..self.schema.indexes.len()).map(|number| self.get_index_id(number))
+    }
+
+    pub fn shape(&self) -> u8 {
+        (self.mappings.len() - 1) as u8
+    }
+
+    pub fn encode(&self, values: &[Value], scratch: &mut Vec<u8>) -> Result<Write> {
+        scratch.clear();
+        let key_bytes = self.schema.encode(values, self.shape(), false, scratch)?;
+        Ok((scratch[..key_bytes].into(), scratch[key_bytes..].into()))
+    }
+
+    /// Returns the record's row in the current columns, or `None` if it was too large to store.
+    pub fn read_row<'a>(&self, record: Record<'a>, scratch: &'a mut Vec<u8>) -> Option<&'a [u8]> {
+        let row = record.row()?;
+        let Mapping { columns, is_prefix, .. } = &self.mappings[record.shape()];
+        let Some(columns) = columns else { return Some(row) };
+        scratch.clear();
+        scratch.extend_from_slice(if *is_prefix { row } else { &[] });
+        let (mut rest, mut next) = (Values(row), 0);
+        for origin in columns {
+            match origin {
+                Origin::Added(value) => scratch.extend_from_slice(value),
+                Origin::Kept(_) if *is_prefix => {}
+                &Origin::Kept(position) => {
+                    if position < next {
+                        (rest, next) = (Values(row), 0);
+                    }
+                    rest.nth(position - next).expect("a record has the columns of its shape").write(scratch);
+                    next = position + 1;
+                }
+            }
+        }
+        Some(scratch)
+    }
+
+    /// Returns the record's key in a secondary index. That is `None` for a deleted row, and if it can't be computed.
+    pub fn read_index_key<'a>(&self, record: Record<'a>, number: usize) -> Option<Cow<'a, [u8]>> {
+        if record.is_deleted() {
+            return None;
+        }
+        if let Some(position) = self.mappings[record.shape()].keys[number - 1] {
+            return record.index_keys().nth(position).map(Cow::Borrowed);
+        }
+        let (mut scratch, mut key) = (Vec::new(), Vec::with_capacity(32));
+        self.schema.compute_key(&mut key, number, self.read_row(record, &mut scratch)?).ok()?;
+        measure_key(&key).ok().map(|_| Cow::Owned(key))
+    }
+}

@@ -1,0 +1,78 @@
+//! The store's access to its file.
+
+use std::ffi::{c_int, c_uint};
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::FileExt;
+use std::time::Instant;
+
+use rustix::io::Errno;
+
+/// What the store needs of a file. Tests supply one that loses and tears writes.
+pub trait Disk: Send + Sync + 'static {
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()>;
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()>;
+    fn measure(&self) -> io::Result<u64>;
+    fn truncate(&self, length: u64) -> io::Result<()>;
+    fn sync(&self) -> io::Result<()>;
+
+    /// Does most of the next sync's work slowly, for as long as `has_time`. This makes nothing durable.
+    fn write_back(&self, _has_time: &dyn Fn() -> bool) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// The redo may be on the same disk, and its syncs would queue behind one large write. So pages are written in steps of
+/// this size, and after each step the disk is left alone for a multiple of the step's time.
+const STEP_BYTES: u64 = 1 << 20;
+const PAUSE_FACTOR: u32 = 4;
+/// SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE and SYNC_FILE_RANGE_WAIT_AFTER.
+const WRITE_AND_WAIT: c_uint = 7;
+/// A faster step has found nothing to write.
+const MIN_WRITE_US: u128 = 50;
+
+// rustix lacks this call. It takes no pointer.
+#[allow(unsafe_code)]
+unsafe extern "C" {
+    safe fn sync_file_range(descriptor: c_int, offset: i64, length: i64, flags: c_uint) -> c_int;
+}
+
+impl Disk for File {
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.read_exact_at(out, offset)
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.write_all_at(data, offset)
+    }
+
+    fn measure(&self) -> io::Result<u64> {
+        Ok(self.metadata()?.len())
+    }
+
+    fn truncate(&self, length: u64) -> io::Result<()> {
+        self.set_len(length)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.sync_data()
+    }
+
+    fn write_back(&self, has_time: &dyn Fn() -> bool) -> io::Result<()> {
+        for offset in (0..self.measure()?).step_by(STEP_BYTES as usize).take_while(|_| has_time()) {
+            let start = Instant::now();
+            if sync_file_range(self.as_raw_fd(), offset as i64, STEP_BYTES as i64, WRITE_AND_WAIT) != 0 {
+                let error = io::Error::last_os_error();
+                // A sandbox may lack the call. Any other error must count, because the sync would not report it again.
+                let is_missing =
+                    matches!(Errno::from_io_error(&error), Some(Errno::NOSYS | Errno::OPNOTSUPP | Errno::PERM));
+                return if is_missing { Ok(()) } else { Err(error) };
+            }
+            if start.elapsed().as_micros() >= MIN_WRITE_US {
+                std::thread::sleep(PAUSE_FACTOR * start.elapsed());
+            }
+        }
+        Ok(())
+    }
+}

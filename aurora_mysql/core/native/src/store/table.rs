@@ -1,0 +1,122 @@
+//! A table in the store. Its rows outlive its definitions.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, RwLock};
+
+use super::definition::{Definition, History, IndexId};
+use super::memtable::{Memtable, find_visible};
+use super::record::{Bytes, Schema};
+use crate::error::Result;
+use crate::ids::Lsn;
+use crate::inline_key::InlineKey;
+
+/// A background thread releases a memtable's lock after this many rows, so that statements wait only briefly.
+pub const ROWS_PER_LOCK: usize = 256;
+
+pub struct TableData {
+    /// The table's number in the file.
+    pub id: u64,
+    pub memtable: RwLock<Memtable>,
+    /// The trees in which loads and builds sort entries.
+    pub temporary_trees: Mutex<Vec<IndexId>>,
+    /// The next flush deletes these trees: temporary ones, and indexes that a schema change has removed.
+    pub dropped_trees: Mutex<Vec<IndexId>>,
+    pub is_loading: AtomicBool,
+    pub is_dropped: AtomicBool,
+}
+
+/// One definition of a table. It can't be read once a later one has replaced it.
+pub struct Table {
+    pub(super) data: Arc<TableData>,
+    pub definition: Definition,
+    /// The indexes that scans must not use yet.
+    pub(super) unbuilt: RwLock<BTreeSet<IndexId>>,
+    is_replaced: AtomicBool,
+}
+
+impl Table {
+    pub(super) fn new(id: u64, definition: Definition, is_loading: bool) -> Self {
+        let memtable = RwLock::new(Memtable::new(definition.history.list_index_ids()));
+        let (temporary_trees, dropped_trees, is_dropped) = Default::default();
+        let data =
+            TableData { id, memtable, temporary_trees, dropped_trees, is_loading: is_loading.into(), is_dropped };
+        Self::over(Arc::new(data), definition)
+    }
+
+    fn over(data: Arc<TableData>, definition: Definition) -> Self {
+        Self { data, unbuilt: definition.history.unbuilt.clone().into(), definition, is_replaced: false.into() }
+    }
+
+    /// Returns the next definition of the same rows, which snapshots from `lsn` on may read.
+    pub(super) fn replace(&self, definition: Definition, lsn: Lsn) -> Self {
+        self.is_replaced.store(true, SeqCst);
+        self.data.memtable.write().unwrap().set_shapes(definition.history.list_index_ids());
+        self.raise_min_lsn(lsn);
+        Self::over(self.data.clone(), definition)
+    }
+
+    pub fn schema(&self) -> &Schema {
+        &self.definition.schema
+    }
+
+    /// Returns the history, without the builds that have ended since the definition was made.
+    pub fn describe(&self) -> History {
+        let mut history = self.definition.history.clone();
+        history.unbuilt.clone_from(&self.unbuilt.read().unwrap());
+        history
+    }
+
+    pub fn is_built(&self, number: usize) -> bool {
+        number == 0 || !self.unbuilt.read().unwrap().contains(&self.definition.get_index_id(number))
+    }
+
+    /// Returns false once the table was dropped or has a later definition.
+    pub fn is_current(&self) -> bool {
+        !self.is_replaced.load(SeqCst) && !self.data.is_dropped.load(SeqCst)
+    }
+
+    /// Makes the table readable by snapshots at or after `min_lsn`.
+    pub fn finish_load(&self, min_lsn: Lsn) {
+        self.raise_min_lsn(min_lsn);
+        self.data.is_loading.store(false, SeqCst);
+    }
+
+    /// Makes the table unreadable. The next flush frees its memory and pages.
+    pub fn mark_dropped(&self) {
+        self.data.is_dropped.store(true, SeqCst);
+    }
+
+    pub fn memtable_bytes(&self) -> usize {
+        self.data.memtable.read().unwrap().size_bytes
+    }
+
+    pub(super) fn raise_min_lsn(&self, lsn: Lsn) {
+        let mut memtable = self.data.memtable.write().unwrap();
+        memtable.min_lsn = memtable.min_lsn.max(lsn);
+    }
+
+    /// Returns the memtable's records as of `lsn` in key order, and the LSN of the newest one.
+    pub(super) fn list_recent(&self, lsn: Lsn) -> (Vec<(InlineKey, Bytes)>, Lsn) {
+        let (mut writes, mut newest_lsn, mut from) = (Vec::new(), Lsn(0), Bound::<InlineKey>::Unbounded);
+        loop {
+            let memtable = self.data.memtable.read().unwrap();
+            let mut rows = memtable.rows.range((from, Bound::Unbounded));
+            for (key, versions) in rows.by_ref().take(ROWS_PER_LOCK) {
+                if let Some(version) = find_visible(versions, lsn) {
+                    newest_lsn = newest_lsn.max(version.lsn);
+                    writes.push((key.clone(), version.record.clone()));
+                }
+            }
+            let Some((key, _)) = rows.next() else { return (writes, newest_lsn) };
+            from = Bound::Included(key.clone());
+        }
+    }
+}
+
+/// Returns the definition of a table that has had no other.
+pub fn define_first(schema: Schema) -> Result<Definition> {
+    let history = History::new(&schema);
+    Definition::new(schema, history)
+}

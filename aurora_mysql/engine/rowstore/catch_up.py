@@ -1,0 +1,206 @@
+"""Brings the tables that the previous process has saved up to date, once their history is proved to be the volume's.
+
+The commits up to DuckDB's LSN are read from the volume. Later ones pass through the engine anyway, and wait here.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from itertools import islice
+
+from aurora_mysql.engine.rowstore.redefinition import plan_redefinition
+from aurora_mysql.engine.rowstore.saved_state import SavedState
+from aurora_mysql.engine.rowstore.store_file import StoreFile
+from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows
+from aurora_mysql.engine.rowstore.workers import Workers
+from aurora_mysql.engine.time_slice import SLICE_S
+from aurora_mysql.errors import QuorumLostError, StorageError
+from aurora_mysql.redo.codec import CommitAssembler
+from aurora_mysql.redo.header import StoredRecord, find_first_lsn
+from aurora_mysql.redo.record import Commit
+from aurora_mysql.util.gil import yield_gil
+
+#: The commits that wait for the catch-up may have this many rows.
+_MAX_WAITING_ROWS = 1_000_000
+#: A table that lacks more rows than it has, and than this, is loaded again instead.
+_MIN_RELOAD_ROWS = 200_000
+_QUORUM_RETRY_S = 0.2
+#: A worker thread decodes up to this many records or bytes at a time.
+_BATCH_RECORDS, _BATCH_BYTES = 500, 4 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class RedoSource:
+    """The volume that an engine follows. `read` blocks, and yields the existing records between two LSNs."""
+
+    volume_id: str
+    read: Callable[[int, int], Iterator[StoredRecord]]
+
+
+@dataclass(slots=True)
+class _Behind:
+    copy: TableCopy
+    next_lsn: int
+    spare_rows: int
+
+
+class CatchUp:
+    """Belongs to the event loop. `position` is the LSN and the time of the engine's last commit."""
+
+    def __init__(
+        self, saved: SavedState, redo: RedoSource, position: tuple[int, int], file: StoreFile, workers: Workers
+    ) -> None:
+        self._saved, self._redo, self._workers, self._first_live_lsn = saved, redo, workers, position[0] + 1
+        self._is_proved = position == (saved.lsn, saved.commit_time_us)
+        self._tables: dict[int, _Behind] = {}
+        for one in saved.tables:
+            copy = TableCopy(file, workers, saved.store, one.native, one.layout, one.rows)
+            self._tables[one.layout.table.id] = _Behind(copy, one.next_lsn, max(one.rows, _MIN_RELOAD_ROWS))
+        self.storage_names = {one.layout.table.storage_name for one in saved.tables}
+        #: The names of the tables that the catch-up has given up.
+        self.lost: list[tuple[str, str]] = []
+        self._waiting: deque[Commit] = deque()
+        self._waiting_rows, self._last_lsn, self._is_current = 0, position[0], False
+        self._changed = asyncio.Event()
+
+    def add(self, commit: Commit) -> None:
+        """Take a commit that the engine has installed."""
+        self._waiting_rows += _weigh(commit)
+        self._last_lsn = commit.lsn
+        if self._waiting_rows <= _MAX_WAITING_ROWS:
+            self._waiting.append(commit)
+        self.wake()
+
+    def mark_current(self) -> None:
+        """Record that the engine has every commit that an earlier process may have had."""
+        self._is_current = True
+        self.wake()
+
+    def wake(self) -> None:
+        self._changed.set()
+
+    async def run(self, is_catalog_current: Callable[[], bool]) -> list[TableCopy]:
+        """Return the copies once they have every installed commit. The caller must take them over without awaiting.
+
+        Raises:
+            StorageError: if the history differs, or the redo is gone or can't be read.
+        """
+        await self._replay_volume()
+        while True:
+            self._changed.clear()
+            if self._waiting_rows > _MAX_WAITING_ROWS:
+                raise StorageError("commits arrive faster than it catches up")
+            if self._waiting:
+                await self._apply(self._take_waiting())
+            elif any(not one.copy.is_idle for one in self._tables.values()):
+                await self._apply(())
+            elif not self._is_proved and (self._is_current or self._last_lsn >= self._saved.lsn):
+                raise StorageError(f"its commit at LSN {self._saved.lsn} is not in the volume's history")
+            elif self._is_proved and is_catalog_current():
+                self.lost += [_get_name(one.copy) for one in self._tables.values() if one.copy.is_dropped]
+                copies, self._tables = [one.copy for one in self._tables.values() if not one.copy.is_dropped], {}
+                return copies
+            else:
+                await self._changed.wait()
+
+    def abandon(self) -> None:
+        """Drop the copies that :meth:`run` has not returned."""
+        for one in self._tables.values():
+            self.lost.append(_get_name(one.copy))
+            one.copy.drop()
+
+    def _take_waiting(self) -> Iterator[Commit]:
+        for _ in range(min(len(self._waiting), _BATCH_RECORDS)):
+            commit = self._waiting.popleft()
+            if self._waiting_rows <= _MAX_WAITING_ROWS:
+                self._waiting_rows -= _weigh(commit)
+            yield commit
+
+    async def _replay_volume(self) -> None:
+        needed = [one.next_lsn for one in self._tables.values()] + ([] if self._is_proved else [self._saved.lsn])
+        first_lsn = min(needed, default=self._first_live_lsn)
+        while first_lsn < self._first_live_lsn:
+            batches = self._read_commits(first_lsn, self._first_live_lsn - 1)
+            try:
+                while self._tables and (commits := await self._workers.run(next, batches, None)) is not None:
+                    await self._apply(commits)
+                    first_lsn = commits[-1].lsn + 1 if commits else first_lsn
+                return
+            except QuorumLostError:
+                if self._is_current:
+                    raise  # clients are waiting, and DuckDB has the tables
+                await asyncio.sleep(_QUORUM_RETRY_S)  # the other machines may still be starting
+
+    def _read_commits(self, first_lsn: int, last_lsn: int) -> Iterator[list[Commit]]:
+        """Yield the commits that end between two LSNs, in batches."""
+        first_lsn = find_first_lsn(next(self._read_records(first_lsn, first_lsn)))
+        assembler, records = CommitAssembler(yield_gil), self._read_records(first_lsn, last_lsn)
+        while first_lsn <= last_lsn:
+            commits, size_bytes = [], 0
+            for record in islice(records, _BATCH_RECORDS):
+                first_lsn, size_bytes = record.lsn + 1, size_bytes + len(record.payload)
+                if (commit := assembler.feed(record)) is not None:
+                    commits.append(commit)
+                if size_bytes >= _BATCH_BYTES:
+                    break
+            yield commits
+
+    def _read_records(self, first_lsn: int, last_lsn: int) -> Iterator[StoredRecord]:
+        records = self._redo.read(first_lsn, last_lsn)
+        for lsn in range(first_lsn, last_lsn + 1):
+            record = next(records, None)
+            if record is None or record.lsn != lsn:
+                raise StorageError(f"it needs the redo at LSN {lsn}, which the volume no longer has")
+            yield record
+
+    async def _apply(self, commits: Iterable[Commit]) -> None:
+        loop = asyncio.get_running_loop()
+        until_s = loop.time() + SLICE_S
+        for commit in commits:
+            if commit.lsn == self._saved.lsn:
+                self._is_proved = self._is_proved or commit.commit_time_us == self._saved.commit_time_us
+            if commit.lsn >= self._saved.lsn and not self._is_proved:
+                raise StorageError(f"its commit at LSN {self._saved.lsn} is not in the volume's history")
+            self._pass_on(commit)
+            if loop.time() > until_s:
+                await asyncio.sleep(0)
+                until_s = loop.time() + SLICE_S
+        for one in list(self._tables.values()):
+            await one.copy.wait_until_idle()
+
+    def _pass_on(self, commit: Commit) -> None:
+        if commit.schema is not None and commit.schema.delta.tables:
+            defined = commit.schema.delta.tables
+            for table_id, one in list(self._tables.items()):
+                if commit.lsn >= one.next_lsn and _get_name(one.copy) in defined:
+                    self._redefine(self._tables.pop(table_id), commit)
+        rows = 0
+        for change in commit.changes:
+            found = self._tables.get(change.table_id)
+            if found is None or commit.lsn < found.next_lsn or found.copy.is_dropped:
+                continue
+            rows, found.spare_rows = rows + count_rows(change), found.spare_rows - count_rows(change)
+            if found.spare_rows < 0:
+                found.copy.drop()
+            else:
+                found.copy.add_change(commit.lsn, change, commit.lsn, rows)
+
+    def _redefine(self, one: _Behind, commit: Commit) -> None:
+        redefinition = None if one.copy.is_dropped else plan_redefinition(one.copy.last_layout, commit)
+        if redefinition is None:
+            self.lost.append(_get_name(one.copy))
+            one.copy.drop()
+        else:
+            one.copy.add_redefinition(commit.lsn, redefinition)
+            self._tables[redefinition.layout.table.id] = one
+
+
+def _weigh(commit: Commit) -> int:
+    return max(sum(map(count_rows, commit.changes)), 1)
+
+
+def _get_name(copy: TableCopy) -> tuple[str, str]:
+    return copy.last_layout.table.database, copy.last_layout.table.name

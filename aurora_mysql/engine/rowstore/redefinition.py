@@ -1,0 +1,67 @@
+"""Decides whether a table's stored rows survive a schema change, and how the new definition reads them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from aurora_mysql.catalog.duckdb_schema import duckdb_type, find_added_value, quote, view_statement
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.engine.rowstore.layout import StoreLayout
+from aurora_mysql.redo.record import Commit
+
+
+@dataclass(frozen=True, slots=True)
+class Redefinition:
+    """A new layout of the same rows.
+
+    Attributes:
+        columns: the old position of each column, or None for an added one.
+        indexes: the old number of each secondary index, or None for a new one.
+        added_query: a DuckDB query for one row with the values of the added columns. It is empty if there are none.
+    """
+
+    layout: StoreLayout
+    columns: list[int | None]
+    indexes: list[int | None]
+    added_query: str
+
+
+def plan_redefinition(old: StoreLayout, commit: Commit) -> Redefinition | None:
+    """Return what a schema commit that names the table does to it, or None if the rows must be loaded again."""
+    assert commit.schema is not None
+    defined = commit.schema.delta.tables.values()
+    table = next((one for one in defined if one is not None and one.storage_name == old.table.storage_name), None)
+    if table is None or any(change.table_id in (table.id, old.table.id) for change in commit.changes):
+        return None
+    added = _find_added_values(table, old.table, commit.schema.statements)
+    layout = StoreLayout(TableKeys(table))
+    names, old_names = layout.name_indexes(), old.name_indexes()
+    if added is None or names[0] != old_names[0]:
+        return None
+    old_positions = {name: position for position, name in enumerate(old.table.stored_columns)}
+    columns, items = [old_positions.get(name) for name in table.stored_columns], []
+    for column, name, position in zip(table.columns, table.stored_columns, columns, strict=True):
+        kind = duckdb_type(column.type)
+        if position is not None and kind != duckdb_type(old.table.columns[position].type):
+            return None
+        items.append(f"CAST({added.get(name, 'NULL')} AS {kind}) AS {quote(column.name)}")
+    indexes = [old_names.index(name, 1) if name in old_names[1:] else None for name in names[1:]]
+    return Redefinition(layout, columns, indexes, layout.build_select(f"(SELECT {', '.join(items)})") if added else "")
+
+
+def _find_added_values(table: Table, old: Table, statements: Sequence[str]) -> dict[str, str] | None:
+    """Return the SQL of the value that each new column has, or None if the statements may do more to the rows."""
+    mention = re.compile(rf"\b{table.storage_name}\b")
+    view = None if table.stored is None else view_statement(table)
+    changing = [statement for statement in statements if statement != view and mention.search(statement)]
+    names = set(table.stored_columns).difference(old.stored_columns)
+    added = {
+        name: value
+        for name in names
+        for statement in changing
+        if (value := find_added_value(statement, table.storage_name, name)) is not None
+    }
+    return added if len(added) == len(names) == len(changing) else None

@@ -1,0 +1,219 @@
+"""A table's rows in the native store, which receive its commits and schema changes in order."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Callable, Coroutine, Generator
+from itertools import takewhile
+from typing import Any
+
+import duckdb
+import pyarrow as pa
+
+from aurora_mysql.core._native import Store, StoreError, Table, UnstorableError
+from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
+from aurora_mysql.engine.rowstore.load_policy import SMALL_TABLE_ROWS
+from aurora_mysql.engine.rowstore.redefinition import Redefinition
+from aurora_mysql.engine.rowstore.store_file import StoreFile
+from aurora_mysql.engine.rowstore.unapplied import LoggedChange
+from aurora_mysql.engine.rowstore.workers import Workers
+from aurora_mysql.errors import StorageError
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.redo.record import TableChange
+from aurora_mysql.util.gil import yield_gil
+
+log = logging.getLogger(__name__)
+
+#: The event loop applies a commit of up to this many rows itself. A worker thread applies larger ones, in such parts.
+MAX_INLINE_ROWS = 2000
+_MAX_BACKLOG_ROWS = 1_000_000
+#: What the store, DuckDB and Arrow raise when a table can't be stored.
+STORE_ERRORS = (StoreError, UnstorableError, OSError, StorageError, duckdb.Error, pa.ArrowException)
+
+
+class ReloadError(Exception):
+    """The copy is of no further use, but nothing keeps the table from being loaded again."""
+
+
+def count_rows(change: TableChange) -> int:
+    return len(change.upserts) + len(change.deletes)
+
+
+class TableCopy:
+    """Belongs to the event loop. It outlives the table's definitions, each of which has its own `TableRows`.
+
+    Attributes:
+        native, layout: the definition that the applied changes have reached.
+        last_layout: the definition after the changes that still wait.
+        rows: an estimate of the table's size.
+        on_idle: called when no change waits any more.
+        on_failure: called with the error that has made the copy useless.
+    """
+
+    def __init__(
+        self, file: StoreFile, workers: Workers, store: Store, native: Table, layout: StoreLayout, rows: int
+    ) -> None:
+        self._file, self._workers, self.store = file, workers, store
+        self.native, self.layout, self.last_layout, self.rows = native, layout, layout, rows
+        self.on_idle: Callable[[], None] = lambda: None
+        self.on_failure: Callable[[Exception], None] = lambda _: None
+        self.is_complete = self.is_dropped = False
+        self._backlog: deque[tuple[int, TableChange | Redefinition]] = deque()
+        self._backlog_rows = self._defined_lsn = 0
+        self._applying: asyncio.Task[None] | None = None
+        self._building: asyncio.Task[None] | None = None
+
+    @property
+    def is_idle(self) -> bool:
+        return self._applying is None
+
+    @property
+    def waiting_lsn(self) -> int | None:
+        """The LSN of the oldest commit that is not wholly applied."""
+        return self._backlog[0][0] if self._backlog else None
+
+    def add_change(self, lsn: int, change: TableChange, horizon_lsn: int, commit_rows: int) -> None:
+        """Apply a change, or queue it if the `commit_rows` up to here take too long."""
+        inserted = len(change.upserts) if change.before is None or change.before.upserts is None else 0
+        self.rows += inserted - len(change.deletes)
+        if self._applying is None and commit_rows <= MAX_INLINE_ROWS:
+            try:
+                _apply_change(self.native, self.layout, lsn, change, horizon_lsn)
+            except (UnstorableError, pa.ArrowException) as error:
+                self._fail(error)
+            return
+        self._backlog_rows += count_rows(change)
+        if self._backlog_rows > _MAX_BACKLOG_ROWS:
+            self._fail(ReloadError("a load is faster than applying its changes"))
+        else:
+            self._queue(lsn, change)
+
+    def add_redefinition(self, lsn: int, redefinition: Redefinition) -> None:
+        self.last_layout = redefinition.layout
+        self._queue(lsn, redefinition)
+
+    def complete(self, min_lsn: int) -> None:
+        """Let snapshots from `min_lsn` on read the table, which now has all rows."""
+        self.native.finish_load(min_lsn)
+        self.is_complete = True
+        self._start_build()
+
+    async def wait_until_idle(self) -> None:
+        while self._applying is not None:
+            await asyncio.wait((self._applying,))
+
+    def drop(self) -> None:
+        self.is_dropped = True
+        self.native.drop()
+        self._file.schedule_flush()
+        for task in (self._applying, self._building):
+            if task is not None:
+                task.cancel()
+        self._applying = self._building = None
+        self._backlog.clear()
+        # These refer to the copy's owner. The cycle would keep the store's file open until a full garbage collection.
+        self.on_idle, self.on_failure = lambda: None, lambda _: None
+
+    def _fail(self, error: Exception) -> None:
+        report = self.on_failure
+        if isinstance(error, StoreError):
+            self._file.on_failure(self.store, error)
+        if not self.is_dropped:
+            self.drop()
+            report(error)
+
+    def _queue(self, lsn: int, item: TableChange | Redefinition) -> None:
+        self._backlog.append((lsn, item))
+        if self._applying is None:
+            self._applying = self._workers.start(self._run(self._apply_backlog))
+
+    async def _run(self, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        try:
+            await work()
+        except (*STORE_ERRORS, ReloadError) as error:
+            self._fail(error)
+        except Exception as error:
+            log.exception("the row store failed unexpectedly")
+            self._fail(error)
+
+    async def _apply_backlog(self) -> None:
+        while self._backlog:
+            (lsn, first), horizon_lsn, count = self._backlog[0], self._file.get_horizon_lsn(), 1
+            if isinstance(first, Redefinition):
+                await self._redefine(lsn, first)
+            elif self._backlog_rows <= MAX_INLINE_ROWS:
+                _apply_change(self.native, self.layout, lsn, first, horizon_lsn)
+            else:
+                changes: Any = list(takewhile(lambda item: isinstance(item[1], TableChange), self._backlog))
+                await self._workers.run_steps(self._apply_changes(changes, horizon_lsn))
+                count = len(changes)
+            for _ in range(count):
+                _, item = self._backlog.popleft()
+                self._backlog_rows -= count_rows(item) if isinstance(item, TableChange) else 0
+        self._applying = None
+        self._start_build()
+        self._file.schedule_flush()
+        self.on_idle()
+
+    def _apply_changes(self, changes: list[LoggedChange], horizon_lsn: int) -> Generator[bool, None, None]:
+        for lsn, change in changes:
+            for start in range(0, max(len(change.upserts), len(change.deletes)), MAX_INLINE_ROWS):
+                rows = slice(start, start + MAX_INLINE_ROWS)
+                part = TableChange(change.table_id, change.upserts[rows], change.deletes[rows])
+                _apply_change(self.native, self.layout, lsn, part, horizon_lsn)
+                if self._file.is_full(self.store):
+                    self._file.flush(self.store, horizon_lsn)
+                    yield True
+                elif start:
+                    yield_gil()
+
+    async def _redefine(self, lsn: int, new: Redefinition) -> None:
+        def read_added(cursor: duckdb.DuckDBPyConnection) -> Batch:
+            with cursor.sql(new.added_query).to_arrow_reader(1) as reader:
+                (batch,) = new.layout.convert(list(reader))
+            return batch
+
+        added = await self._workers.query(read_added) if new.added_query else None
+        if self._building is not None:
+            self._building.cancel()
+            self._building = None
+        try:
+            self.native = self.native.redefine(new.layout.schema, new.columns, new.indexes, added, lsn)
+        except UnstorableError as error:
+            raise ReloadError(error) from None
+        self.layout, self._defined_lsn = new.layout, lsn
+        if self.rows <= SMALL_TABLE_ROWS and self.native.has_unbuilt_indexes:
+            await self._workers.run_steps(self._build_steps(self.native, lsn))  # statements wait for this
+
+    def _start_build(self) -> None:
+        if self.is_complete and self._building is None and self.native.has_unbuilt_indexes:
+            self._building = self._workers.start(self._run(self._build))
+
+    async def _build(self) -> None:
+        async with self._workers.large_jobs:
+            await self._workers.run_steps(self._build_steps(self.native, self._defined_lsn))
+        self._building = None
+        self._file.schedule_flush()  # it deletes the sorted runs
+
+    def _build_steps(self, native: Table, lsn: int) -> Generator[bool, None, None]:
+        self._file.update_limit(self.store)
+        filler = native.begin_build(lsn)
+        try:
+            while filler.build():
+                yield True
+                self._file.update_limit(self.store)
+        except UnstorableError as error:
+            raise ReloadError(error) from None
+        filler.finish()
+
+
+def _apply_change(native: Table, layout: StoreLayout, lsn: int, change: TableChange, horizon_lsn: int) -> None:
+    deleted, rows = map(layout.keys.values_key, change.deletes), change.upserts
+    if type(rows) is not ColumnRows:
+        native.apply(deleted, layout.extend(rows), lsn, horizon_lsn)
+        return
+    native.apply(deleted, (), lsn, horizon_lsn)
+    for batch in layout.convert(rows.table.to_batches()):
+        native.apply_batch(batch, lsn, horizon_lsn)

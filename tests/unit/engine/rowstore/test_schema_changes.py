@@ -1,0 +1,166 @@
+"""Test that schema changes and bulk writes keep a table in the row store, or bring it back."""
+
+import asyncio
+
+import pytest
+
+from aurora_mysql.engine.rowstore import load_policy, row_store, table_copy
+from aurora_mysql.engine.rowstore.store_file import NEWEST
+from tests.support.engine_world import until
+from tests.support.restartable import with_restartable
+
+DEFAULTS = [
+    "INT", "INT NOT NULL", "BIGINT UNSIGNED DEFAULT 18446744073709551615", "FLOAT DEFAULT 0.1", "DOUBLE DEFAULT -1e300",
+    "DECIMAL(18,12) DEFAULT 0.000000000001", "DECIMAL(65,30) DEFAULT -1.5", "CHAR(30) DEFAULT 'it''s DEFAULT t1'",
+    "VARBINARY(9) DEFAULT x'00ff'", "ENUM('b', 'a') NOT NULL", "SET('x', 'y') DEFAULT 'y,x'", "BIT(3) DEFAULT b'101'",
+    "DATE DEFAULT '2024-02-29'", "DATETIME(6) DEFAULT CURRENT_TIMESTAMP(6)", "TIMESTAMP NOT NULL", "YEAR DEFAULT 2000",
+    "TIME(3) DEFAULT '-838:00:00.5'", "JSON", "TEXT NOT NULL", "DATE DEFAULT '2024-00-15'",
+]  # fmt: skip
+
+
+async def fill(instance, columns="k INT, s VARCHAR(20)", key="PRIMARY KEY"):
+    await instance.run(f"CREATE TABLE t (id INT {key}, {columns})", "SET sql_mode = ''")
+    await instance.run("INSERT INTO t VALUES (1, 2, 'a'), (2, 1, 'É '), (3, NULL, NULL), (4, 1, 'ß'), (5, 1, '')")
+    await instance.load()
+
+
+@pytest.mark.parametrize("key", ["PRIMARY KEY", ""])
+def test_added_columns_have_the_values_that_duckdb_has(key, tmp_path):
+    async def work(instance):
+        await fill(instance, key=key)
+        for number, kind in enumerate(DEFAULTS):
+            await instance.run(f"ALTER TABLE t ADD c{number} {kind}", f"INSERT INTO t (id) VALUES ({10 + number})")
+        await instance.run("ALTER TABLE t ALTER c0 SET DEFAULT 5, DROP k, ADD k INT DEFAULT 8 FIRST, COMMENT 'new'")
+        await instance.run("ALTER TABLE t RENAME COLUMN c0 TO c1, RENAME COLUMN c1 TO c0, RENAME TO u")
+        await instance.assert_stored("u")
+        assert instance.loads == ["t"]
+
+    with_restartable(tmp_path, work)
+
+
+@pytest.mark.parametrize(
+    "collation",
+    [
+        "utf8mb4_0900_ai_ci",
+        "utf8mb4_general_ci",
+        "utf8mb4_bin",
+        "latin1_swedish_ci",
+        "utf8mb3_unicode_ci",
+        "cp1250_bin",
+    ],
+)
+def test_a_new_index_has_the_keys_that_a_load_would_give_it(collation, tmp_path):
+    async def work(instance):
+        await fill(instance, f"k INT, s VARCHAR(20) COLLATE {collation}")
+        await instance.run("CREATE INDEX i ON t (s, k)")
+        await instance.assert_stored()
+        await instance.run("UPDATE t SET s = 'other' WHERE id < 3", "DELETE FROM t WHERE id = 4")
+        await instance.assert_stored()
+        assert instance.loads == ["t"]
+
+    with_restartable(tmp_path, work)
+
+
+def test_the_old_indexes_serve_while_a_new_one_is_built(tmp_path, monkeypatch):
+    monkeypatch.setattr(table_copy, "SMALL_TABLE_ROWS", 0)
+
+    async def work(instance):
+        await fill(instance, "k INT, s VARBINARY(20), KEY (s)")
+        async with instance.engine.row_store._workers.large_jobs:
+            await instance.run("CREATE INDEX i ON t (k)", "UPDATE t SET k = 9 WHERE id = 2")
+            stored = instance.get_stored()
+            await until(lambda: stored.readable)
+            assert [stored.scan(index, [((), ())], NEWEST, 9) is not None for index in range(3)] == [True, True, False]
+            await instance.save()
+        await instance.restart()
+        await instance.assert_stored()
+        assert instance.loads == ["t"]
+
+    with_restartable(tmp_path, work)
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "ALTER TABLE t MODIFY k CHAR(5)",
+        "ALTER TABLE t DROP PRIMARY KEY",
+        "TRUNCATE t",
+        "ALTER TABLE t ADD g INT AS (k + 1) STORED",
+        "ALTER TABLE t ADD INDEX (k)",  # the store lacks the values of the large row
+    ],
+)
+def test_a_table_in_use_returns_after_a_change_that_its_rows_do_not_survive(statement, tmp_path):
+    async def work(instance):
+        await fill(instance, "k INT, s LONGTEXT")
+        await instance.run("UPDATE t SET s = REPEAT('x', 2000000) WHERE id = 1", statement)
+        await until(lambda: len(instance.loads) == 2 and instance.get_stored().readable)
+        await instance.run("DELETE FROM t WHERE id = 1")
+        await instance.assert_stored()
+
+    with_restartable(tmp_path, work)
+
+
+@pytest.mark.parametrize("lookups", [0, 300])
+def test_a_table_returns_after_bulk_writes_only_if_it_was_searched(lookups, tmp_path, monkeypatch):
+    monkeypatch.setattr(load_policy, "_QUIET_S", 100)
+
+    async def work(instance):
+        await instance.run("CREATE TABLE n (n INT)", "INSERT INTO n VALUES " + ", ".join(f"({n})" for n in range(200)))
+        await instance.run("CREATE TABLE t (id INT PRIMARY KEY)")
+        await instance.load()
+        stored, warming = instance.get_stored(), instance.engine.row_store.warming
+        for key in range(lookups):
+            stored.get((key,), NEWEST)
+        await instance.run("INSERT INTO t SELECT a.n * 200 + b.n FROM n a, n b")
+        assert stored.copy is None
+        warming.update()
+        assert (warming.is_warm, warming.percent == 100) == (not lookups, not lookups)
+        monkeypatch.setattr(load_policy, "_QUIET_S", 0)
+        await instance.run("SELECT SUM(id) FROM t")
+        await until(lambda: warming.is_warm)
+        await instance.settle()
+        assert stored.is_loaded == bool(lookups)
+
+    with_restartable(tmp_path, work)
+
+
+@pytest.mark.parametrize(("keys", "is_kept"), [("", False), (", KEY (k)", True)])
+def test_a_dump_fills_the_store_only_for_a_while_unless_the_table_is_searched(keys, is_kept, tmp_path, monkeypatch):
+    monkeypatch.setattr(row_store, "_EVICTION_INTERVAL_S", 0.01)
+
+    async def work(instance):
+        store = instance.engine.row_store
+        for name in "tu":
+            await instance.run(f"CREATE TABLE {name} (id INT PRIMARY KEY, k INT{keys})")
+            for first in range(0, 24_000, 4000):
+                await instance.run(f"INSERT INTO {name} VALUES " + ", ".join(f"({first + n}, 1)" for n in range(4000)))
+        await instance.settle()
+        searched, scanned = map(instance.get_stored, "tu")
+        assert searched.is_loaded == scanned.is_loaded == is_kept and store.list_loaded() == []
+        if is_kept:
+            assert all(searched.get((key,), NEWEST) for key in range(0, 24_000, 100))
+            monkeypatch.setattr(load_policy, "_MAX_PROVISIONAL_S", 0)
+            await until(lambda: not scanned.is_loaded)
+            store.warming.update()
+            assert store.warming.is_warm and store.list_loaded() == [(searched.keys.table.id, 24_000)]
+
+    with_restartable(tmp_path, work)
+
+
+def test_a_reader_keeps_the_tables_of_the_writer_and_evicts_unused_ones(tmp_path, monkeypatch):
+    monkeypatch.setattr(row_store, "_EVICTION_INTERVAL_S", 0.01)
+    monkeypatch.setattr(load_policy, "_MAX_UNUSED_S", 0)
+
+    async def work(instance):
+        await instance.run("CREATE TABLE t (id INT PRIMARY KEY)", "INSERT INTO t VALUES (1), (2)")
+        store, stored = instance.engine.row_store, instance.get_stored()
+        stored.unload()
+        store.warming.follow([(stored.keys.table.id, 2), (999, 5)])
+        assert (store.warming.is_warm, store.warming.percent) == (False, 0)
+        await until(lambda: store.warming.is_warm)
+        await asyncio.sleep(0.05)
+        assert store.list_loaded() == [(stored.keys.table.id, 2)]
+        store.warming.follow([])
+        await until(lambda: not store.list_loaded())
+
+    with_restartable(tmp_path, work)
