@@ -206,8 +206,9 @@ class InstanceHandle:
             "state": "stopping" if self.stopping and self.process is not None else state,
             "applied_lsn": self.heartbeat.get("applied_lsn", 0),
             "lag_ms": 0.0 if self.is_writer else self.heartbeat.get("lag_ms"),
-            "warm_percent": self.heartbeat.get("warm_percent"),
-            "is_warm": self.is_warm and self.process is not None,
+            # An instance that is starting has nothing to load until it has heard from the writer.
+            "warm_percent": self.heartbeat.get("warm_percent") if self.is_serving or not self.is_warm else 0.0,
+            "is_warm": self.is_warm and self.is_serving,
             "replication_error": self.heartbeat.get("replication_error") if self.is_writer else None,
             "modes": self.heartbeat.get("modes", []) if self.is_writer else [],
             "tier": self.spec.tier,

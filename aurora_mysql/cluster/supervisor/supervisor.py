@@ -12,6 +12,7 @@ import json
 import logging
 import time
 from collections.abc import Awaitable, Callable, Coroutine
+from dataclasses import replace
 from functools import partial
 from typing import IO, Any
 
@@ -294,7 +295,8 @@ class Supervisor(InstanceGroup):
 
     def _list_candidates(self) -> list[Candidate]:
         """Return the readers of all machines that could be promoted."""
-        local = [m.candidate() for m in self.members.values() if m.available and not m.is_writer]
+        readers = [m for m in self.members.values() if m.available and not m.is_writer]
+        local = [replace(m.candidate(), is_warm=m.is_warm and m.is_serving) for m in readers]
         reports = () if self.fleet is None else filter(None, (peer.report for peer in self.fleet.peers.values()))
         return [*local, *(candidate for report in reports for candidate in report.candidates)]
 

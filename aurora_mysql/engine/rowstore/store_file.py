@@ -130,7 +130,9 @@ class StoreFile:
     def discard(self, reason: object = None) -> None:
         """Drop the store and delete its file, whose space is freed with the last reference to one of its tables."""
         if reason is not None:
-            log.warning("the row store's file is discarded: %s", reason)
+            # An encrypted cluster's log hides the text of exceptions. The store's own errors quote no user data.
+            is_own = type(reason) in (StoreError, StorageError)
+            log.warning("the row store's file is discarded: %s", str(reason) if is_own else reason)
         with self._open_lock:
             self._release()
             try:

@@ -165,7 +165,8 @@ def test_an_unusable_file_is_discarded_with_a_reason(reason, tmp_path, caplog):
         FAULTS[reason](instance, tmp_path / FILE_NAME)
         await instance.start()
         await instance.settle()
-        assert "the row store's file is discarded" in caplog.text and reason in caplog.text
+        (record,) = [one for one in caplog.records if "the row store's file is discarded" in one.msg]
+        assert reason in record.args[0], "an encrypted cluster's log would hide the text of an exception"
         await instance.load()
         await instance.assert_stored()
         assert instance.loads == ["t", "t"]
