@@ -137,6 +137,7 @@ class RowStore:
             return
         stored.policy.rows = copy.rows
         copy.complete(self.file.position[0])
+        copy.start_prefetch()
         stored.attach(copy)
 
     def mark_current(self) -> None:

@@ -174,6 +174,9 @@ class StoreFile:
             raise StoreError("the disk is nearly full")
         return min(self._options.cache_file_bytes, size_bytes + max(disk.free - reserved_bytes, 0))
 
+    def has_room_to_prefetch(self, store: Store) -> bool:
+        return store.cache_bytes < self._options.row_store_bytes // 2
+
     def is_full(self, store: Store) -> bool:
         """Return True if the memtables are large enough for a flush."""
         return store.memtable_bytes >= self._flush_bytes

@@ -64,6 +64,7 @@ class TableCopy:
         self._backlog_rows = self._defined_lsn = 0
         self._applying: asyncio.Task[None] | None = None
         self._building: asyncio.Task[None] | None = None
+        self._prefetching: asyncio.Task[None] | None = None
 
     @property
     def is_idle(self) -> bool:
@@ -100,6 +101,21 @@ class TableCopy:
         self.is_complete = True
         self._start_build()
 
+    def start_prefetch(self) -> None:
+        """Read the table into the cache in the background. Reading a page costs more than a lookup."""
+        self._prefetching = self._workers.start(self._run(self._prefetch))
+
+    async def _prefetch(self) -> None:
+        def read(native: Table, indexes: int) -> Generator[bool, None, None]:
+            for index in range(indexes):
+                start: bytes | None = b""
+                while start is not None and self._file.has_room_to_prefetch(self.store):
+                    start = native.prefetch(index, start)
+                    yield True
+
+        async with self._workers.large_jobs:
+            await self._workers.run_steps(read(self.native, len(self.layout.indexes)))
+
     async def wait_until_idle(self) -> None:
         while self._applying is not None:
             await asyncio.wait((self._applying,))
@@ -108,10 +124,10 @@ class TableCopy:
         self.is_dropped = True
         self.native.drop()
         self._file.schedule_flush()
-        for task in (self._applying, self._building):
+        for task in (self._applying, self._building, self._prefetching):
             if task is not None:
                 task.cancel()
-        self._applying = self._building = None
+        self._applying = self._building = self._prefetching = None
         self._backlog.clear()
         # These refer to the copy's owner. The cycle would keep the store's file open until a full garbage collection.
         self.on_idle, self.on_failure = lambda: None, lambda _: None

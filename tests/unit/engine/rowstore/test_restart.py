@@ -105,6 +105,21 @@ def test_the_store_is_saved_regularly_and_encrypted_and_deleted_when_it_is_empty
     with_restartable(tmp_path, work, root_key=RootKey.generate())
 
 
+def test_the_cache_is_filled_after_a_restart(tmp_path):
+    async def work(instance):
+        await fill(instance, 3000)
+        instance.engine.row_store.file.flush(instance.engine.row_store.file.store, NEWEST)
+        await instance.engine.checkpoint_for_shutdown()
+        await instance.run("DELETE FROM t WHERE id = 0")
+        await instance.save()
+        await instance.restart()
+        reads = instance.engine.row_store.file.reads
+        await instance.assert_stored()
+        assert instance.engine.row_store.file.reads == reads > 20
+
+    with_restartable(tmp_path, work)
+
+
 def test_the_catch_up_waits_for_a_read_quorum_and_survives_a_shutdown(tmp_path, monkeypatch):
     monkeypatch.setattr(catch_up, "_QUORUM_RETRY_S", 0.001)
 

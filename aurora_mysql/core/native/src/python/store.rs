@@ -299,6 +299,13 @@ impl Table {
         )))
     }
 
+    fn prefetch(&self, py: Python, index: usize, start: &[u8]) -> PyResult<Option<Vec<u8>>> {
+        if index >= self.table.schema().indexes.len() {
+            return Err(PyValueError::new_err("no such index"));
+        }
+        Ok(py.detach(|| self.store.prefetch(&self.table, index, start))?)
+    }
+
     #[getter]
     fn has_unbuilt_indexes(&self) -> bool {
         (1..self.table.schema().indexes.len()).any(|number| !self.table.is_built(number))

@@ -1,4 +1,5 @@
 //! Fills the trees of a new table, and those of the indexes that a schema change has added. Commits continue meanwhile.
+//! It also fills the cache after a start.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -19,8 +20,8 @@ use crate::value::Value;
 const MAX_BUFFERED_BYTES: usize = if cfg!(test) { 1 << 10 } else { 32 << 20 };
 /// Entries are added to their index in transactions of this size.
 const WRITE_BYTES: usize = 4 << 20;
-/// One step of an index build reads this much.
-const BUILD_STEP_BYTES: usize = if cfg!(test) { 16 << 10 } else { 8 << 20 };
+/// One step of an index build or a prefetch reads this much.
+const STEP_BYTES: usize = if cfg!(test) { 16 << 10 } else { 8 << 20 };
 
 /// Encoded rows of a load.
 #[derive(Default)]
@@ -108,7 +109,7 @@ impl Filler {
             let (key, record) = entry?;
             self.collect(key.value(), Record(record.value()))?;
             read_bytes += key.value().len() + record.value().len();
-            if read_bytes >= BUILD_STEP_BYTES {
+            if read_bytes >= STEP_BYTES {
                 self.last_key = Some(key.value().to_vec());
                 break;
             }
@@ -165,5 +166,24 @@ impl Filler {
             self.sorter.merge(runs, accept)?;
         }
         if part.size_bytes() == 0 { Ok(()) } else { write(part) }
+    }
+}
+
+impl Store {
+    /// Reads some of an index's pages into the cache, from the key `start` on. Returns where to continue, if anywhere.
+    pub fn prefetch(&self, table: &Table, number: usize, start: &[u8]) -> Result<Option<Vec<u8>>> {
+        let snapshot = self.snapshot.read().unwrap().clone();
+        let Some(tree) = snapshot.tree(TreeId(table.data.id, table.definition.get_index_id(number)))? else {
+            return Ok(None);
+        };
+        let mut read_bytes = 0;
+        for entry in tree.range(start..)? {
+            let (key, value) = entry?;
+            if read_bytes >= STEP_BYTES {
+                return Ok(Some(key.value().to_vec()));
+            }
+            read_bytes += key.value().len() + value.value().len();
+        }
+        Ok(None)
     }
 }
