@@ -10,7 +10,7 @@ use super::definition::UNINDEXABLE;
 use super::entry_buffer::EntryBuffer;
 use super::record::{Record, join_entry};
 use super::sorter::{Run, Sorter};
-use super::trees::{DUPLICATE_KEY, TreeId, insert_entries, write_records};
+use super::trees::{DUPLICATE_KEY, TreeId, insert_entries, insert_loaded};
 use super::{Store, Table};
 use crate::error::Result;
 use crate::ids::Lsn;
@@ -88,9 +88,8 @@ impl Filler {
     pub fn load(&mut self, rows: &LoadedRows) -> Result<()> {
         let writes = rows.sort()?;
         if !writes.is_empty() {
-            self.store.write_table(&self.table, |transaction| {
-                write_records(transaction, self.table.data.id, None, &writes, true)
-            })?;
+            self.store
+                .write_table(&self.table, |transaction| insert_loaded(transaction, self.table.data.id, &writes))?;
         }
         writes.into_iter().try_for_each(|(key, record)| self.collect(key, Record(record)))?;
         self.spill_if_full()

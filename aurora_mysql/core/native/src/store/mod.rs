@@ -155,7 +155,7 @@ impl Store {
                 let table = self.tables.lock().unwrap()[&data.id].clone();
                 let mut changes = IndexChanges::new(&table.definition);
                 for part in writes.chunks(ROWS_PER_WRITE) {
-                    write_records(&transaction, data.id, Some(&mut changes), part, data.is_loading.load(SeqCst))?;
+                    write_records(&transaction, data.id, &mut changes, part, data.is_loading.load(SeqCst))?;
                     if part.len() == ROWS_PER_WRITE {
                         // Readers can't tell that the flush is incomplete, because the memtable still has these rows.
                         self.publish(transaction)?;

@@ -1,13 +1,13 @@
 //! The B-trees in the store's file: one for each index of each table.
 
 use std::collections::BTreeMap;
-use std::ops::{Bound, Deref};
+use std::ops::Bound;
 use std::sync::{Arc, Mutex};
 
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, TableDefinition, TableError, TableHandle, WriteTransaction};
 
 use super::definition::{Definition, IndexId};
-use super::record::{Record, join_entry};
+use super::record::{Bytes, Record, join_entry};
 use crate::error::{Error, Result};
 use crate::inline_key::InlineKey;
 
@@ -131,54 +131,60 @@ pub fn append<'a>(tree: &mut TreeMut, entries: impl Iterator<Item = (&'a [u8], &
     Ok(cursor.close()?)
 }
 
-/// Inserts ascending index entries, with one cursor for each run of them that lies between two existing entries.
-pub fn insert_entries(transaction: &WriteTransaction, id: TreeId, mut entries: &[&[u8]]) -> Result<()> {
-    let mut tree = id.open(transaction)?;
-    while let Some(&first) = entries.first() {
-        let mut cursor = tree.lower_bound_mut(Bound::Included(first))?;
+/// Inserts the ascending `items` whose keys the tree lacks, and passes the tree's values of the others to `check`.
+///
+/// One cursor serves each run of items between two existing keys. That is several times as fast as single insertions.
+fn insert_missing<T>(
+    mut tree: TreeMut,
+    mut items: &[T],
+    split: impl Fn(&T) -> (&[u8], &[u8]),
+    check: impl Fn(&[u8]) -> Result<()>,
+) -> Result<()> {
+    while let Some(first) = items.first() {
+        let mut cursor = tree.lower_bound_mut(Bound::Included(split(first).0))?;
         let count = match cursor.peek_next()? {
-            Some((next, _)) => entries.iter().take_while(|&&entry| entry < next.value()).count(),
-            None => entries.len(),
+            Some((next, value)) if next.value() == split(first).0 => check(value.value()).map(|()| 0)?,
+            Some((next, _)) => items.iter().take_while(|item| split(item).0 < next.value()).count(),
+            None => items.len(),
         };
-        entries[..count].iter().try_for_each(|&entry| cursor.insert_before(entry, &[][..]))?;
+        items[..count].iter().map(&split).try_for_each(|(key, value)| cursor.insert_before(key, value))?;
         cursor.close()?;
-        // An empty run means that the tree already has the first entry.
-        entries = &entries[count.max(1)..];
+        items = &items[count.max(1)..];
     }
     Ok(())
 }
 
+pub fn insert_entries(transaction: &WriteTransaction, id: TreeId, entries: &[&[u8]]) -> Result<()> {
+    insert_missing(id.open(transaction)?, entries, |entry| (entry, &[]), |_| Ok(()))
+}
+
 pub const DUPLICATE_KEY: Error = Error::Unstorable("several rows have the same primary key");
 
-/// Writes records with distinct, ascending keys, and adds what the indexes need to `changes`.
+/// Writes loaded records with distinct, ascending keys. They never replace a committed one.
+pub fn insert_loaded(transaction: &WriteTransaction, table: u64, writes: &[(&[u8], &[u8])]) -> Result<()> {
+    let check = |existing: &[u8]| if Record(existing).is_loaded() { Err(DUPLICATE_KEY) } else { Ok(()) };
+    insert_missing(TreeId(table, 0).open(transaction)?, writes, |write| *write, check)
+}
+
+/// Writes committed records with distinct, ascending keys, and adds what the indexes need to `changes`.
 ///
-/// A loaded record never replaces a committed one. While `is_loading`, deleted rows leave tombstones for that purpose.
+/// While `is_loading`, deleted rows leave tombstones, which keep the load from bringing them back.
 pub fn write_records(
     transaction: &WriteTransaction,
     table: u64,
-    mut changes: Option<&mut IndexChanges>,
-    writes: &[(impl Deref<Target = [u8]>, impl Deref<Target = [u8]>)],
+    changes: &mut IndexChanges,
+    writes: &[(InlineKey, Bytes)],
     is_loading: bool,
 ) -> Result<()> {
     let mut rows = TreeId(table, 0).open(transaction)?;
     let is_stored = |record: &[u8]| is_loading || !Record(record).is_deleted();
     let (inside, after) = split_at_end(&rows, writes, |write| &write.0)?;
     for (key, record) in inside {
-        if Record(record).is_loaded()
-            && let Some(existing) = rows.get(&**key)?
-        {
-            if Record(existing.value()).is_loaded() {
-                return Err(DUPLICATE_KEY);
-            }
-            continue;
-        }
         let old = if is_stored(record) { rows.insert(&**key, &**record)? } else { rows.remove(&**key)? };
-        if let Some(changes) = &mut changes {
-            changes.replace(key, old.as_ref().map_or(Record::TOMBSTONE, |old| Record(old.value())), Record(record));
-        }
+        changes.replace(key, old.as_ref().map_or(Record::TOMBSTONE, |old| Record(old.value())), Record(record));
     }
-    if let Some(changes) = changes {
-        after.iter().for_each(|(key, record)| changes.replace(key, Record::TOMBSTONE, Record(record)));
+    for (key, record) in after {
+        changes.replace(key, Record::TOMBSTONE, Record(record));
     }
     append(&mut rows, after.iter().map(|(key, record)| (&**key, &**record)).filter(|(_, record)| is_stored(record)))
 }
