@@ -6,9 +6,10 @@ import asyncio
 import logging
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import Executor
 from pathlib import Path
+from typing import Any
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.model import Table as TableDefinition
@@ -97,7 +98,7 @@ class RowStore:
 
     async def open(self) -> None:
         """Start catching up with what the previous process has saved, and saving. This precedes all commits."""
-        self._services.append(asyncio.create_task(self._evict_regularly(), name="row-store-eviction"))
+        self._start_service(self._evict_regularly())
         if self._redo is None:
             return
         saved = await self._workers.run(open_saved_state, self.file, self._redo.volume_id)
@@ -107,7 +108,15 @@ class RowStore:
             self.warming.pause(True)
         elif saved is not None:
             self.file.discard()
-        self._services.append(asyncio.create_task(self._save_regularly(), name="row-store-saver"))
+        self._start_service(self._save_regularly())
+
+    def _start_service(self, work: Coroutine[Any, Any, None]) -> None:
+        def report(task: asyncio.Task[None]) -> None:
+            if not task.cancelled():
+                log.error("a background task of the row store has ended", exc_info=task.exception())
+
+        self._services.append(asyncio.create_task(work, name="row-store"))
+        self._services[-1].add_done_callback(report)
 
     async def _run_catch_up(self, catch_up: CatchUp, store: Store) -> None:
         began_s = time.monotonic()
