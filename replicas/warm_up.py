@@ -15,7 +15,7 @@ _POLL_S = 0.02
 
 
 async def wait_until_warm(engine: Engine, receiver: Receiver, timeout_s: float) -> None:
-    """Return when the row store is warm, after `timeout_s`, or when there is no other instance to serve the clients."""
+    """Return when the row store is warm, after `timeout_s`, or when this instance follows no writer."""
     warming, deadline_s = engine.row_store.warming, time.monotonic() + timeout_s
     warming.update()
     while not (warming.is_warm and receiver.knows_stored_tables) and not engine.is_writer and receiver.target[0]:
