@@ -141,6 +141,22 @@ def test_cancel_and_kill(pg, mysql):
         pg.execute("COMMIT")
 
 
+def test_a_cancel_request_never_reaches_the_next_statement(pg, mysql):
+    waiting = f"SELECT 1 FROM information_schema.processlist WHERE id = {pg.info.backend_pid} AND info LIKE '%(100)'"
+
+    def run_both():
+        with pytest.raises(psycopg.errors.QueryCanceled):
+            pg.execute("SELECT pg_sleep(100)")
+        return pg.execute("SELECT 1 FROM pg_sleep(0.01)").fetchall()
+
+    with ThreadPoolExecutor(1) as pool:
+        for _ in range(40):
+            running = pool.submit(run_both)
+            wait_for(lambda: query(mysql, waiting), 10, "the statement")
+            query(mysql, f"KILL QUERY {pg.info.backend_pid}")
+            assert running.result(20) == [(1,)]
+
+
 def test_refused_statements_have_a_hint(pg):
     pg.execute("CREATE TABLE t (id int PRIMARY KEY)")
     for sql in (

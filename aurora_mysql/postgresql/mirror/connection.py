@@ -10,6 +10,7 @@ import socket
 import struct
 import threading
 from collections.abc import Generator, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -27,6 +28,7 @@ _ROLE_SWITCH_ERROR = re.compile(
 )
 _LOCK_RETRY_S = 0.001
 _MAX_UNANSWERED = 32
+_MAX_CANCELLERS = 8
 _BEGIN = messages.encode_query("BEGIN")
 _SAVEPOINT = messages.encode_query("SAVEPOINT request")
 _RELEASE = messages.encode_query("RELEASE request")
@@ -57,8 +59,8 @@ class Response:
         return [[None if value is None else value.decode() for value in row] for row in self.decode_values()]
 
 
-#: An exchange yields whenever it has to wait for the socket.
-_Exchange = Generator[None, None, Response]
+#: An exchange yields the socket that it has to wait for.
+_Exchange = Generator[socket.socket, None, Response]
 
 
 class MirrorConnection:
@@ -77,6 +79,8 @@ class MirrorConnection:
         #: The number of requests, sent or queued, whose responses nobody waits for.
         self._unanswered = 0
         self._cancel_key = b""
+        #: The connections of cancel requests. The mirror closes each one after it has signalled the backend.
+        self._cancellers: list[socket.socket] = []
         self.is_guarded = self.in_transaction = self._may_hold_locks = False
         #: The settings that PostgreSQL reports by itself, such as TimeZone and server_version.
         self.parameters: dict[str, str] = {}
@@ -95,17 +99,21 @@ class MirrorConnection:
         return connection
 
     def close(self) -> None:
-        self._socket.close()
+        for own in (self._socket, *self._cancellers):
+            own.close()
 
     def cancel(self) -> None:
-        """Interrupt the running request, if there is one."""
-        if not self._lock.locked():
+        """Interrupt the running request, if there is one. No later request is affected."""
+        if not self._lock.locked() or len(self._cancellers) >= _MAX_CANCELLERS:
             return
         try:
-            with socket.socket(socket.AF_UNIX) as canceller:
+            with ExitStack() as on_error:
+                canceller = on_error.enter_context(socket.socket(socket.AF_UNIX))
                 canceller.setblocking(False)
                 canceller.connect(str(self._path))
-                canceller.send(struct.pack("!II", 16, messages.CANCEL_REQUEST) + self._cancel_key)
+                self._cancellers.append(canceller)  # before the request, which a worker thread could overtake
+                on_error.pop_all()
+            canceller.send(struct.pack("!II", 16, messages.CANCEL_REQUEST) + self._cancel_key)
         except OSError as error:
             log.info("cannot cancel a request to the mirror: %s", error)
 
@@ -123,11 +131,11 @@ class MirrorConnection:
         with self._lock:
             while True:
                 try:
-                    next(exchange)
+                    awaited = next(exchange)
                 except StopIteration as done:
                     return _check(done.value)
                 poller = select.poll()
-                poller.register(self._socket, select.POLLIN | (select.POLLOUT if self._output else 0))
+                poller.register(awaited, select.POLLIN | (select.POLLOUT if self._has_output_for(awaited) else 0))
                 poller.poll(1000)
 
     async def request(self, request: bytes) -> Response:
@@ -165,20 +173,23 @@ class MirrorConnection:
         try:
             while True:
                 try:
-                    next(exchange)
+                    awaited = next(exchange)
                 except StopIteration as done:
                     return _check(done.value)
-                await self._wait_for_socket()
+                await self._wait_for_socket(awaited)
         except asyncio.CancelledError:
             self.close()  # the rest of the response would be taken for the next one
             raise
         finally:
             self._lock.release()
 
-    async def _wait_for_socket(self) -> None:
-        loop, ready, descriptor = asyncio.get_running_loop(), asyncio.Event(), self._socket.fileno()
+    def _has_output_for(self, awaited: socket.socket) -> bool:
+        return awaited is self._socket and bool(self._output)
+
+    async def _wait_for_socket(self, awaited: socket.socket) -> None:
+        loop, ready, descriptor = asyncio.get_running_loop(), asyncio.Event(), awaited.fileno()
         loop.add_reader(descriptor, ready.set)
-        if self._output:
+        if self._has_output_for(awaited):
             loop.add_writer(descriptor, ready.set)
         try:
             await ready.wait()
@@ -193,9 +204,22 @@ class MirrorConnection:
     def _post(self, request: bytes) -> _Exchange:
         if self._unanswered >= _MAX_UNANSWERED:
             return (yield from self._exchange(request))
+        yield from self._wait_for_cancels()
         self._queue(request)
         self._send()
         return Response()
+
+    def _wait_for_cancels(self) -> Generator[socket.socket, None, None]:
+        """Wait until every cancel request has arrived. An idle backend ignores them; a later request would not."""
+        while self._cancellers:
+            try:
+                self._cancellers[0].recv(1)
+            except BlockingIOError:
+                yield self._cancellers[0]
+                continue
+            except OSError as error:
+                log.info("a cancel request to the mirror has failed: %s", error)
+            self._cancellers.pop(0).close()
 
     def _guard(self, request: bytes, *, is_analysis: bool = False) -> _Exchange:
         if not self.is_guarded:
@@ -207,6 +231,7 @@ class MirrorConnection:
         self._queue(_PRINT_TREES if is_analysis else _SAVEPOINT)
         response = yield from self._exchange(request + messages.SYNC)
         if is_analysis or response.error is not None:
+            yield from self._wait_for_cancels()
             self._queue(_UNDO)
             self._send()
         else:
@@ -214,6 +239,7 @@ class MirrorConnection:
         return response
 
     def _exchange(self, request: bytes) -> _Exchange:
+        yield from self._wait_for_cancels()
         self._output += request
         self._send()
         earlier_error = None
@@ -275,8 +301,8 @@ class MirrorConnection:
         except OSError as error:
             raise _describe_loss(error) from error
 
-    def _receive(self) -> Generator[None, None, None]:
-        yield
+    def _receive(self) -> Generator[socket.socket, None, None]:
+        yield self._socket
         if self._output:
             self._send()
         try:
