@@ -17,7 +17,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.execution.executor import Executor
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(eq=False)
 class Statement:
     """One statement whose syntax, names and types the mirror has accepted.
 
@@ -25,6 +25,7 @@ class Statement:
         keyword: the first token, in upper case.
         tree: the QUERY node, or None for a utility statement, of which only the syntax has been checked.
         fields: the result columns, or None if the statement returns no rows.
+        schema: the cache replaces it with a later one in which the statement's relations are the same.
     """
 
     sql: str

@@ -50,8 +50,8 @@ class MirrorSchema:
     sequences: Mapping[int, Table]
     last_system_oid: int
 
-    def has_user_tables(self, tree: Node) -> bool:
-        """Return True if a statement names a table or view of the engine.
+    def find_user_tables(self, tree: Node) -> frozenset[int]:
+        """Return the object ids of the engine's tables and views that a statement names.
 
         Raises:
             StalePlanError: the mirror was updated before it analysed the statement.
@@ -60,4 +60,4 @@ class MirrorSchema:
         oids = {oid for oid in named if oid > self.last_system_oid and oid not in self.sequences}
         if not oids <= self.relations.keys():
             raise StalePlanError
-        return bool(oids)
+        return frozenset(oids)

@@ -28,6 +28,8 @@ _MAX_TEMPLATE_CHARS = 2048
 _MAX_CACHED_CHARS = 1 << 20
 _MAX_INT4_DIGITS = 9
 _SET_CONFIG_OID = 2078
+#: regclass, regtype and regrole, and their arrays.
+_OBJECT_TYPE_OIDS = (2205, 2206, 4096, 2210, 2211, 4097)
 _SHORT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE")
 _QUERY_KEYWORDS = (*_SHORT_KEYWORDS, "WITH", "VALUES", "TABLE", "(")
 #: The analysis turns these words in a date or time literal into the current time.
@@ -65,7 +67,8 @@ def _build_entry(
         Statement(sql, keyword, tree, response.param_types, response.fields, schema),
         make_shape(keyword, response.param_types),
         ENTRY_OVERHEAD_BYTES + _BYTES_PER_CHAR * (len(sql) + len(tree_text)),
-        reads_tables=tree is not None and schema.has_user_tables(tree),
+        table_oids=frozenset() if tree is None else schema.find_user_tables(tree),
+        has_object_constants=any(node.get("consttype") in _OBJECT_TYPE_OIDS for node in walk(tree)),
         needs_facts=tree is not None and database.check_query(tree, schema),
         changes_settings=any(node.get("funcid") == _SET_CONFIG_OID for node in walk(tree)),
     )
@@ -81,7 +84,7 @@ def _read_query(text: str, schema: MirrorSchema) -> Node:
         raise unsupported("SELECT INTO or MERGE", "Use CREATE TABLE, INSERT ... SELECT and ON CONFLICT.")
     if tree["hasModifyingCTE"]:
         raise unsupported("a write inside WITH", "Run the write as a statement of its own.")
-    if tree["commandType"] != SELECT and not schema.has_user_tables(tree["rtable"][tree["resultRelation"] - 1]):
+    if tree["commandType"] != SELECT and not schema.find_user_tables(tree["rtable"][tree["resultRelation"] - 1]):
         raise PgError("42501", "permission denied: the system catalogs are read-only")
     return tree
 

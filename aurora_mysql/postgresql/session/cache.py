@@ -4,53 +4,88 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from dataclasses import dataclass
+from weakref import WeakKeyDictionary
 
+from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.statement import Plan, Statement
 from aurora_mysql.sql.context.statement_record import StatementShape
+from aurora_mysql.sql.execution.invalidation import list_affected_names
 
 MAX_CACHE_BYTES = 64 << 20
 ENTRY_OVERHEAD_BYTES = 4096
 
-#: The schema, the settings, the text and the declared types of the parameters.
-CacheKey = tuple[MirrorSchema, str, str, tuple[int, ...]]
+#: The database, the settings, the text and the declared types of the parameters.
+CacheKey = tuple[MirrorDatabase, str, str, tuple[int, ...]]
 
 
 @dataclass(eq=False, slots=True)
 class CachedStatement:
-    """`reads_tables` is False for a statement that only the mirror's catalog and functions take part in."""
+    """An analysed statement.
+
+    Attributes:
+        table_oids: the engine's tables and views that it reads or writes.
+        has_object_constants: the analysis has looked up a name in a string, as in 'name'::regclass.
+    """
 
     statement: Statement
     shape: StatementShape
     size_bytes: int
-    reads_tables: bool
+    table_oids: frozenset[int]
+    has_object_constants: bool
     needs_facts: bool
     changes_settings: bool
     plan: Plan | None = None
     #: None until the planner of short statements has been asked.
     is_short: bool | None = None
 
+    @property
+    def reads_tables(self) -> bool:
+        """False for a statement that only the mirror's catalog and functions take part in."""
+        return bool(self.table_oids)
+
 
 class StatementCache:
-    """Evicts the least recently used statements, and all statements when the catalog changes."""
+    """Evicts the least recently used statements, and those that depend on a changed definition or grant."""
 
     def __init__(self) -> None:
         self._entries: OrderedDict[CacheKey, CachedStatement] = OrderedDict()
-        self._size_bytes, self._catalog_version = 0, -1
+        self._schemas: WeakKeyDictionary[MirrorDatabase, MirrorSchema] = WeakKeyDictionary()
+        self._size_bytes = 0
 
-    def get(self, key: CacheKey) -> CachedStatement | None:
+    def get(self, key: CacheKey, schema: MirrorSchema) -> CachedStatement | None:
+        """Return the statement for `schema`, which must be the newest one of its database."""
         entry = self._entries.get(key)
+        if entry is None or entry.statement.schema is not schema:
+            self._advance(key[0], schema)
+            entry = self._entries.get(key)
         if entry is not None:
             self._entries.move_to_end(key)
         return entry
 
     def add(self, key: CacheKey, entry: CachedStatement) -> None:
-        if (version := key[0].catalog.version) > self._catalog_version:
-            self._entries.clear()
-            self._size_bytes, self._catalog_version = 0, version
-        if key in self._entries or entry.size_bytes > MAX_CACHE_BYTES // 2:
+        is_current = entry.statement.schema is self._schemas.get(key[0])
+        if not is_current or key in self._entries or entry.size_bytes > MAX_CACHE_BYTES // 2:
             return
         self._entries[key] = entry
         self._size_bytes += entry.size_bytes
         while self._size_bytes > MAX_CACHE_BYTES:
             self._size_bytes -= self._entries.popitem(last=False)[1].size_bytes
+
+    def _advance(self, database: MirrorDatabase, new: MirrorSchema) -> None:
+        old = self._schemas.setdefault(database, new)
+        if old is new:
+            return
+        self._schemas[database] = new
+        words = list_affected_names(old.catalog, new.catalog)
+        # A changed grant gives a relation a new object id.
+        kept_oids = {
+            oid
+            for oid, relation in old.relations.items()
+            if words is not None and relation.source.name.lower() not in words and new.relations.get(oid) == relation
+        }
+        for key, entry in [item for item in self._entries.items() if item[0][0] is database]:
+            if entry.table_oids and entry.table_oids <= kept_oids and not entry.has_object_constants:
+                entry.statement.schema = new
+            else:
+                self._size_bytes -= self._entries.pop(key).size_bytes

@@ -56,8 +56,8 @@ class SessionState(ABC):
         self.check_usable(sql)
         for _ in range(MAX_REPLANS):
             schema = await self.database.refresh(self.ctx)
-            key = schema, self.settings.cache_key, sql, param_types
-            if (entry := self._cache.get(key)) is not None:
+            key = self.database, self.settings.cache_key, sql, param_types
+            if (entry := self._cache.get(key, schema)) is not None:
                 return entry
             try:
                 entry = await analysis.analyse(self.mirror, self.database, schema, sql, param_types)
