@@ -69,17 +69,15 @@ class TableLoader:
 
     async def _load(self, stored: TableRows) -> None:
         table, policy = stored.keys.table, stored.policy
-        await self._apply_queue.wait(stored.bulk_lsn)
-        count = f"SELECT count(*) FROM vol.main.{table.physical_name}"
-        policy.rows = await self._workers.query(lambda cursor: int(cursor.execute(count).fetchall()[0][0]))
+        counted_lsn = await self._count_rows(stored)
         if not policy.is_small:
             stored.release_waiters()
             if not policy.should_load(time.monotonic()):
                 return
         async with self._workers.small_jobs if policy.is_small else self._workers.large_jobs:
-            while (store := self._file.store) is None or stored.bulk_lsn > self._apply_queue.applied_lsn:
-                await self._apply_queue.wait(stored.bulk_lsn)
+            while (store := self._file.store) is None or stored.bulk_lsn > counted_lsn:
                 await self._workers.run(self._file.create)
+                counted_lsn = await self._count_rows(stored)
             if policy.is_small:
                 store.hurry()  # statements wait for this load, which may wait for a save
             store.advance(*self._file.position)
@@ -97,6 +95,13 @@ class TableLoader:
             self._file.schedule_flush()
             copy.complete(self._get_changed_lsn(table.id))
             policy.record_load(stored.hits)
+
+    async def _count_rows(self, stored: TableRows) -> int:
+        """Update the table's size once DuckDB has its last bulk change, and return the LSN of that change."""
+        lsn, sql = stored.bulk_lsn, f"SELECT count(*) FROM vol.main.{stored.keys.table.physical_name}"
+        await self._apply_queue.wait(lsn)
+        stored.policy.rows = await self._workers.query(lambda cursor: int(cursor.execute(sql).fetchall()[0][0]))
+        return lsn
 
     def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[LoadedRows, None, None]:
         batches: list[pa.RecordBatch] = []

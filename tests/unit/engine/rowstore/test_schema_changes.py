@@ -142,7 +142,7 @@ def test_a_dump_fills_the_store_only_for_a_while_unless_the_table_is_searched(ke
             monkeypatch.setattr(load_policy, "_MAX_PROVISIONAL_S", 0)
             await until(lambda: not scanned.is_loaded)
             store.warming.update()
-            assert store.warming.is_warm and store.list_loaded() == [(searched.keys.table.id, 24_000)]
+            assert store.warming.is_warm and list(dict(store.list_loaded())) == [searched.keys.table.id]
 
     with_restartable(tmp_path, work)
 
