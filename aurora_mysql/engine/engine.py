@@ -306,7 +306,7 @@ class Engine(EngineState):
             self._layouts.pop(table.id, None)
             current = self.catalog.tables_by_id.get(table.id)
             if current is None:
-                self.row_store.table_ended(table.id, commit.lsn)
+                self.row_store.changes.record_drop(table.id, commit.lsn)
                 self.auto_increment.forget(table.id)
             elif current.auto_increment > table.auto_increment:
                 self.auto_increment.apply_table_option(current)

@@ -240,7 +240,7 @@ class EngineState:
             return frozenset()
         commit = dict(self._schema_changes).get(lsn)
         if commit is None or commit.lsn != base_lsn or commit.schema is None:
-            return self.row_store.changed_since(lsn)
+            return self.row_store.changes.changed_since(lsn)
         defined = [table.id for table in commit.schema.delta.tables.values() if table is not None]
         return frozenset([*defined, *(change.table_id for change in commit.changes)])
 

@@ -1,11 +1,10 @@
-"""The row store of an instance: passes each commit to the tables that it changes, and tracks their last changes."""
+"""The row store of an instance: passes each commit to the tables that it changes."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import time
-from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import Executor
 from pathlib import Path
@@ -24,6 +23,7 @@ from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.redefinition import plan_redefinition
 from aurora_mysql.engine.rowstore.saved_state import Saver, open_saved_state
 from aurora_mysql.engine.rowstore.store_file import StoreFile
+from aurora_mysql.engine.rowstore.table_changes import TableChanges
 from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows
 from aurora_mysql.engine.rowstore.table_rows import MAX_WAIT_S, TableRows
 from aurora_mysql.engine.rowstore.warming import Warming
@@ -73,7 +73,8 @@ class RowStore:
         self.file = StoreFile(directory, options, executor, get_horizon_lsn, self._replace_store, is_kept=bool(redo))
         self.file.position = position
         self._workers = Workers(executor, column_store)
-        self.loader = TableLoader(self.file, self._workers, apply_queue, self.changed_lsn)
+        self.changes = TableChanges(get_horizon_lsn)
+        self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn)
         self._tables: dict[int, TableRows] = {}
         self.warming = Warming(self.loader, self._tables, self.table)
         self.saver = Saver(self.file, self._workers, redo.volume_id if redo else "", self._list_saveable)
@@ -85,12 +86,6 @@ class RowStore:
         self._installed_schema_lsn = 0
         self._is_writer = False
         self._unsaved_rows = 0
-        self._last_lsn: dict[int, int] = {}
-        #: The LSN of each table's last schema change.
-        self._defined_lsn: dict[int, int] = {}
-        #: The LSN and id of dropped tables that a read view may still ask about.
-        self._dropped: deque[tuple[int, int]] = deque()
-        self._schema_lsn = 0
         #: The LSN of the newest bulk change of any table.
         self.bulk_lsn = 0
         self.misses = 0
@@ -121,7 +116,7 @@ class RowStore:
     async def _run_catch_up(self, catch_up: CatchUp, store: Store) -> None:
         began_s = time.monotonic()
         try:
-            copies = await catch_up.run(lambda: self._schema_lsn >= self._installed_schema_lsn)
+            copies = await catch_up.run(lambda: self.changes.schema_lsn >= self._installed_schema_lsn)
             for copy in copies:
                 self._adopt(copy)
             log.info(
@@ -169,7 +164,7 @@ class RowStore:
         return [one.copy for one in loaded if one.copy is not None]
 
     def _list_saveable(self) -> tuple[list[TableCopy], int] | None:
-        if self._catch_up is not None or self._schema_lsn < self._installed_schema_lsn:
+        if self._catch_up is not None or self.changes.schema_lsn < self._installed_schema_lsn:
             return None
         return self._list_used(), self.file.position[0]
 
@@ -238,7 +233,7 @@ class RowStore:
 
     def change_schema(self, commit: Commit, replaced: Sequence[TableDefinition]) -> None:
         """Pass on the rows of the definitions that the catalog has `replaced`, or else the demand for them."""
-        self._schema_lsn = commit.lsn
+        self.changes.schema_lsn = commit.lsn
         self._collect_hits()
         old_tables = [stored for table in replaced if (stored := self._tables.pop(table.id, None)) is not None]
         for old in old_tables:
@@ -259,32 +254,6 @@ class RowStore:
         if self._catch_up is not None:
             self._catch_up[0].wake()
 
-    def table_ended(self, table_id: int, lsn: int) -> None:
-        """Record that the commit `lsn` dropped a table, and forget the tables dropped before every read view."""
-        horizon_lsn = self._get_horizon_lsn()
-        while self._dropped and self._dropped[0][0] <= horizon_lsn:
-            _, dropped = self._dropped.popleft()
-            self._last_lsn.pop(dropped, None)
-            self._defined_lsn.pop(dropped, None)
-        self._dropped.append((lsn, table_id))
-
-    def last_lsn(self, table_id: int) -> int:
-        """Return the LSN of the last commit that changed the table's rows, or 0 if there was none since the start."""
-        return self._last_lsn.get(table_id, 0)
-
-    def defined_lsn(self, table_id: int) -> int:
-        """Return the LSN of the table's last schema change, or 0 if there was none since the start."""
-        return self._defined_lsn.get(table_id, 0)
-
-    def changed_since(self, lsn: int) -> frozenset[int]:
-        """Return the ids of the tables whose rows or definitions have changed after `lsn`."""
-        changes = [*self._last_lsn.items(), *self._defined_lsn.items()]
-        return frozenset([table_id for table_id, changed_lsn in changes if changed_lsn > lsn])
-
-    def changed_lsn(self, table_id: int) -> int:
-        """Return an LSN after which neither the table's rows nor its definition have changed."""
-        return max(self.last_lsn(table_id), self._schema_lsn)
-
     def install(self, commits: Iterable[Commit]) -> None:
         """Add the rows of durable commits, in LSN order. This never waits for a disk."""
         horizon_lsn, is_changed = self._get_horizon_lsn(), False
@@ -297,12 +266,13 @@ class RowStore:
                 self._catch_up[0].add(commit)
             if commit.schema is not None:
                 self._installed_schema_lsn = lsn
-                self._defined_lsn.update({table.id: lsn for table in commit.schema.delta.tables.values() if table})
+                for defined in filter(None, commit.schema.delta.tables.values()):
+                    self.changes.record_definition(defined.id, lsn)
             for change in commit.changes:
                 stored = self.table(change.table_id)
                 if stored is None:
                     continue
-                self._last_lsn[change.table_id] = lsn
+                self.changes.record_rows(change.table_id, lsn)
                 rows += count_rows(change)
                 table = stored.keys.table
                 if commit.schema is not None and (table.database, table.name) in commit.schema.delta.tables:

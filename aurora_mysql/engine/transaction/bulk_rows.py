@@ -301,7 +301,7 @@ def _open_for_batch(tx: Transaction, table: Table) -> OwnRows:
 
 async def wait_until_applied(tx: Transaction, table: Table) -> None:
     """Wait until DuckDB has all commits to `table`."""
-    last_lsn = tx.engine.row_store.last_lsn(table.id)
+    last_lsn = tx.engine.row_store.changes.last_lsn(table.id)
     if last_lsn > tx.engine.applied_lsn:
         await tx.engine.apply_queue.wait(last_lsn)
 

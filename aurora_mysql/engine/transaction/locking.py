@@ -173,7 +173,7 @@ def count_locks(tx: Transaction) -> int:
 
 def get_last_lsn(tx: Transaction, table: Table) -> int:
     """Return the LSN of the newest visible commit that changed rows of `table`."""
-    return tx.engine.row_store.last_lsn(table.id)
+    return tx.engine.row_store.changes.last_lsn(table.id)
 
 
 async def lock_ranges(

@@ -369,7 +369,7 @@ async def _reading_tables(
             if snapshot.cursor in engine.abandoned_queries:
                 engine.read_views.abandon(tx.id, snapshot)
         return
-    last_lsn = max((engine.row_store.last_lsn(t.id) for t in tables), default=0)
+    last_lsn = max((engine.row_store.changes.last_lsn(t.id) for t in tables), default=0)
     if last_lsn > engine.applied_lsn:
         await engine.apply_queue.wait(last_lsn)
     is_dirty = tx.isolation == "READ-UNCOMMITTED" and not latest

@@ -99,7 +99,7 @@ def may_have_mixed_states(tx: Transaction, start_lsn: int) -> bool:
     engine = tx.engine
     if tx.keeps_view or engine.visible_lsn == start_lsn:
         return False
-    return any(engine.row_store.last_lsn(table_id) > start_lsn for table_id in tx.handle.list_tables())
+    return any(engine.row_store.changes.last_lsn(table_id) > start_lsn for table_id in tx.handle.list_tables())
 
 
 async def begins_with_newest(tx: Transaction, tables: Sequence[Table]) -> bool:
@@ -114,7 +114,7 @@ def sees_newest(tx: Transaction, tables: Sequence[Table]) -> bool:
 
     This is false after any schema change, because the age of the rows of a rebuilt table is unknown.
     """
-    changed_lsn, lsn = tx.engine.row_store.changed_lsn, tx.snapshot_lsn
+    changed_lsn, lsn = tx.engine.row_store.changes.changed_lsn, tx.snapshot_lsn
     return all(changed_lsn(table.id) <= lsn for table in tables)
 
 
@@ -142,7 +142,10 @@ async def open_view_snapshot(tx: Transaction, tables: Sequence[Table]) -> Snapsh
 
 def _require_definition(tx: Transaction, snapshot: Snapshot, table: Table) -> None:
     """Raise 1412 if `snapshot` is older than the table. A query would find that out too, but break the snapshot."""
-    if table.id not in snapshot.catalog.tables_by_id and tx.engine.row_store.defined_lsn(table.id) > snapshot.base_lsn:
+    if (
+        table.id not in snapshot.catalog.tables_by_id
+        and tx.engine.row_store.changes.defined_lsn(table.id) > snapshot.base_lsn
+    ):
         snapshot.follow_alter(table)
         if table.id not in snapshot.sources:
             raise mysql_error(1412)

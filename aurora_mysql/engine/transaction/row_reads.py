@@ -125,7 +125,7 @@ async def wait_for_bulk_changes(tx: Transaction, table: Table) -> TableRows:
 def get_prefetched(tx: Transaction, table: Table, index: Index | None) -> Mapping[Key, Row | None]:
     """Return the rows that `prefetching.py` has fetched by a unique index, unless the table has changed since."""
     entry = None if index is None or tx.prefetched is None else tx.prefetched.get((table.id, index.name))
-    return entry[1] if entry is not None and entry[0] == tx.engine.row_store.last_lsn(table.id) else {}
+    return entry[1] if entry is not None and entry[0] == tx.engine.row_store.changes.last_lsn(table.id) else {}
 
 
 async def read_latest(tx: Transaction, keys: TableKeys, normal: Key) -> Row | None:
@@ -160,7 +160,7 @@ async def fetch_applied(
         applied_lsn = engine.applied_lsn
         rows = await with_cursor(tx, fetch)
         is_unmoved = engine.applied_lsn == applied_lsn and stored.bulk_lsn <= applied_lsn
-        if is_unmoved or engine.row_store.last_lsn(table.id) <= applied_lsn:
+        if is_unmoved or engine.row_store.changes.last_lsn(table.id) <= applied_lsn:
             return stored, rows
 
 

@@ -1,0 +1,51 @@
+"""Remembers when each table's rows and definition last changed."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+
+
+class TableChanges:
+    """Belongs to the event loop. An LSN of 0 means that there was no such change since the instance started."""
+
+    def __init__(self, get_horizon_lsn: Callable[[], int]) -> None:
+        self._get_horizon_lsn = get_horizon_lsn
+        self._last_lsn: dict[int, int] = {}
+        self._defined_lsn: dict[int, int] = {}
+        #: The LSN and id of dropped tables that a read view may still ask about.
+        self._dropped: deque[tuple[int, int]] = deque()
+        #: The LSN of the last schema change that is in the catalog.
+        self.schema_lsn = 0
+
+    def record_rows(self, table_id: int, lsn: int) -> None:
+        self._last_lsn[table_id] = lsn
+
+    def record_definition(self, table_id: int, lsn: int) -> None:
+        self._defined_lsn[table_id] = lsn
+
+    def record_drop(self, table_id: int, lsn: int) -> None:
+        """Record that the commit `lsn` dropped a table, and forget the tables dropped before every read view."""
+        horizon_lsn = self._get_horizon_lsn()
+        while self._dropped and self._dropped[0][0] <= horizon_lsn:
+            _, dropped = self._dropped.popleft()
+            self._last_lsn.pop(dropped, None)
+            self._defined_lsn.pop(dropped, None)
+        self._dropped.append((lsn, table_id))
+
+    def last_lsn(self, table_id: int) -> int:
+        """Return the LSN of the last commit that changed the table's rows."""
+        return self._last_lsn.get(table_id, 0)
+
+    def defined_lsn(self, table_id: int) -> int:
+        """Return the LSN of the table's last schema change."""
+        return self._defined_lsn.get(table_id, 0)
+
+    def changed_since(self, lsn: int) -> frozenset[int]:
+        """Return the ids of the tables whose rows or definitions have changed after `lsn`."""
+        changes = [*self._last_lsn.items(), *self._defined_lsn.items()]
+        return frozenset([table_id for table_id, changed_lsn in changes if changed_lsn > lsn])
+
+    def changed_lsn(self, table_id: int) -> int:
+        """Return an LSN after which neither the table's rows nor its definition have changed."""
+        return max(self.last_lsn(table_id), self.schema_lsn)

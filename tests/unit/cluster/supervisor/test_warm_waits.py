@@ -1,0 +1,73 @@
+"""Test that planned changes of the writer, and new readers, wait for a warm row store, but only until a timeout."""
+
+import asyncio
+from functools import partial
+from types import SimpleNamespace
+
+import pytest
+
+from aurora_mysql.cluster.members.failover import Candidate
+from aurora_mysql.cluster.supervisor.instance_requests import InstanceRequests
+from aurora_mysql.cluster.supervisor.supervisor import Supervisor
+from aurora_mysql.cluster.supervisor.upgrade import RollingUpgrade
+from replicas.warm_up import wait_until_warm
+
+
+class LockTakenError(Exception):
+    """Ends a request at the point where it would begin to change the cluster."""
+
+
+def make_supervisor(reports, timeout_s):
+    """Return a supervisor whose reader is as warm as each of `reports` says, and then stays cold."""
+    writer = SimpleNamespace(is_writer=True)
+
+    def take_lock():
+        raise LockTakenError
+
+    supervisor = SimpleNamespace(
+        config=SimpleNamespace(warm_timeout_s=timeout_s),
+        members={"writer": writer},
+        fleet=None,
+        directory=SimpleNamespace(find_process=lambda _: None),
+        writer=lambda: writer,
+        exclusive=take_lock,
+        _list_candidates=lambda: [Candidate("reader", 1, 1, is_warm=bool(reports and reports.pop(0)))],
+    )
+    supervisor.wait_for_warm_target = partial(Supervisor.wait_for_warm_target, supervisor)
+    return supervisor
+
+
+def remove_writer(supervisor):
+    return InstanceRequests.remove(SimpleNamespace(_supervisor=supervisor), "writer")
+
+
+def restart_writer(supervisor):
+    return RollingUpgrade.restart_process(
+        SimpleNamespace(_supervisor=supervisor, _choose_successor=lambda: None), "writer"
+    )
+
+
+@pytest.mark.parametrize("request_change", [remove_writer, restart_writer])
+@pytest.mark.parametrize("becomes_warm", [True, False])
+def test_a_planned_change_waits_for_its_target(request_change, becomes_warm, caplog):
+    reports = [False, False, True] if becomes_warm else []
+    with pytest.raises(LockTakenError):
+        asyncio.run(request_change(make_supervisor(reports, 60 if becomes_warm else 0.01)))
+    assert reports == [] and ("not warm yet" in caplog.text) != becomes_warm
+
+
+@pytest.mark.parametrize("becomes_warm", [True, False])
+def test_a_new_reader_waits_until_it_is_warm(becomes_warm, caplog):
+    warming = SimpleNamespace(is_warm=False, percent=40, update=lambda: None)
+    engine = SimpleNamespace(row_store=SimpleNamespace(warming=warming), is_writer=False)
+    receiver = SimpleNamespace(knows_stored_tables=True, target=(1, 1))
+
+    async def wait():
+        waiting = asyncio.create_task(wait_until_warm(engine, receiver, 60 if becomes_warm else 0.05))
+        await asyncio.sleep(0)
+        assert not waiting.done()
+        warming.is_warm = becomes_warm
+        await waiting
+
+    asyncio.run(wait())
+    assert ("only 40% warm" in caplog.text) != becomes_warm
