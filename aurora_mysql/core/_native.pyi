@@ -183,7 +183,7 @@ class Transaction:
     def end_view(self) -> None: ...
     def list_written_tables(self) -> list[int]:
         """Return the tables in the order of their first writes, including those whose changes were undone."""
-    def open_writes(self, table: int) -> TableWrites: ...
+    def open_writes(self, table: int, key_kinds: Sequence[str]) -> TableWrites: ...
     def find_incoming(
         self, table: int, index: OrderedIndex, ranges: Sequence[tuple[bytes, bytes]]
     ) -> list[_Row] | None:
@@ -229,27 +229,29 @@ class TableWrites:
 
 @final
 class Statement:
-    """Wraps a plan, or "BEGIN", "COMMIT" or "ROLLBACK".
+    """Wraps a plan, or the name that `classify_native` gives a statement without one.
 
-    A command's values replace `params` at the positions `given`, and must equal them at those that are `pinned`.
     `header` has a query's column packets and the next sequence number. Records contain `tag`.
     """
 
     def __init__(
-        self,
-        action: Plan | str,
-        tag: object,
-        params: _Row,
-        given: Sequence[int],
-        pinned: Sequence[int],
-        header: tuple[bytes, int] | None,
+        self, action: Plan | str, tag: object, template: _Row, header: tuple[bytes, int] | None, warning_count: int
     ) -> None: ...
 
 @final
+class PreparedText:
+    """Holds the statements that serve the executions of a prepared statement."""
+
+    def __init__(self) -> None: ...
+    def add(self, statement: Statement) -> None: ...
+
+@final
 class StatementCache:
-    def __init__(self, short_decimal_digits: int) -> None: ...
+    def __init__(self) -> None: ...
+    def add_preparation(self, sql: str, text: PreparedText, parameter_count: int, response: bytes, tag: object) -> None:
+        """Answer COM_STMT_PREPARE of `sql` with `response`, under a new id and with the session's status flags."""
     def add(self, sql: str, statement: Statement) -> None:
-        """Use `statement` for every text that differs from `sql` only in its literals."""
+        """Use `statement` for the texts that differ from `sql` only in literals that its template accepts."""
     def clear(self) -> None: ...
 
 @final
@@ -259,9 +261,12 @@ class Session:
     id: int
 
     def __init__(self, core: Core, id: int, options: _Row) -> None: ...
-    def enter(self, transaction: Transaction) -> None:
-        """Run the next commands in an open transaction."""
-    def bind_prepared(self, id: int, statement: Statement, types: bytes) -> None: ...
+    def configure(self, options: _Row) -> None: ...
+    def enter(self, transaction: Transaction | None, last_statement_id: int, statement_room: int) -> None:
+        """Continue an open transaction, and the ids of prepared statements, of which the core may open some."""
+    def take_prepared_changes(self) -> tuple[int, list[tuple[int, Any, bytes | None]]]:
+        """Return the last id, and each changed statement's id, its tag if it is new, and its types unless closed."""
+    def bind_prepared(self, id: int, text: PreparedText, types: bytes) -> None: ...
     def unbind_prepared(self, id: int) -> None: ...
     def execute(self, command: bytes) -> bytes | None:
         """Return the response, which is empty if the command waits. Return None if Python must run the command."""
@@ -408,16 +413,48 @@ class OrderedIndex:
         """Return the key of the first columns, and False if it ends before a value of another type."""
 
 @final
-class Plan:
-    """Holds a statement that the core can execute. `native/src/exec/plan.rs` defines the JSON document."""
+class Program:
+    """Holds a program of the row executor. `native/src/exec/plan.rs` defines the JSON document.
 
-    def __init__(self, json: str, collations: Sequence[Collation]) -> None: ...
+    `zone` is the file of the session's time zone, or its fixed offset in seconds.
+    """
+
+    def __init__(
+        self, json: str, constants: tuple[Any, ...], collations: Sequence[Collation], zone: bytes | int
+    ) -> None: ...
+    def should_skip(self) -> bool:
+        """Return True if the recent executions have read too many rows, so that this one would probably do so too."""
+
+class Execution:
+    """Runs a query's program. `tables` has each of its tables with an LSN, or None for one that isn't readable."""
+
+    def __init__(
+        self,
+        program: Program,
+        params: tuple[Any, ...],
+        tables: Sequence[tuple[Table, int] | None],
+        uses_real_time: bool,
+        max_string_bytes: int,
+    ) -> None: ...
+    def step(self, transaction: Transaction | None) -> list[tuple[Any, ...]] | tuple[int, tuple[Any, ...]] | str:
+        """Run on, and return the rows, a request's number and arguments, or why it declined. Raises StoreError."""
+
+    def answer(self, rows: Sequence[tuple[Any, ...]], work: int) -> None:
+        """Answer the last request, whose cost counts as `work`. A value is one row with one column."""
+
+    @property
+    def found_rows(self) -> int: ...
+
+class Plan:
+    """Holds a statement that the core can run by itself. `native/src/exec/command.rs` defines the JSON document."""
+
+    def __init__(self, program: Program, json: str) -> None: ...
 
 def join_packets(packets: Sequence[bytes], sequence: int, max_bytes: int) -> bytes | None:
     """Concatenate packets and number them from `sequence`. Return None if they exceed `max_bytes`."""
 
-def split_literals(sql: str, short_decimal_digits: int) -> tuple[tuple[str, ...], list[Any]] | None:
-    """Return the text between the literals, alternating with each literal's kind, and the literals' values."""
+def split_literals(sql: str) -> tuple[tuple[str, ...], list[Any], bool] | None:
+    """Return the fields of `Cut`, or None if the text must be tokenized."""
 
 @final
 class CopyFiles:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
 from aurora_mysql.core._native import StatementCache, Transaction
@@ -14,7 +15,7 @@ LockMode = Literal["IS", "IX", "KS", "S", "U", "X"]
 
 
 class SessionOptions(NamedTuple):
-    """The session state that native statements depend on. Only a command that runs in Python can change it."""
+    """The session state that native statements depend on."""
 
     cache: StatementCache
     #: Identifies the session in its records.
@@ -32,6 +33,22 @@ class SessionOptions(NamedTuple):
     is_read_only: bool
     #: None if a statement must wait for locks in Python, which enforces max_execution_time.
     lock_timeout_s: float | None
+    #: The client is told about changes of autocommit, and of the transactions' isolation level and access mode.
+    tracks_autocommit: bool
+    tracks_transactions: bool
+
+
+class Template(NamedTuple):
+    """Maps the values of a command to the parameters of a plan. `session/template.rs` explains the fields."""
+
+    params: tuple[Any, ...] = ()
+    given: Sequence[int] = ()
+    pinned: Sequence[int] = ()
+    sized: Sequence[int] = ()
+    kinds: Sequence[str] = ()
+    numeric: Sequence[int] = ()
+    has_cells: bool = False
+    names_columns: bool = False
 
 
 class NativeRecord(NamedTuple):
@@ -98,14 +115,25 @@ class LockStatistics(NamedTuple):
     max_wait_s: float
 
 
-class Departure(NamedTuple):
-    """The state of a session that has left the core."""
+class Effects(NamedTuple):
+    """What the statements that the core has run leave in their session."""
 
     statements: int
     row_count: int
     found_rows: int | None
     last_insert_id: int | None
     commit_lsn: int
+    #: The tag of the last statement, if it has warnings.
+    warned: Any
+    #: The values of autocommit, transaction_isolation and transaction_read_only, if a statement has set one.
+    settings: tuple[bool, str, bool] | None
+
+
+class Departure(NamedTuple):
+    """The state of a session that has left the core."""
+
+    #: The fields of `Effects`.
+    effects: _Row
     transaction: Transaction | None
     #: The response and the record of a statement whose commit is in flight.
     commit: tuple[bytes, _Row] | None

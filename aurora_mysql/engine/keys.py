@@ -17,6 +17,8 @@ _SCANNABLE_TYPES = HASHED_TYPES | {"enum", "date", "datetime", "timestamp"}
 
 #: A normalized key. Two keys are equal exactly when MySQL considers their values equal.
 Key = tuple[Any, ...]
+#: The core's names for the numbers that it doesn't store as integers.
+_NUMBER_KINDS = {"decimal": "decimal", "float": "float", "double": "float"}
 
 
 class TableKeys:
@@ -24,13 +26,14 @@ class TableKeys:
 
     `row_key` maps a row to its key, and `values_key` maps key column values to it. `unique` maps an index name to a
     function that returns a row's value in that index, or None if a part is NULL. `is_integer` means that the key is one
-    integer column.
+    integer column. `number_kinds` says how each column of the key stores a number, unless all would store an integer.
     """
 
     __slots__ = (
         "has_hidden_key",
         "is_integer",
         "key_values",
+        "number_kinds",
         "row_key",
         "table",
         "unique",
@@ -43,6 +46,8 @@ class TableKeys:
         positions = table.key_positions
         names = [table.columns[position].type.name for position in positions]
         self.is_integer = len(names) == 1 and names[0] in INTEGER_TYPES
+        kinds = [_NUMBER_KINDS.get(name, "int") for name in names]
+        self.number_kinds = kinds if "decimal" in kinds or "float" in kinds else []
         self.values_key = make_normalizer(table, table.key_columns)
         self.key_values = make_picker(positions)
         plain = not any(needs_collation_key(table.columns[p]) for p in positions)

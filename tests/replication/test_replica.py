@@ -21,6 +21,7 @@ from aurora_mysql.cluster.commands.health import assess_health
 from aurora_mysql.util.redaction import mask_passwords
 from tests.support.cluster import Cluster, wait_for
 from tests.support.follower import Follower
+from tests.support.local_server import in_duckdb
 from tests.support.source_servers import SourceServer, run_source
 
 EXHAUSTIVE = pytest.mark.exhaustive
@@ -332,7 +333,9 @@ def test_batched_lookups_find_duplicates(follower: Follower) -> None:
     follower.write("CREATE TABLE t (id INT PRIMARY KEY, day DATE UNIQUE, name TEXT, UNIQUE (name(2)))")
     follower.catch_up()
     follower.query("INSERT INTO app.t VALUES (1, '2020-01-01', 'abc')")
-    assert follower.query("SELECT STDDEV(id) FROM app.t") == [(0,)]  # This moves the row into the column store.
+    assert follower.query(in_duckdb("SELECT STDDEV(id) FROM app.t")) == [
+        (0,)
+    ]  # This moves the row into the column store.
     follower.write("INSERT INTO t VALUES (2, '2020-01-01', NULL); INSERT INTO t VALUES (3, NULL, 'ABX')")
     for index in ("t.day", "t.name"):
         assert f"for key '{index}'" in follower.wait_until_stopped()["Last_Error"]

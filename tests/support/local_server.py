@@ -47,6 +47,11 @@ class LocalServer:
         return pymysql.connect(host="127.0.0.1", port=self.port, **options)
 
 
+def in_duckdb(sql: str) -> str:
+    """Return a SELECT with a hint that keeps it from the row executor."""
+    return sql.replace("SELECT", "SELECT /*+ SET_VAR(aurora_memory_plans=OFF) */", 1)
+
+
 def query(connection: pymysql.Connection, sql: str) -> list[tuple[Any, ...]]:
     """Run `sql`, read all its results, and return the rows of the first."""
     with connection.cursor() as cursor:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime as dt
 import struct
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
@@ -16,7 +17,7 @@ from aurora_mysql.sql.execution import native_statements
 from tests.support.local_server import LocalServer, query, run_local_server
 from tests.support.raw_client import RawClient
 
-Literal = int | str | Decimal | None
+Literal = int | float | str | bytes | Decimal | dt.date | None
 _OK, _END, _ERROR = 0, 0xFE, 0xFF
 
 
@@ -49,6 +50,12 @@ class PacketClient(RawClient):
         request = b"\x17" + self._prepared[template] + struct.pack("<BI", 0, 1) + _encode_parameters(values)
         return self._read_response(self.command(request))
 
+    def close_statement(self, template: str) -> bytes:
+        """Close a prepared statement, and return its id."""
+        statement_id = self._prepared.pop(template)
+        self.send(b"\x19" + statement_id, 0)
+        return statement_id
+
     def _read_response(self, first: bytes) -> list[bytes]:
         packets = [first]
         if first[0] not in (_OK, _ERROR):
@@ -67,6 +74,16 @@ def _encode_parameters(values: Sequence[Literal]) -> bytes:
         elif isinstance(value, int):
             types += bytes([constants.TYPE_LONGLONG, 0x80 * (value >= 2**63)])
             data += value.to_bytes(8, "little", signed=value < 0)
+        elif isinstance(value, float):
+            types, data = types + bytes([constants.TYPE_DOUBLE, 0]), data + struct.pack("<d", value)
+        elif isinstance(value, bytes):
+            types, data = types + bytes([constants.TYPE_BLOB, 0]), data + bytes([len(value)]) + value
+        elif isinstance(value, dt.datetime):
+            types += bytes([constants.TYPE_DATETIME, 0])
+            data += struct.pack("<BH5BI", 11, *value.timetuple()[:6], value.microsecond)
+        elif isinstance(value, dt.date):
+            types += bytes([constants.TYPE_DATE, 0])
+            data += struct.pack("<BH2B", 4, *value.timetuple()[:3])
         else:
             types += bytes([constants.TYPE_VAR_STRING if isinstance(value, str) else constants.TYPE_NEWDECIMAL, 0])
             data += bytes([len(str(value).encode())]) + str(value).encode()

@@ -18,6 +18,7 @@ from aurora_mysql.sql.context.plan import MemoryPlan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.query.row_query import through_duckdb
 from tests.support.schema_session import SchemaSession
 
 
@@ -68,9 +69,12 @@ class QuerySession:
             needs=RequiredPrivileges(),
         )
 
+    def plan(self, sql: str) -> Any:
+        return plan_select(parse(sql), self.context(sql))
+
     async def select(self, sql: str) -> list[tuple[Any, ...]]:
         self.ctx.warnings.clear()
-        plan = plan_select(parse(sql), self.context(sql))
+        plan = self.plan(sql)
         tx = self.engine.begin(self.ctx, autocommit=True)
         try:
             result: Any = await plan.run(self.ctx, tx, ())
@@ -78,6 +82,13 @@ class QuerySession:
             return await rows_in(result)
         finally:
             await tx.rollback()
+
+
+class DuckDbSession(QuerySession):
+    """Runs all queries in DuckDB."""
+
+    def plan(self, sql: str) -> Any:
+        return through_duckdb(super().plan(sql))
 
 
 async def slow_queries(q: QuerySession, queries: Iterable[str]) -> list[str]:

@@ -65,7 +65,7 @@ def run(
     tables: int = 4,
     table_size: int = 10_000,
     rate: int = 0,
-    options: Mapping[str, int] | None = None,
+    options: Mapping[str, object] | None = None,
 ) -> Figures:
     """Run sysbench's `command` (prepare, run or cleanup). `rate` limits transactions per second (0: unlimited).
 

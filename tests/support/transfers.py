@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pymysql
 
-from tests.support.local_server import query
+from tests.support.local_server import in_duckdb, query
 
 _ACCOUNTS = 12
 _DEADLOCK = 1213
@@ -24,7 +24,7 @@ _INTERRUPTIONS = (
     ("LOCK TABLES accounts READ", "UNLOCK TABLES"),
     ("FLUSH TABLES WITH READ LOCK", "UNLOCK TABLES"),
     ("SET GLOBAL max_connections = 200",),
-    ("SELECT STDDEV(balance) FROM accounts",),
+    (in_duckdb("SELECT STDDEV(balance) FROM accounts"),),
 )
 
 Connect = Callable[[], pymysql.Connection]

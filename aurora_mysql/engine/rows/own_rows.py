@@ -25,7 +25,7 @@ class OwnRows:
     __slots__ = ("keys", "native")
 
     def __init__(self, transaction: _native.Transaction, keys: TableKeys) -> None:
-        self.native, self.keys = transaction.open_writes(keys.table.id), keys
+        self.native, self.keys = transaction.open_writes(keys.table.id, keys.number_kinds), keys
 
     def __len__(self) -> int:
         return self.native.row_count

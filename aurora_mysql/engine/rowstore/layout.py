@@ -22,7 +22,6 @@ from aurora_mysql.core._native import Collation, register_zero_dates
 from aurora_mysql.engine.keys import HASHED_TYPES, TableKeys
 from aurora_mysql.engine.ordering import find_sort_collation, get_kind, load_collation
 from aurora_mysql.engine.rows.arrow_rows import arrow_type, collation_keys
-from aurora_mysql.engine.rowstore.ordinals import has_order, is_coarse
 from aurora_mysql.redo.record import Row
 
 register_zero_dates(ZeroDate, decode_day_number)
@@ -65,16 +64,25 @@ def list_stored_columns(table: Table, index: Index) -> Positions:
     if index.kind not in ("BTREE", "HASH") or index is table.key_index:
         return ()
     declared = [table.position[name.lower()] for name in index.columns]
-    return tuple(
-        takewhile(lambda at: table.columns[at].type.name in HASHED_TYPES or has_order(table.columns[at]), declared)
+    return tuple(takewhile(lambda at: _is_indexable(table.columns[at]), declared))
+
+
+def _is_indexable(column: Column) -> bool:
+    """Return False for the values that can be megabytes long, and have no sort key that the store could cut."""
+    name = column.type.name
+    return (
+        name in HASHED_TYPES
+        or needs_collation_key(column)
+        or get_kind(column) not in ("text", "bytes")
+        or name in ("enum", "set")
     )
 
 
 class StoreLayout:
     """Describes one table in the native store.
 
-    `by_values` has the index that finds given values in some columns. `by_order` has the index that finds given values
-    in all but the last of them, in the order of the last column's ordinals.
+    `by_values` has the index that finds the equality keys of some columns. `in_order` has each index in InnoDB's order,
+    by all its columns, which end with those of the primary key.
     """
 
     def __init__(self, keys: TableKeys) -> None:
@@ -85,35 +93,40 @@ class StoreLayout:
         key = tuple(table.key_positions)
         self.indexes: list[Parts] = [tuple((self._add_normalized(at), None) for at in key)]
         self.by_values = {key[:count]: StoredIndex(0, True) for count in range(1, len(key) + 1)}
-        self.by_order: dict[Positions, StoredIndex] = {}
+        self.in_order: dict[Positions, int] = {}
+        self._add_ordered(key)
         for index in table.indexes:
-            self._add_index(list_stored_columns(table, index), orders_strings=keys.is_integer)
+            if positions := list_stored_columns(table, index):
+                self._add_by_values(positions, self._add_ordered(positions))
 
-    def _add_index(self, positions: Positions, *, orders_strings: bool) -> None:
-        columns = [self.table.columns[at] for at in positions]
+    def _find_or_add(self, parts: Parts) -> int:
+        if parts not in self.indexes:
+            self.indexes.append(parts)
+        return self.indexes.index(parts)
+
+    def _add_ordered(self, declared: Positions) -> int:
+        columns, key = self.table.columns, self.table.key_positions
+        positions = tuple(dict.fromkeys((*declared, *key)))
+        # Every entry ends with the stored key, which is in order unless it has the equality key of a string.
+        stored = positions if any(needs_collation_key(columns[at]) for at in key) else declared
         parts = tuple(
-            (at if column.type.name == "decimal" else self._add_normalized(at), None)
-            for at, column in zip(positions, columns, strict=True)
+            (at, find_sort_collation(columns[at]) if needs_collation_key(columns[at]) else None) for at in stored
         )
-        for count, column in enumerate(columns, 1):
-            searched, is_exact = positions[:count], positions[count:] in ((), self.table.key_positions)
-            if not is_coarse(column):
-                self._register(self.by_order, searched, parts, is_exact)
-            elif orders_strings:
-                # Equality keys are not in order, so ordered scans need an index of their own.
-                ordered = searched[-1], find_sort_collation(column)
-                self._register(self.by_order, searched, (*parts[: count - 1], ordered), True)
-            if column.type.name not in HASHED_TYPES:
-                break
-            self._register(self.by_values, searched, parts, is_exact)
+        self.in_order.setdefault(positions, number := self._find_or_add(parts))
+        return number
 
-    def _register(
-        self, choices: dict[Positions, StoredIndex], searched: Positions, parts: Parts, is_exact: bool
-    ) -> None:
-        if searched not in choices or is_exact > choices[searched].is_exact:
-            if parts not in self.indexes:
-                self.indexes.append(parts)
-            choices[searched] = StoredIndex(self.indexes.index(parts), is_exact)
+    def _add_by_values(self, declared: Positions, ordered: int) -> None:
+        columns, key = self.table.columns, self.table.key_positions
+        hashed = tuple(takewhile(lambda at: columns[at].type.name in HASHED_TYPES, declared))
+        plain = tuple(takewhile(lambda at: not needs_collation_key(columns[at]), hashed))
+        for count in range(1, len(hashed) + 1):
+            searched, is_exact = hashed[:count], declared[count:] in ((), key)
+            if searched in self.by_values and is_exact <= self.by_values[searched].is_exact:
+                continue
+            number = ordered
+            if count > len(plain):
+                number = self._find_or_add(tuple((self._add_normalized(at), None) for at in hashed))
+            self.by_values[searched] = StoredIndex(number, is_exact)
 
     def _add_normalized(self, position: int) -> int:
         """Return the position of a column's normalized value."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from operator import itemgetter
 from typing import Any
 
 from aurora_mysql.catalog.model import Index, Table
@@ -80,25 +79,6 @@ class ValueLookup(Lookup):
 
     def find_own(self, stored: TableRows, own: OwnRows, enough: int | None) -> list[Row]:
         return [row for value in self.values for row in own.having(self.columns.positions, self.columns.normal, value)]
-
-
-@dataclass(slots=True)
-class RangeLookup(Lookup):
-    """Finds ascending, disjoint ranges of an integer column, ordered by that column and then by an integer key."""
-
-    position: int
-    ranges: KeyRanges
-
-    def find(self, stored: TableRows, lsn: int, enough: int | None = None) -> Sequence[Row] | None:
-        index = stored.layout.by_values[self.position,]
-        rows = _scan(stored, index.number, self.ranges, lsn, enough if index.is_exact else None)
-        return rows if rows is None or index.is_exact else sorted(rows, key=self.get_sort_key(stored))
-
-    def find_own(self, stored: TableRows, own: OwnRows, enough: int | None) -> list[Row]:
-        return [row for (low,), (high,) in self.ranges for row in own.valued(self.position, low, high)]
-
-    def get_sort_key(self, stored: TableRows) -> Callable[[Row], Any]:
-        return itemgetter(self.position, *stored.keys.table.key_positions)
 
 
 @dataclass(frozen=True, slots=True)

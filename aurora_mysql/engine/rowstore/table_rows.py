@@ -80,7 +80,7 @@ class TableRows:
         try:
             return self._readable.get(key, lsn)
         except StoreError as error:
-            self._report(error)
+            self.report_failure(error)
             return None
 
     def scan(
@@ -101,10 +101,15 @@ class TableRows:
         try:
             return self._readable.scan(index, ranges, lsn, limit, offset, backwards, sort_by_key)
         except StoreError as error:
-            self._report(error)
+            self.report_failure(error)
             return None
 
-    def _report(self, error: StoreError) -> None:
+    def open_for_search(self, lsn: int) -> tuple[_native.Table, int] | None:
+        """Return what the row executor needs to read the table as of `lsn`, or None if it isn't readable."""
+        self.hits += self._readable is not None
+        return None if self._readable is None else (self._readable, lsn)
+
+    def report_failure(self, error: StoreError) -> None:
         assert self._file.store is not None
         self._file.on_failure(self._file.store, error)
 

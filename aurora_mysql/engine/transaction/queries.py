@@ -305,10 +305,10 @@ async def find_by_columns(
     """
     indexed = None if table.temporary else IndexColumns.of(table, columns)
     # Keys of version 2 tell apart irregular strings that a parent with newer keys takes as equal.
-    has_irregular = tx.engine.irregular_values.has_strings(table.id)
+    # Only the applier finds out whether a table has such strings, so the row store may be ahead of that knowledge.
     index_may_miss = any(
-        own != parent and own == to_version_2(parent) and (has_irregular or has_irregular_chars(str(value), parent))
-        for own, parent, value in zip(key_collations(table, columns), collations, values, strict=True)
+        own != parent and own == to_version_2(parent)
+        for own, parent in zip(key_collations(table, columns), collations, strict=True)
     )
     if indexed is not None and not index_may_miss:
         with suppress(NotLoadedError):

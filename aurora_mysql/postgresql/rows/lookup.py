@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from datetime import UTC
 from decimal import Decimal
-from functools import partial
 from typing import Any
 
-from sqlglot import exp
-
-from aurora_mysql.engine.keys import HASHED_TYPES, is_scannable
-from aurora_mysql.engine.rowstore.lookup import MAX_ROWS, NotLoadedError
-from aurora_mysql.engine.transaction.row_reads import open_table
+from aurora_mysql.engine.keys import HASHED_TYPES
+from aurora_mysql.engine.rowstore.lookup import MAX_ROWS
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.compiler import get_type, is_row_independent, list_choices, strip_relabel
@@ -19,58 +16,63 @@ from aurora_mysql.postgresql.rows.expressions import Expressions, Scope
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.query.memory.conjuncts import Conjunct
-from aurora_mysql.sql.query.memory.key_access import Search, best_search
+from aurora_mysql.sql.expressions import tree as bound
+from aurora_mysql.sql.expressions.query_tree import Select
+from aurora_mysql.sql.expressions.types import BOOL, from_column_type
+from aurora_mysql.sql.plan.joins import AccessPlanner
+from aurora_mysql.sql.query.row_runner import try_run
+from aurora_mysql.sql.rows.program import RowProgram
+from aurora_mysql.sql.rows.queries import compile_query
 
 
 class Lookup:
     """A search of one index. It uses MySQL's collations, so the whole `condition` is checked on the rows it finds."""
 
-    def __init__(self, scope: Scope, search: Search, values: Sequence[Node]) -> None:
-        self._table, self._search, self._values = scope.table, search, Expressions(scope, values)
+    def __init__(self, scope: Scope, program: RowProgram, values: Sequence[Node], type_oids: Sequence[int]) -> None:
+        self._program, self._values, self._type_oids = program, Expressions(scope, values), type_oids
         node = scope.tree["jointree"]["quals"]
         self.condition = Expressions(scope, [node])
         #: True if the condition is one comparison of integers, which the search makes exactly.
         self._is_exact = node["node"] == "OPEXPR" and types.INTEGERS.issuperset(map(get_type, node["args"]))
         #: True if, in addition, the column is the table's whole key.
-        self.is_key = self._is_exact and search.is_whole
+        self.is_key = self._is_exact and program.key is not None
 
     async def find(self, session: Session, params: Parameters) -> list[Row] | None:
         """Return the matching rows, or None if there are too many or the table is not in the row store."""
         tx = session.ctx.transaction
         assert tx is not None
         (texts,) = await self._values.evaluate(session, params, [()])
-        try:
-            view = await open_table(tx, self._table)
-        except NotLoadedError:
+        found = await try_run(self._program, session.ctx, tx, list(map(_read_key, self._type_oids, texts)))
+        if found is None:
             return None
-        if view is None:
-            return None
-        rows = view.get((int(texts[0]),)) if self.is_key and texts[0] else view.rows(self._search.bind(texts))
-        if rows is None:
-            return None
-        return list(rows) if self._is_exact else await self.condition.filter(session, params, rows)
+        return found.rows if self._is_exact else await self.condition.filter(session, params, found.rows)
 
 
 def plan_lookup(scope: Scope) -> Lookup | None:
     """Return the lookup for a statement that reads only the scope's table, if an index serves it."""
     tree = scope.tree
-    if len(tree["rtable"]) > 1 or tree["hasSubLinks"] or tree["cteList"] or not is_scannable(scope.table):
+    if len(tree["rtable"]) > 1 or tree["hasSubLinks"] or tree["cteList"]:
         return None
     values: list[Node] = []
-    known = []
+    table, type_oids, conditions = scope.table, list[int](), list[bound.Expr]()
+    source = bound.TableSource(table.name, table)
+    row = tuple(
+        bound.ColumnRef(from_column_type(column.type), source=source, position=at)
+        for at, column in enumerate(table.columns)
+    )
     for number, choices in _find_equalities(scope, tree["jointree"]["quals"]):
-        column, type_oid = scope.codecs[number].column, scope.codecs[number].attribute.type_oid
-        if column.type.name not in HASHED_TYPES or len(choices) > MAX_ROWS:
-            continue
-        if len(choices) == 1:
-            known.append(Conjunct(exp.EQ(), 0, column, source=partial(_read_key, type_oid, len(values))))
-        else:
-            positions = range(len(values), len(values) + len(choices))
-            known.append(Conjunct(exp.In(), 0, column, several=partial(_read_keys, type_oid, positions)))
-        values += choices
-    search = best_search(scope.table, known)
-    return None if search is None else Lookup(scope, search, values)
+        codec = scope.codecs[number]
+        if codec.column.type.name in HASHED_TYPES and len(choices) <= MAX_ROWS:
+            column = row[codec.attribute.position]
+            keys = [bound.Parameter(column.type, index=len(values) + at) for at in range(len(choices))]
+            conditions.append(bound.InList(BOOL, (column, *keys), collation=column.type.collation))
+            values += choices
+            type_oids += [codec.attribute.type_oid] * len(choices)
+    select, planner = Select(sources=source, where=tuple(conditions), items=row), AccessPlanner()
+    search = planner.plan(select).loops.loops[0].search
+    if search is None or not search.is_restricted:
+        return None
+    return Lookup(scope, compile_query(select, planner, len(values), UTC), values, type_oids)
 
 
 def _find_equalities(scope: Scope, node: Node | None) -> Iterator[tuple[int, list[Node]]]:
@@ -97,9 +99,8 @@ def _are_constant(scope: Scope, nodes: list[Node]) -> bool:
     return bool(nodes) and is_row_independent(nodes) and all(f is not None and not f.is_volatile for f in functions)
 
 
-def _read_key(type_oid: int, position: int, texts: Sequence[Any]) -> Any:
-    """Return the only stored value that can equal the text at `position`, or None if there is none."""
-    text = texts[position]
+def _read_key(type_oid: int, text: Any) -> Any:
+    """Return the only stored value that can equal a text, or None if there is none."""
     if text is None:
         return None
     if type_oid in types.INTEGERS:
@@ -112,7 +113,3 @@ def _read_key(type_oid: int, position: int, texts: Sequence[Any]) -> Any:
     if type_oid == types.BYTEA:
         return bytes.fromhex(text[2:])
     return text.rstrip(" ") if type_oid == types.BPCHAR else text
-
-
-def _read_keys(type_oid: int, positions: range, texts: Sequence[Any]) -> list[Any]:
-    return [_read_key(type_oid, position, texts) for position in positions]

@@ -11,16 +11,16 @@ import asyncio
 import logging
 import struct
 import time
-from collections.abc import Hashable
+from collections.abc import Iterable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, Protocol
 
 from aurora_mysql.core import _native
-from aurora_mysql.core.types import Departure, NativeRecord, SessionOptions
+from aurora_mysql.core.types import Departure, Effects, NativeRecord, SessionOptions
 from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.session.mysql.prepared_fast_path import list_kinds, types_of
+from aurora_mysql.session.mysql.prepared_fast_path import types_of
 from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
 from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.session.mysql.replies import Replies
@@ -29,16 +29,18 @@ from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.native_statistics import ClientTag, expand_record
+from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.context.statement_recorder import identify_client
 from aurora_mysql.sql.execution import fast_path
 from aurora_mysql.sql.execution.autocommit import rolls_back_on_timeout
 from aurora_mysql.sql.execution.fast_path import Shortcuts
 from aurora_mysql.sql.execution.native_statements import NativeStatements
-from aurora_mysql.sql.execution.text_cache import KnownStatement
-from aurora_mysql.sql.result import Ok
-from aurora_mysql.sql.syntax.statement import literal_kinds
-from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut, is_plain_key
+from aurora_mysql.sql.execution.text_cache import Key, KnownStatement
+from aurora_mysql.sql.result import Ok, Value
+from aurora_mysql.sql.syntax.bound_values import convert_numbers, list_value_kinds
+from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut
+from aurora_mysql.sql.transactions import statements
 
 log = logging.getLogger(__name__)
 
@@ -52,12 +54,27 @@ _MAX_EXPANDED_ROWS = 10_000
 _LOCK_CHECK_INTERVAL_S = 0.1
 #: COM_QUERY and COM_STMT_EXECUTE.
 _STATEMENT_COMMANDS = (b"\x03", b"\x17")
+_CLOSE_COMMAND = b"\x19"
+_TRANSACTION_VARIABLES = ("transaction_isolation", "transaction_read_only")
 #: The position of the parameters in COM_STMT_EXECUTE.
 _PARAMETERS_OFFSET = 10
 
 
+class PreparedOwner(Protocol):
+    """The session's prepared statements."""
+
+    @property
+    def last_id(self) -> int: ...
+
+    def count_room(self) -> int: ...
+
+    def apply_changes(self, last_id: int, changes: Iterable[tuple[int, Prepared | None, bytes | None]]) -> None: ...
+
+
 class NativeSession:
     """Belongs to the event loop. While `is_in_core`, Python must call :meth:`leave` before it uses the session."""
+
+    prepared: PreparedOwner
 
     def __init__(self, handler: ResponseWriter, replies: Replies) -> None:
         self._handler, self._replies = handler, replies
@@ -74,7 +91,7 @@ class NativeSession:
         #: Why the core has declined a command when the session last left it, if the core knew.
         self._declined: PythonReason | None = None
         #: The statements and the key under which the running command was counted towards its compilation.
-        self._counted: tuple[NativeStatements, Hashable] | None = None
+        self._counted: tuple[NativeStatements, Key] | None = None
         self._inline_commands, self._lend_after = 0, LEND_AFTER
 
     # -- entering the core ------------------------------------------------------------------------------------------
@@ -83,20 +100,25 @@ class NativeSession:
         """Start a COM_QUERY in the core. Return False, having only noted the reason, if Python must run it."""
         if (table := self._find_table()) is None:
             return self.decline(PythonReason.SESSION_STATE)
-        native, (key, literals) = table.native, normalized
+        native, literals = table.native, normalized.literals
+        key = native.refine(normalized.key, literals)
         compiled = native.compiled.get(key)
         if compiled is None:
             known = self._count_execution(native, key, sql)
-            if not isinstance(known, PythonReason):
-                compiled = native.compile(self._handler.ctx, key, known, sql, literals)
+            if isinstance(known, PythonReason):
+                compiled = known
+            elif normalized.has_unusual_spelling and known.found is not None and known.found.headings:
+                compiled = PythonReason.TEXT
             else:
-                compiled = PythonReason.TEXT if known is PythonReason.NOT_CACHED and not is_plain_key(key) else known
+                compiled = native.compile(self._handler.ctx, key, known, sql, literals)
+        elif key is not normalized.key and not isinstance(compiled, PythonReason):
+            native.cache.add(sql, compiled)  # the core keeps only the recent variants
         obstacle = self._find_obstacle()
         if isinstance(compiled, PythonReason):
             return self.decline(compiled)
         if obstacle is not None:
             return self.decline(obstacle)
-        return self._enter(self._open(table), payload) or self.decline(self._declined or PythonReason.TEXT)
+        return self._enter(self._open(table), payload) or self.decline(self._declined or PythonReason.LITERAL)
 
     def try_execute(self, payload: bytes, statement_id: int, statement: Statement) -> bool:
         """Start a COM_STMT_EXECUTE in the core. Return False, having only noted the reason, if Python must run it."""
@@ -110,13 +132,13 @@ class NativeSession:
         if packed is None or len(packed) != 2 * statement.param_count:
             return self.decline(PythonReason.PARAMETER)
         types = struct.unpack(f"<{statement.param_count}H", packed)
-        compiled, obstacle = self._find_prepared(table, payload, statement, types), self._find_obstacle()
-        if isinstance(compiled, PythonReason):
-            return self.decline(compiled)
+        text, obstacle = self._find_prepared(table, payload, statement, types), self._find_obstacle()
+        if isinstance(text, PythonReason):
+            return self.decline(text)
         if statement.types is None or tuple(statement.types) != types:
             statement.types, statement.fast_path = types, None
         session = self._open(table)
-        session.bind_prepared(statement_id, compiled, packed)
+        session.bind_prepared(statement_id, text, packed)
         if obstacle is not None:
             return self.decline(obstacle)
         return self._enter(session, payload) or self.decline(self._declined or PythonReason.PARAMETER)
@@ -132,7 +154,9 @@ class NativeSession:
         """Replace the reason of a command that has ended on the general path, if running it has shown a better one."""
         ctx, counted, self._counted = self._handler.ctx, self._counted, None
         is_uncached = ctx.python_reason is PythonReason.NOT_CACHED
-        if (is_uncached or ctx.python_reason is PythonReason.JUST_LEFT_CORE) and literal_kinds(running.params) is None:
+        if (is_uncached or ctx.python_reason is PythonReason.JUST_LEFT_CORE) and list_value_kinds(
+            running.params
+        ) is None:
             ctx.python_reason = PythonReason.PARAMETER
         elif running.errno and (is_uncached or running.command == "Prepare"):
             ctx.python_reason = PythonReason.ERROR_OR_WARNING
@@ -151,25 +175,37 @@ class NativeSession:
     def _find_table(self) -> Shortcuts | None:
         return self._replies.get_text_table() if self._channel.may_use_core else None
 
-    def _count_execution(self, native: NativeStatements, key: Hashable, sql: str) -> KnownStatement | PythonReason:
+    def _count_execution(self, native: NativeStatements, key: Key, sql: str) -> KnownStatement | PythonReason:
         self._counted = native, key
         return native.count_execution(key, len(sql))
 
     def _find_prepared(
         self, table: Shortcuts, payload: bytes, statement: Statement, types: tuple[int, ...]
-    ) -> _native.Statement | PythonReason:
-        if (kinds := list_kinds(types)) is None:
+    ) -> _native.PreparedText | PythonReason:
+        native, prepared = table.native, statement.prepared
+        try:
+            values: Sequence[Value] = ()
+            if types:
+                values = read_parameters(Reader(payload, _PARAMETERS_OFFSET), len(types), types, {}, "utf-8")[0]
+        except MySQLError:
+            return PythonReason.ERROR_OR_WARNING  # the general path reports the error
+        values = convert_numbers(values, prepared.numeric_placeholders)
+        if (kinds := list_value_kinds(values)) is None:
             return PythonReason.PARAMETER
-        native, key = table.native, statement.prepared.make_key(kinds)
-        if (compiled := native.compiled.get(key)) is not None:
+        key = native.refine(prepared.make_key(kinds), prepared.values(values))
+        if (compiled := native.compiled.get(key)) is None:
+            if isinstance(known := self._count_execution(native, key, statement.sql), PythonReason):
+                return known
+            compiled = native.compile(self._handler.ctx, key, known, prepared, values)
+        if isinstance(compiled, PythonReason):
             return compiled
-        if isinstance(known := self._count_execution(native, key, statement.sql), PythonReason):
-            return known
-        reader = Reader(payload, _PARAMETERS_OFFSET)
-        values = read_parameters(reader, len(types), types, {}, "utf-8")[0] if types else []
-        if literal_kinds(values) != kinds:
-            return PythonReason.PARAMETER
-        return native.compile(self._handler.ctx, key, known, statement.prepared, values)
+        text = native.get_prepared(key)
+        text.add(compiled)  # the core keeps only the recent variants
+        shared = None if statement.sql in native.preparations else self._replies.text_of(statement.sql)
+        if shared is not None and shared.prepared.source == prepared.source:
+            native.preparations.add(statement.sql)
+            native.cache.add_preparation(statement.sql, text, len(types), shared.build_response(0, 0), shared.prepared)
+        return text
 
     def _find_obstacle(self) -> PythonReason | None:
         """Return what keeps the session from entering the core with this command, if anything does."""
@@ -187,31 +223,36 @@ class NativeSession:
 
     def _open(self, table: Shortcuts) -> _native.Session:
         """Return a native session with the current settings."""
-        ctx, engine = self._handler.ctx, self._services.engine
+        ctx, engine, tracker = self._handler.ctx, self._services.engine, self._handler.tracker
         options = SessionOptions(
             table.native.cache,
             ClientTag(identify_client(ctx), ctx.long_query_time_s),
-            table.status_flags,
+            statements.settings_flags(ctx),
             self._handler.deprecate_eof,
             max_command_bytes=min(LONGEST_CHARS, self._channel.max_packet_bytes),
             record_above_s=-1.0 if self._services.native_statistics.wants_every_record else ctx.long_query_time_s,
             counts_found_rows=ctx.found_rows_flag,
             checks_foreign_keys=bool(ctx.variables.get("foreign_key_checks", True)),
             uses_real_time=not ctx.variables.get("timestamp"),
-            isolation=table.isolation,
-            is_read_only=table.is_read_only,
+            isolation=statements.isolation_of(self._services, ctx),
+            is_read_only=statements.read_only_of(self._services, ctx),
             lock_timeout_s=None if ctx.variables.get("max_execution_time") else engine.get_lock_timeout_s(ctx),
+            tracks_autocommit=tracker is not None and tracker.tracks("autocommit"),
+            tracks_transactions=tracker is not None and any(map(tracker.tracks, _TRANSACTION_VARIABLES)),
         )
-        if self._session is None or options != self._options:
-            self._session, self._options = _native.Session(engine.native.core, ctx.session_id, options), options
+        if self._session is None or self._options is None or options.cache is not self._options.cache:
+            self._session = _native.Session(engine.native.core, ctx.session_id, options)
             engine.locks.add_session(ctx)
+        elif options != self._options:
+            self._session.configure(options)
+        self._options = options
         return self._session
 
     def _enter(self, session: _native.Session, payload: bytes) -> bool:
-        ctx = self._handler.ctx
-        if ctx.transaction is not None:
-            self._transaction, ctx.transaction = ctx.transaction, None
-            session.enter(self._transaction.handle)
+        ctx, prepared = self._handler.ctx, self.prepared
+        self._transaction, ctx.transaction = ctx.transaction, None
+        handle = None if self._transaction is None else self._transaction.handle
+        session.enter(handle, prepared.last_id, prepared.count_room() if prepared.last_id else 0)
         self._services.engine.native.clients[session.id] = self
         self.is_in_core, self._inline_commands, ctx.kill_query = True, 0, False
         return self._try_run(payload) or (self._try_expand_batches() and self._enter(session, payload))
@@ -248,7 +289,7 @@ class NativeSession:
         if response:
             self._channel.write(response)
             self._lend_if_due()
-        else:
+        elif payload[:1] != _CLOSE_COMMAND:
             self._channel.defer_response()
             self._await_response()
         return True
@@ -328,7 +369,9 @@ class NativeSession:
         self.is_in_core = self._is_lent = False
         self._stop_waiting()
         self.refresh_activity()
-        self._apply_effects(left)
+        effects = Effects(*left.effects)
+        self._apply_effects(effects)
+        self.prepared.apply_changes(*self._session.take_prepared_changes())
         transaction, self._transaction = self._transaction, None
         if left.transaction is not None:
             if transaction is None or transaction.id != left.transaction.id:
@@ -342,7 +385,7 @@ class NativeSession:
             self._fail_wait(*left.failed)
         if was_lent:
             engine.native.lent_sockets -= 1
-            is_soon = left.statements - self._inline_commands < LEND_AFTER
+            is_soon = effects.statements - self._inline_commands < LEND_AFTER
             self._lend_after = min(2 * self._lend_after, _MAX_LEND_AFTER) if is_soon else LEND_AFTER
         self._declined = None if left.declined is None else PythonReason(left.declined)
         self._skips_next = left.unread[4:5] in _STATEMENT_COMMANDS and self._declined is not PythonReason.BULK_ROWS
@@ -359,16 +402,32 @@ class NativeSession:
             ctx.transaction = None
         self._channel.loop.call_soon(self._defer(b"", record), mysql_error(errno))
 
-    def _apply_effects(self, left: Departure) -> None:
-        if not left.statements:
+    def _apply_settings(self, autocommit: bool, isolation: str, is_read_only: bool) -> None:
+        ctx, variables = self._handler.ctx, self._services.variables
+        assert self._options is not None
+        ctx.autocommit = autocommit
+        for name, value in zip(_TRANSACTION_VARIABLES, (isolation, is_read_only), strict=True):
+            if variables.session_value(name, ctx) != value:
+                ctx.set_variables({name: value})
+        status = statements.settings_flags(ctx)
+        self._options = self._options._replace(status=status, isolation=isolation, is_read_only=is_read_only)
+        if self._handler.tracker is not None:
+            self._handler.tracker.changes()  # the core has reported them
+
+    def _apply_effects(self, effects: Effects) -> None:
+        if not effects.statements:
             return
         ctx = self._handler.ctx
         ctx.warnings.clear()
-        ctx.row_count, ctx.seen_lsn = left.row_count, max(ctx.seen_lsn, left.commit_lsn)
-        if left.found_rows is not None:
-            ctx.found_rows = left.found_rows
-        if left.last_insert_id is not None:
-            ctx.last_insert_id = left.last_insert_id
+        for number, message in () if effects.warned is None else effects.warned.warnings:
+            ctx.warn("Warning", number, message)
+        ctx.row_count, ctx.seen_lsn = effects.row_count, max(ctx.seen_lsn, effects.commit_lsn)
+        if effects.found_rows is not None:
+            ctx.found_rows = effects.found_rows
+        if effects.last_insert_id is not None:
+            ctx.last_insert_id = effects.last_insert_id
+        if effects.settings is not None:
+            self._apply_settings(*effects.settings)
         self._services.native_statistics.collect_records()  # so that the logs have the session's statements in order
 
     def _defer(self, response: bytes, fields: tuple[Any, ...]) -> Done:

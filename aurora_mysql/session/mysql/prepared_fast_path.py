@@ -23,7 +23,7 @@ _INTEGERS = {
 }
 #: Command, statement, flags, iterations.
 _HEAD_BYTES = 10
-_LEAST_LONG = 10**18
+_LEAST_LONG = 2**63
 #: Texts of up to this many bytes have one byte for their length; others take the long way from 64 KiB on.
 _SHORT_TEXT_BYTES = 250
 _LENGTH_OF_2 = 0xFC

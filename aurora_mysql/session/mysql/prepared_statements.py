@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import struct
+import weakref
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -21,6 +23,7 @@ from aurora_mysql.sql.result import LocalInfile, ResultSet, Value
 from aurora_mysql.util.closing_stream import close
 
 CURSOR_READ_ONLY = 1
+_NATIVE_ROOM = 8
 #: The errors of KILL QUERY and of max_execution_time.
 _INTERRUPTIONS = (1317, 3024)
 
@@ -37,6 +40,7 @@ class PreparedStatements:
         self._last_id = 0
         #: The ids of statements that may have long data.
         self._with_long_data: set[int] = set()
+        native.prepared = weakref.proxy(self)  # a cycle would keep an ended session in memory
 
     def __len__(self) -> int:
         return len(self._statements)
@@ -100,6 +104,24 @@ class PreparedStatements:
 
     def set_last_id(self, last_id: int) -> None:
         self._last_id = last_id
+
+    def count_room(self) -> int:
+        """Return how many statements the core may open for a session, so that all sessions stay within the limit."""
+        free = self._get_limit() - self._server.prepared_count
+        return _NATIVE_ROOM if free > _NATIVE_ROOM * (len(self._server.services.engine.native.clients) + 1) else 0
+
+    def apply_changes(self, last_id: int, changes: Iterable[tuple[int, Prepared | None, bytes | None]]) -> None:
+        """Take over what the core has opened, closed or received new types for."""
+        self._last_id = last_id
+        for statement_id, opened, types in changes:
+            if opened is not None:
+                self._statements[statement_id] = Statement(opened, opened.sql, opened.param_count)
+                self._server.prepared_count += 1
+            if types is None:
+                self.remove(statement_id)
+            elif types:
+                statement = self._statements[statement_id]
+                statement.types, statement.fast_path = struct.unpack(f"<{statement.param_count}H", types), None
 
     def _get(self, reader: Reader, command: str) -> tuple[int, Statement]:
         statement_id = reader.uint(4)

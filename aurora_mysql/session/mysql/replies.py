@@ -32,7 +32,7 @@ from aurora_mysql.sql.execution.fast_path import Action, Shortcut, Shortcuts
 from aurora_mysql.sql.result import Ok, ResultColumn, Value
 from aurora_mysql.sql.syntax.column_names import format_literals, list_used_params, name_columns
 from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut, same_values
-from aurora_mysql.sql.transactions.statements import transaction_flags
+from aurora_mysql.sql.transactions.statements import settings_flags, transaction_flags
 from aurora_mysql.util.memoize import bounded_cache
 
 #: An answer beyond this is written piece by piece, at the client's pace.
@@ -184,8 +184,10 @@ class Replies:
         if table is None:
             return None
         ctx = self._handler.ctx
-        reply = table.of_text(ctx, found[0])
-        return None if reply is None else self._answer(table, reply, found[1], sql, None)
+        reply = table.of_text(ctx, found.key)
+        if reply is None or (found.has_unusual_spelling and isinstance(reply, Reply) and reply.shortcut.headings):
+            return None  # a heading may show how a literal is written
+        return self._answer(table, reply, found.literals, sql, None)
 
     def to_execution(self, statement: Statement, payload: bytes) -> bytes | None:
         """The answer to COM_STMT_EXECUTE."""
@@ -263,13 +265,11 @@ class Replies:
         ctx = self._handler.ctx
         began_s = perf_counter()
         if isinstance(reply, Action):
-            return self._act(table, reply, params, sql, bound, began_s)
-        if reply.shortcut.headings and "\\" in sql:
-            return None  # a heading may show how a literal is written
+            return self._act(reply, params, sql, bound, began_s)
         rows = reply.shortcut.run(ctx, params)
         if rows is None:
             return None
-        status = table.status_flags
+        status = settings_flags(ctx)
         if ctx.transaction is not None:
             status |= transaction_flags(ctx.transaction)
         if reply.shortcut.headings:
@@ -277,7 +277,7 @@ class Replies:
         data = reply.answer(rows, status)
         if data is not None:
             shortcut = reply.shortcut
-            fast_path.done(shortcut, ctx, len(rows), self._status)
+            fast_path.done(shortcut, ctx, self._status)
             if self._times.sample():
                 self._times.record_sample(shortcut.counter, began_s)
             latency_s = perf_counter() - began_s
@@ -288,7 +288,6 @@ class Replies:
 
     def _act(
         self,
-        table: Shortcuts,
         action: Action,
         params: Sequence[Value],
         sql: str,
@@ -301,7 +300,7 @@ class Replies:
         if done is None:
             return None
         fast_path.begun(action, ctx, self._status)
-        self._settings_flags = table.status_flags
+        self._settings_flags = settings_flags(ctx)
         if action.changes_session:
             self.forget()
             self._settings_flags = handler.executor.status_flags(ctx)

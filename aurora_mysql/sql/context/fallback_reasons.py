@@ -10,7 +10,7 @@ from enum import StrEnum
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 
 #: The first keywords of the statements that the core may run.
-NATIVE_TYPES = frozenset(("SELECT", "INSERT", "UPDATE", "DELETE", "BEGIN", "START", "COMMIT", "ROLLBACK"))
+NATIVE_TYPES = frozenset(("SELECT", "WITH", "(", "INSERT", "UPDATE", "DELETE", "BEGIN", "START", "COMMIT", "ROLLBACK"))
 #: The first keywords of queries.
 QUERY_TYPES = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE"))
 _WRITE_TYPES = frozenset(("INSERT", "REPLACE", "UPDATE", "DELETE"))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import MutableMapping
+from collections.abc import MutableMapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -28,6 +28,8 @@ class StatementTag(NamedTuple):
     facts: FastPathFacts
     counter: str
     sql: str
+    #: The number and the message of each warning about its syntax.
+    warnings: Sequence[tuple[int, str]] = ()
 
 
 def expand_record(native: NativeRecord, errno: int = 0) -> StatementRecord:
@@ -39,7 +41,7 @@ def expand_record(native: NativeRecord, errno: int = 0) -> StatementRecord:
     shape, engine, privileges = tag.facts
     return StatementRecord(
         *client, command, sql, params, shape, time.time() - native.age_s, native.latency_s, native.lock_wait_s,
-        native.rows_sent, 0 if errno else native.rows_affected, 0, errno, 0, engine, 0, privileges,
+        native.rows_sent, 0 if errno else native.rows_affected, 0, errno, len(tag.warnings), engine, 0, privileges,
     )  # fmt: skip
 
 

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from enum import Enum
-from itertools import count
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, runtime_checkable
 
 from sqlglot import exp
@@ -51,10 +50,11 @@ class PlanContext:
             a planner handles them. None pins them immediately.
         headings: result column names that depend on literals; the plan's columns have the names for `params`.
         spelling: the part of the text that result column names depend on, apart from its literals.
-        sized_params: indexes of integers for which the plan depends on the number of digits but not the value.
+        sized_params: indexes of literals for which the plan depends on `measure_literal`, but not on the value.
+        placeholders: the number of the ``?`` that a string has replaced, by the index of that parameter.
+        numeric_placeholders: the numbers of those whose context is numeric.
         repeatable_params: indexes of the last values of IN lists whose comparisons convert nothing and never warn.
         needs: the required privileges. Nested contexts share them; those of a run-time context are not checked.
-        inner_plans: counts row store plans for subqueries, which each alternative for the outer query plans again.
         plan_bytes: the size of a cacheable plan.
         temporaries: objects whose cycles are broken after planning; see :meth:`planning`.
         single_use: the statement is too large to cache, so its plan need not work for other literals.
@@ -72,12 +72,13 @@ class PlanContext:
     params: Sequence[Value] = ()
     pinned_params: set[int] = field(default_factory=set)
     sized_params: set[int] = field(default_factory=set)
+    placeholders: Mapping[int, int] = field(default_factory=dict, kw_only=True)
+    numeric_placeholders: set[int] = field(default_factory=set, kw_only=True)
     repeatable_params: set[int] = field(default_factory=set, kw_only=True)
     needs: RequiredPrivileges = field(kw_only=True)
     headings: dict[int, ColumnNameTemplate] = field(default_factory=dict)
     spelling: Spelling | None = field(default=None, kw_only=True)
     inlined_params: set[int] | None = None
-    inner_plans: Iterator[int] = field(default_factory=count)
     plan_bytes: int = 0
     temporaries: list[exp.Expression | Cyclic] | None = None
     single_use: bool = False
@@ -207,7 +208,7 @@ class ReadPlan(Plan, Protocol):
 
 #: Builds an encoder for the row values at the given positions.
 EncoderFactory = Callable[[Sequence[int]], Callable[[Row], Any]]
-#: A fast-path read. Returns the encoded rows, or None to fall back to the general path.
+#: A fast-path read. Sets FOUND_ROWS() and returns the encoded rows, or returns None to fall back to the general path.
 FastRead = Callable[[SessionContext, Sequence[Value]], Sequence[Any] | None]
 
 

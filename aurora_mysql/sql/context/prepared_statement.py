@@ -46,12 +46,14 @@ class Prepared:
     columns: list[ResultColumn] | None = None
     #: True if equivalent sessions may share it (see :mod:`aurora_mysql.sql.execution.fast_path`).
     shared: bool = True
+    #: The placeholders at which a string counts as a number, as far as executions have shown them.
+    numeric_placeholders: frozenset[int] = frozenset()
 
     @property
     def sql(self) -> str:
         return self.source.sql
 
-    def make_key(self, kinds: tuple[str, ...] | None) -> Hashable:
+    def make_key(self, kinds: tuple[str, ...] | None) -> tuple[str, Hashable]:
         """Return the key in the text cache for parameters of these kinds. Use it only in the statement's database."""
         return self.source.sql, (self.source.sql_mode, kinds)
 

@@ -345,7 +345,8 @@ RESTRICTED = frozenset(
 )  # fmt: skip
 #: Variables that a SET_VAR hint can set. As hints are not checked for privileges, none of them is restricted.
 HINTABLE = frozenset(
-    ("auto_increment_increment", "auto_increment_offset", "big_tables", "cte_max_recursion_depth",
+    ("aurora_memory_plans", "auto_increment_increment", "auto_increment_offset", "big_tables",
+     "cte_max_recursion_depth",
      "default_table_encryption", "default_tmp_storage_engine", "div_precision_increment", "end_markers_in_json",
      "eq_range_index_dive_limit", "foreign_key_checks", "group_concat_max_len", "insert_id",
      "internal_tmp_mem_storage_engine", "join_buffer_size", "lock_wait_timeout", "max_error_count",

@@ -27,8 +27,8 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.dml.insert import InsertPlan
 from aurora_mysql.sql.query.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
-from aurora_mysql.sql.query.memory.base import through_duckdb
 from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.query.row_query import through_duckdb
 from aurora_mysql.sql.query.select_plan import SelectPlan
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import NO_DEFAULT_VALUE

@@ -29,9 +29,6 @@ from aurora_mysql.sql.dml.rows.row_changes import delete_row
 from aurora_mysql.sql.dml.rows.some_rows import SomeRowsDelete
 from aurora_mysql.sql.dml.rows.table_writer import is_ignorable
 from aurora_mysql.sql.dml.target_check import is_write_source
-from aurora_mysql.sql.query.memory.key_access import Access
-from aurora_mysql.sql.query.memory.point import key_sources
-from aurora_mysql.sql.query.memory.select_planner import written_rows_access
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.read_locks.statements import plan_change_locks
 from aurora_mysql.sql.query.read_locks.table_reads import ReadLocks
@@ -56,8 +53,6 @@ class DeletePlan:
         self.columns: list[ResultColumn] | None = None
         self.keys: list[int | tuple[Value]] | None = None
         self.query: RowsSql | None = None
-        #: Finds the rows of `query` in the row store.
-        self.access: Access | None = None
         #: The locks on joined tables, subqueries and scans with a LIMIT.
         self.read_locks: ReadLocks | None = None
         #: Set if the statement assigns user variables.
@@ -96,9 +91,7 @@ class DeletePlan:
             if self.read_locks is not None:
                 await self.read_locks.take(ctx, tx, params)
             as_columns = self.can_vectorize and can_bulk_change(tx, self.targets[0][0])
-            matches = await find_and_lock_rows(
-                self.query, plan_ctx.services, ctx, tx, params, self.access, as_columns=as_columns
-            )
+            matches = await find_and_lock_rows(self.query, plan_ctx.services, ctx, tx, params, as_columns=as_columns)
             if isinstance(matches, ColumnRows):
                 table = self.targets[0][0]
                 convert = _to_distinct_rows if self.joined else to_storage_rows
@@ -171,7 +164,7 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         plan.sequential, _ = plan_sequential_write(ast, source, [], effects, extras, plan_select)
     joins = source.args.get("joins") or []
     where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
-    affects_others = True
+    unrestricted = affects_others = False
     if names is None and not joins:
         if not filter_stored_relations(ast, [source]):
             raise mysql_error(1288, source.alias_or_name, "DELETE")
@@ -181,22 +174,16 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         affects_others = (
             _needs_row_path(table, plan_ctx) or (table.database, table.name) in plan_ctx.engine.catalog.referencing
         )
-        if where is not None and unrestricted:
-            if table.key_index is not None and plan_ctx.uses_row_store:
-                plan.keys = key_sources(where.this, table, source.alias_or_name)
-            if plan.keys is not None and not plan.ignore and not affects_others:
-                plan.one_row = OneRowDelete(plan_ctx.engine, table, plan.keys)
-            if plan.keys is None:
-                plan.access = written_rows_access(where.this, source, table, plan_ctx)
-        elif where is None and unrestricted:
-            plan.access = written_rows_access(None, source, table, plan_ctx)
         names = [source.alias_or_name]
-    if plan.keys is None:
-        inner = source.copy()
-        inner.set("joins", None)
-        query = translate_rows_query(
-            inner, where, order, limit, extras, plan_ctx, joins=joins, targets=names, with_=with_
-        )
+    inner = source.copy()
+    inner.set("joins", None)
+    query = translate_rows_query(inner, where, order, limit, extras, plan_ctx, joins=joins, targets=names, with_=with_)
+    program = query.program if unrestricted and query.cacheable else None
+    if program is not None and program.key is not None:
+        plan.keys = program.key
+        if not plan.ignore and not affects_others:
+            plan.one_row = OneRowDelete(plan_ctx.engine, plan.targets[0][0], plan.keys)
+    else:
         plan.query, plan.cacheable = query, query.cacheable and effects is None
         plan.read_locks = plan_change_locks(ast, source, query, plan_ctx)
         plan.can_vectorize = (
@@ -204,8 +191,8 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         )
         plan.joined = bool(joins)
         plan.targets = [(target.table, target.start) for target in query.targets]
-        if plan.access is not None and plan.read_locks is None and not plan.ignore and not affects_others:
-            plan.one_row = SomeRowsDelete(plan_ctx.engine, plan.targets[0][0], plan.access, query.searched)
+        if program is not None and len(program.tables) == 1 and not (plan.read_locks or plan.ignore or affects_others):
+            plan.one_row = SomeRowsDelete(plan_ctx.engine, plan.targets[0][0], program, query.searched)
     return plan
 
 

@@ -35,12 +35,8 @@ from aurora_mysql.sql.dml.rows.some_rows import SomeRowsUpdate
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter, is_ignorable, is_strict
 from aurora_mysql.sql.dml.target_check import is_write_source
 from aurora_mysql.sql.dml.view_checks import substitute_new_values
-from aurora_mysql.sql.evaluator.column_resolver import ColumnResolver
 from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB, RowFunction, compile_row_expression
 from aurora_mysql.sql.functions.column_coercion import for_column
-from aurora_mysql.sql.query.memory.key_access import Access
-from aurora_mysql.sql.query.memory.point import key_sources
-from aurora_mysql.sql.query.memory.select_planner import written_rows_access
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.read_locks.statements import plan_change_locks
 from aurora_mysql.sql.query.read_locks.table_reads import ReadLocks
@@ -51,6 +47,7 @@ from aurora_mysql.sql.query.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.query.system_table_scan import load_system_tables
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.routines.triggers import check_not_busy
+from aurora_mysql.sql.rows.program import RowProgram
 from aurora_mysql.sql.translate.clauses.from_clause import lookup_relation, partition_condition, resolve_table
 from aurora_mysql.sql.translate.lock_ranges import SearchedRanges
 from aurora_mysql.sql.translate.target_rows import RowsSql, translate_rows_query
@@ -96,8 +93,6 @@ class UpdatePlan:
         self.columns: list[ResultColumn] | None = None
         self.keys: list[int | tuple[Value]] | None = None
         self.query: RowsSql | None = None
-        #: Finds the rows of `query` in the row store.
-        self.access: Access | None = None
         #: The locks on joined tables, subqueries and scans with a LIMIT.
         self.read_locks: ReadLocks | None = None
         #: Set if the statement assigns user variables or calls a function with side effects.
@@ -157,7 +152,7 @@ class UpdatePlan:
             writer = self.targets[0].writer
             as_columns = self.bulk_update is not None and not writer.checks and can_bulk_change(tx, writer.table)
             matches = await find_and_lock_rows(
-                self.query, plan_ctx.services, ctx, tx, params, self.access, as_columns=as_columns, mode=mode
+                self.query, plan_ctx.services, ctx, tx, params, as_columns=as_columns, mode=mode
             )
             if isinstance(matches, ColumnRows):
                 ctx.id_from_function = 0
@@ -303,7 +298,7 @@ def _build_result(ctx: SessionContext, matched: int, changed: int) -> Ok:
 
 
 def _plan_fast_path(
-    target: _Target, lookup: KeySources | Access, plan_ctx: PlanContext, searched: SearchedRanges | None = None
+    target: _Target, lookup: KeySources | RowProgram, plan_ctx: PlanContext, searched: SearchedRanges | None = None
 ) -> OneRowUpdate | None:
     """Return the fast path for a key lookup or row store access, or None if the update can affect other rows."""
     assignments: list[tuple[int, RowFunction, bool]] = []
@@ -314,7 +309,7 @@ def _plan_fast_path(
         assignments.append((assignment.position, fast, assignment.sets_insert_id))
     if not changes_no_others(target.writer, plan_ctx.engine, target.assigned):
         return None
-    if isinstance(lookup, Access):
+    if isinstance(lookup, RowProgram):
         return SomeRowsUpdate(target.writer, lookup, searched, assignments)
     return OneRowUpdate(target.writer, lookup, assignments)
 
@@ -425,27 +420,20 @@ def plan_update(
     if joins and (order is not None or limit is not None):
         raise mysql_error(1221, "UPDATE", "LIMIT" if order is None else "ORDER BY")
     is_plain = single and not extras and sequential is None
-    if is_plain and where is not None and limit is None:
-        alias, table = next(iter(tables.items()))
-        # One row needs no sorting, but only the translator reports an invalid ORDER BY.
-        columns = ColumnResolver([(alias.lower(), table)], plan_ctx)
-        has_valid_order = order is None or all(columns.resolve(item.this) for item in order.expressions)
-        if table.key_index is not None and plan_ctx.uses_row_store and has_valid_order:
-            plan.keys = key_sources(where.this, table, source.alias_or_name)
-            if plan.keys is not None and not plan.ignore:
-                plan.one_row = _plan_fast_path(next(iter(targets.values())), plan.keys, plan_ctx)
-    if plan.keys is None:
-        names = list(targets)
-        query = translate_rows_query(
-            _strip_joins(source), where, order, limit, extras, plan_ctx, joins=joins, targets=names, with_=with_
-        )
+    names = list(targets)
+    query = translate_rows_query(
+        _strip_joins(source), where, order, limit, extras, plan_ctx, joins=joins, targets=names, with_=with_
+    )
+    program = query.program if is_plain and limit is None and query.cacheable else None
+    if program is not None and program.key is not None:
+        plan.keys = program.key
+        if not plan.ignore:
+            plan.one_row = _plan_fast_path(next(iter(targets.values())), plan.keys, plan_ctx)
+    else:
         plan.query, plan.cacheable = query, query.cacheable and sequential is None
         plan.read_locks = plan_change_locks(ast, source, query, plan_ctx)
-        if is_plain and order is None and limit is None:
-            condition = None if where is None else where.this
-            plan.access = written_rows_access(condition, source, next(iter(tables.values())), plan_ctx)
-            if plan.access is not None and plan.read_locks is None and not plan.ignore:
-                plan.one_row = _plan_fast_path(next(iter(targets.values())), plan.access, plan_ctx, query.searched)
+        if program is not None and len(program.tables) == 1 and not (order or plan.read_locks or plan.ignore):
+            plan.one_row = _plan_fast_path(next(iter(targets.values())), program, plan_ctx, query.searched)
         for query_target in query.targets:
             targets[_match_alias(query_target.alias, targets)].start = query_target.start
         for target in targets.values():

@@ -52,13 +52,16 @@ _MAX_ENTRY_DIVISOR = 4
 class CachedPlan:
     plan: Plan
     needs: tuple[ContextPrivileges, ...]
-    #: The plan depends on no literal's value or size, and takes them with the sign and in the order of the text.
-    is_generic: bool = False
+    #: The plan takes its literals with the sign and in the order of the text, so the text cache may hold it.
+    follows_text: bool = False
     #: (user, host, active roles, catalog version) combinations that have passed the privilege check.
     allowed_for: set[tuple[str, str, tuple[tuple[str, str], ...], int]] = field(default_factory=set)
     headings: ColumnNameTemplates = field(default_factory=dict)
-    #: See :class:`aurora_mysql.sql.context.plan.PlanContext` for these two.
+    #: See :class:`aurora_mysql.sql.context.plan.PlanContext` for these five.
     spelling: Spelling | None = None
+    pinned_params: frozenset[int] = frozenset()
+    sized_params: frozenset[int] = frozenset()
+    numeric_placeholders: frozenset[int] = frozenset()
     repeatable_params: frozenset[int] = frozenset()
     #: The plan's size, and the budget generation that it was last charged to (:class:`CacheBudget`).
     size_bytes: int = 0

@@ -22,7 +22,6 @@ from aurora_mysql.sql.execution.text_cache import cut
 from aurora_mysql.sql.syntax.mode_rewrite import split_in_mode
 from aurora_mysql.sql.syntax.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.syntax.statement import Statement
-from aurora_mysql.sql.syntax.text_patterns import trustworthy
 
 
 class Access(IntEnum):
@@ -78,8 +77,8 @@ class Classifier:
         if len(sql) > LONG_SQL_THRESHOLD:
             return Access.WRITE if len(sql) > MAX_CLASSIFIED_CHARS else None
         definitions = self._get_definitions(catalog)
-        normalized = cut(sql) if "\\" not in sql else None
-        text = normalized[0] if normalized is not None and trustworthy(normalized[0], (), ()) else sql
+        normalized = cut(sql) if "\\" not in sql and '"' not in sql else None  # sql_mode decides what these mean
+        text = sql if normalized is None else normalized.key
         key = (text, source.sql_mode, source.database)
         access = self._cache.get(key)
         if access is None:

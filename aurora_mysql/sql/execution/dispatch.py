@@ -29,11 +29,11 @@ from aurora_mysql.sql.dml.safe_updates import check_safe_update
 from aurora_mysql.sql.dml.target_check import refuse_read_target
 from aurora_mysql.sql.dml.update import plan_update
 from aurora_mysql.sql.dml.view_writes import rewrite_view_write
+from aurora_mysql.sql.execution.hex_literals import restore_hex_literals
 from aurora_mysql.sql.execution.session_rewrites import apply_auto_is_null, apply_select_limit, remove_default_escapes
-from aurora_mysql.sql.native.operands import NotNativeError
 from aurora_mysql.sql.native.planner import plan_natively
+from aurora_mysql.sql.native.refusal import NotNativeError
 from aurora_mysql.sql.query.explain.plan import plan_explain, plan_explain_write
-from aurora_mysql.sql.query.index_hints import unknown_key
 from aurora_mysql.sql.query.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.replication.dispatch import try_plan_replication
@@ -42,6 +42,7 @@ from aurora_mysql.sql.syntax.fingerprint import Fingerprint, parameterize
 from aurora_mysql.sql.syntax.lexer import syntax_error
 from aurora_mysql.sql.syntax.parser import parse_fingerprint
 from aurora_mysql.sql.syntax.statement import PARAMETERIZED_STATEMENTS, STORED_VALUE, Statement, split
+from aurora_mysql.sql.translate.index_hints import unknown_key
 
 _QUERIES = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE"))
 _SCHEMA_OBJECTS = frozenset(("DATABASE", "SCHEMA", "TABLE", "INDEX", "VIEW", "TABLES"))
@@ -63,9 +64,7 @@ def plan_parameterized(shape: Fingerprint, statement: Statement, plan_ctx: PlanC
     """Plan a parameterized statement. Afterwards `plan_ctx.pinned_params` lists the literals it depends on."""
     if statement.type in _QUERIES and is_export(statement):
         return plan_export(statement, plan_ctx)
-    tree, pinned = parse_fingerprint(shape, statement.text)
-    plan_ctx.track_temporary(tree)
-    plan_ctx.pinned_params |= pinned
+    tree = _parse(shape, statement.text, plan_ctx)
     if plan_ctx.has_non_utf8_literals:
         mark_literal_charset(tree, plan_ctx.settings.character_set_connection)
     if plan_ctx.settings.sql_auto_is_null:
@@ -91,10 +90,17 @@ def plan_for_core(
     """Return the native plan of a statement whose plan in Python is `general`. Raises NotNativeError."""
     if plan_ctx.has_non_utf8_literals or plan_ctx.settings.sql_safe_updates:
         raise NotNativeError(PythonReason.SESSION_STATE)
-    tree, pinned = parse_fingerprint(shape, plan_ctx.sql_text)
-    plan_ctx.track_temporary(tree)
-    plan_ctx.pinned_params |= pinned
+    tree = _parse(shape, plan_ctx.sql_text, plan_ctx)
     return plan_natively(tree, plan_ctx, general, is_binary=is_binary, max_char_bytes=max_char_bytes)
+
+
+def _parse(shape: Fingerprint, text: str, plan_ctx: PlanContext) -> exp.Expression:
+    tree, pinned = parse_fingerprint(shape, text)
+    plan_ctx.pinned_params |= pinned
+    plan_ctx.placeholders = shape.placeholders
+    if shape.hex_params:
+        restore_hex_literals(tree, shape.hex_params, plan_ctx)
+    return plan_ctx.track_temporary(tree)
 
 
 def _plan_tree(tree: exp.Expression, statement: Statement, plan_ctx: PlanContext) -> Plan:
@@ -184,8 +190,8 @@ def _plan_show(words: list[str], statement: Statement, plan_ctx: PlanContext) ->
             raise unsupported(f"EXPLAIN ANALYZE {words[at]}")
         plan_parameterized(shape, inner, plan_ctx)
         explain_ctx = replace(plan_ctx, needs=RequiredPrivileges())  # the write's privileges are already recorded
-        return plan_explain_write(parse_fingerprint(shape, inner.text)[0], inner.type, explain_ctx, form=form)
-    tree, _ = parse_fingerprint(shape, inner.text)
+        return plan_explain_write(_parse(shape, inner.text, plan_ctx), inner.type, explain_ctx, form=form)
+    tree = _parse(shape, inner.text, plan_ctx)
     plan = plan_explain(tree, plan_ctx, form=form, analyze=analyze)
     check_explain(plan_ctx.engine.catalog, plan_ctx.ctx, plan_ctx.needs)
     return plan

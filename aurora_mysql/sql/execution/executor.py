@@ -40,6 +40,7 @@ from aurora_mysql.sql.expressions.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
 from aurora_mysql.sql.routines.call import is_stored_call
 from aurora_mysql.sql.routines.interpreter import call
+from aurora_mysql.sql.syntax.bound_values import bind, convert_numbers, list_value_kinds
 from aurora_mysql.sql.syntax.column_names import format_literals, literal_texts, name_result_columns
 from aurora_mysql.sql.syntax.fingerprint import parameterize
 from aurora_mysql.sql.syntax.grammar.statements import check_parameters
@@ -47,8 +48,8 @@ from aurora_mysql.sql.syntax.insert_rows import try_read_rows
 from aurora_mysql.sql.syntax.lexer import syntax_error
 from aurora_mysql.sql.syntax.portability.scan import find_form_warnings
 from aurora_mysql.sql.syntax.portability.window import FormWarning
-from aurora_mysql.sql.syntax.statement import Statement, bind, literal_kinds
-from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut, trustworthy
+from aurora_mysql.sql.syntax.statement import Statement
+from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut, has_same_literals
 from aurora_mysql.sql.transactions import statements as verbs
 from aurora_mysql.util.closing_stream import close
 from aurora_mysql.util.recursion_limit import stack_overrun_error
@@ -232,10 +233,10 @@ class Executor(SessionOperations):
         """Return a coroutine that runs `sql` if its `normalized` form is in the text cache, else None."""
         if normalized is None:
             return None
-        key, literals = normalized
-        entry = self._text_cache.get(key, self.planning.environment(ctx))
-        if entry is None or (entry.found is not None and entry.found.headings and "\\" in sql):
-            return None  # a column name may depend on how a literal is escaped
+        (key, literals, has_unusual_spelling), environment = normalized, self.planning.environment(ctx)
+        entry = self._text_cache.get(self._text_cache.refine(key, environment, literals), environment)
+        if entry is None or (entry.found is not None and entry.found.headings and has_unusual_spelling):
+            return None  # a column name may show how a literal is written
         work = self._run_cached(ctx, entry, entry.params(literals), lambda: self.planning.split(ctx, sql)[0])
         return self._run_tracked(ctx, entry.verb, entry.counter, sql, work)
 
@@ -276,10 +277,10 @@ class Executor(SessionOperations):
         """Add `text` to the text cache if normalizing it finds exactly the literals that the parser found.
         `environment` and `shape` are from before the statement ran, because a SET may have changed the settings.
         """
-        if cached is not None and not (cached.plan.cacheable and cached.is_generic):
+        if cached is not None and not (cached.plan.cacheable and cached.follows_text):
             return
         normalized = cut(text)
-        if normalized is not None and trustworthy(*normalized, extracted):
+        if normalized is not None and has_same_literals(normalized, extracted):
             if cached is not None and not cached.size_bytes:  # this statement type bypasses the plan cache
                 cached.size_bytes = detach_and_measure(cached, (), self.services)
             counter = counter_of(statement.type)
@@ -292,7 +293,7 @@ class Executor(SessionOperations):
                 warnings=warnings,
                 shape=shape,
             )
-            self._text_cache.learn(normalized[0], environment, entry)
+            self._text_cache.learn(normalized.key, environment, entry, normalized.literals)
 
     async def run(self, ctx: SessionContext, statement: Statement, *, text: str | None = None) -> Result:
         """Run one statement; a large result is streamed. Pass `text` if the statement was the client's whole query.
@@ -315,7 +316,7 @@ class Executor(SessionOperations):
     ) -> Result:
         """Await `work` with the per-statement bookkeeping: counters, diagnostics, time limit and error translation.
 
-        `statement` supplies the hints. A statement from the text cache has none, because it has no comments.
+        `statement` supplies the hints. A statement from the text cache has none.
         """
         self.services.status[counter] += 1
         began_s = perf_counter()
@@ -425,29 +426,28 @@ class Executor(SessionOperations):
             return await self._bind_and_run(ctx, prepared, params)
 
     async def _bind_and_run(self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> Result:
-        kinds = literal_kinds(params)
-        # NULL, bytes and negative numbers stay in the text and change the fingerprint.
+        params = convert_numbers(params, prepared.numeric_placeholders)
+        kinds = list_value_kinds(params)
         if kinds is None or (prepared.statement.hints and read_hints(prepared.statement).changes_session):
             return await self.run(ctx, await bind_any(self.planning, ctx, prepared.statement, params))
-        key, environment, catalog = prepared.make_key(kinds), self.planning.environment(ctx), self.engine.catalog
-        entry = self._text_cache.get(key, environment)
+        environment, catalog, values = self.planning.environment(ctx), self.engine.catalog, prepared.values(params)
+        entry = self._text_cache.get(
+            self._text_cache.refine(prepared.make_key(kinds), environment, values), environment
+        )
         if entry is not None:
-            values = entry.params(prepared.values(params))
-            return await self._run_tracked(
-                ctx,
-                entry.verb,
-                entry.counter,
-                prepared.sql,
-                self._run_cached(ctx, entry, values, lambda: bind(prepared.statement, params)),
-                prepared.statement,
-            )
+            work = self._run_cached(ctx, entry, entry.bind(values), lambda: bind(prepared.statement, params))
+            return await self._run_tracked(ctx, entry.verb, entry.counter, prepared.sql, work, prepared.statement)
         statement = await bind_any(self.planning, ctx, prepared.statement, params)
         result = await self.run(ctx, statement)
         # The statement, or a function that it called, may have changed what a plan depends on.
-        if self.engine.catalog is catalog and self.planning.environment(ctx) == environment:
+        if self.engine.catalog is not catalog or self.planning.environment(ctx) != environment:
+            return result
+        prepared.numeric_placeholders |= statement.numeric_placeholders
+        # An entry for a string at such a placeholder would also serve the strings that are numbers.
+        if all(kinds[number] != "s" for number in statement.numeric_placeholders):
             entry = await prepared_plans.try_make_entry(self.planning, ctx, prepared, statement, params)
             if entry is not None:
-                self._text_cache.learn(key, environment, entry)
+                self._text_cache.learn(prepared.make_key(kinds), environment, entry, values)
         return result
 
     async def _sql_prepared(self, ctx: SessionContext, statement: Statement) -> Result:

@@ -50,18 +50,20 @@ class Shortcut:
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """A statement without rows. `isolation` is the session's level. `changes_session`: it looks for another table of
-    shortcuts afterwards."""
+    """A statement without rows. With `changes_session`, the session looks for another table of shortcuts afterwards."""
 
     write: FastWrite
-    isolation: str
+    services: InstanceServices
     counter: str
     facts: FastPathFacts
     changes_session: bool = False
+    writes: bool = False
 
     def run(self, ctx: SessionContext, params: Sequence[Value], told: ResultCallback) -> Ok | Later | None:
         """See :data:`aurora_mysql.sql.context.plan.FastWrite`."""
-        return self.write(ctx, params, self.isolation, told)
+        if self.writes and statements.read_only_of(self.services, ctx):
+            return None
+        return self.write(ctx, params, statements.isolation_of(self.services, ctx), told)
 
 
 class Encoding(ResultFormat, Protocol):
@@ -79,18 +81,14 @@ class Encoding(ResultFormat, Protocol):
 class Shortcuts:
     """The shortcuts of sessions that are alike, found by the key of a text (:func:`known_statements.cut`)."""
 
-    def __init__(
-        self, owner: ShortcutTables, ctx: SessionContext, environment: Hashable, encoding: Encoding, ways: _Ways
-    ) -> None:
+    def __init__(self, owner: ShortcutTables, environment: Hashable, encoding: Encoding) -> None:
         self._services, self._planning, self._text_cache = owner.services, owner.planning, owner.text_cache
         self._engine = owner.services.engine
         self._variables = owner.services.variables
         self._version = self._variables.version
         self._catalog: Catalog = self._engine.catalog
         self.environment = environment
-        self.status_flags = statements.settings_flags(ctx)
         self.encoding = encoding
-        self.isolation, self.is_read_only = ways
         self.native = NativeStatements(owner.planning, owner.text_cache, environment, encoding)
         self._found: dict[Hashable, Any] = {}
         #: What the session layer keeps of statements that such sessions have prepared, by their texts.
@@ -137,14 +135,13 @@ class Shortcuts:
         """False when there is none."""
         if known.warnings:
             return False
-        isolation, read_only = self.isolation, self.is_read_only
         facts = known.facts
         if known.found is None:
             assert known.statement is not None
-            act = statements.get_fast_path(self._services, known.statement, read_only=read_only)
-            return False if act is None else Action(act, isolation, known.counter, facts)
+            act = statements.get_fast_path(self._services, known.statement)
+            return False if act is None else Action(act, self._services, known.counter, facts)
         plan: Any = known.found.plan
-        write: FastWrite | None = None if read_only else getattr(plan, "at_once", None)
+        write: FastWrite | None = getattr(plan, "at_once", None)
         make: Any = getattr(plan, "reader", None)
         if write is None and (make is None or plan.columns is None or known.nulls):
             return False
@@ -154,9 +151,8 @@ class Shortcuts:
             return False  # the long way tells
         if write is not None:
             changes_session = getattr(plan, "changes_session", False)
-            return Action(
-                _with_nulls(known, write) if known.nulls else write, isolation, known.counter, facts, changes_session
-            )
+            write = _with_nulls(known, write) if known.nulls else write
+            return Action(write, self._services, known.counter, facts, changes_session, plan.writes)
         read: FastRead | None = make(self._engine, self.encoding.encoder_of(plan.columns))
         if read is None:
             return False
@@ -167,10 +163,6 @@ class Shortcuts:
 
 def _with_nulls(known: KnownStatement, write: FastWrite) -> FastWrite:
     return lambda ctx, literals, isolation, told: write(ctx, known.params(literals), isolation, told)
-
-
-#: A session's isolation level, and whether its transactions are READ ONLY.
-_Ways = tuple[str, bool]
 
 
 class ShortcutTables:
@@ -205,11 +197,10 @@ class ShortcutTables:
         ):
             return None
         environment = self.planning.environment(ctx)
-        ways = (isolation, statements.read_only_of(self.services, ctx))
-        key = (environment, ctx.user.user, ctx.user.host, ctx.roles, ctx.autocommit, encoding, ways)
+        key = (environment, ctx.user.user, ctx.user.host, ctx.roles, encoding)
         table = self._tables.get(key)
         if table is None or not table.hold():
-            table = self._replace(key, Shortcuts(self, ctx, environment, encoding, ways), ctx)
+            table = self._replace(key, Shortcuts(self, environment, encoding), ctx)
         return table
 
     def _replace(self, key: Hashable, table: Shortcuts, ctx: SessionContext) -> Shortcuts:
@@ -234,11 +225,10 @@ class ShortcutTables:
         return table
 
 
-def done(shortcut: Shortcut, ctx: SessionContext, rows: int, status: dict[str, int]) -> None:
+def done(shortcut: Shortcut, ctx: SessionContext, status: dict[str, int]) -> None:
     """Afterwards, what surrounds every statement: as the executor does it on the long way."""
     begun(shortcut, ctx, status)
     ctx.row_count = -1
-    ctx.found_rows = rows
 
 
 def begun(statement: Shortcut | Action, ctx: SessionContext, status: dict[str, int]) -> None:

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
+from aurora_mysql.sql.syntax.lifted_values import find_outer_clause
 from aurora_mysql.sql.syntax.list_rewrite import LIST_THRESHOLD, TokenRewriter, may_have_lists
 from aurora_mysql.sql.syntax.statement import Statement
 
@@ -83,9 +84,9 @@ def _find_lists(statement: Statement) -> Iterator[_List]:
 def _try_pad(statement: Statement, lists: list[_List]) -> PaddedStatement | None:
     words = [token.upper() for token in statement.tokens]
     # The names of result columns refer to the literals of the select list by their number in the original text.
-    if not _EXCLUDING_WORDS.isdisjoint(words) or min(statement.literals) < _find_outer_clause(words, "FROM"):
+    if not _EXCLUDING_WORDS.isdisjoint(words) or min(statement.literals) < find_outer_clause(words, "FROM"):
         return None
-    where = _find_outer_clause(words, "WHERE")
+    where = find_outer_clause(words, "WHERE")
     rewriter, added, last_params = TokenRewriter(statement.tokens, statement.literals), 0, set()
     for one in lists:
         length = _round_up(one.length)
@@ -97,16 +98,6 @@ def _try_pad(statement: Statement, lists: list[_List]) -> PaddedStatement | None
     tokens, literals = rewriter.finish()
     padded = replace(statement, tokens=tokens, literals=literals)
     return PaddedStatement(padded, frozenset(last_params)) if added and not may_have_lists(padded) else None
-
-
-def _find_outer_clause(words: list[str], keyword: str) -> int:
-    """Return the position of the first `keyword` outside parentheses, or the end."""
-    depth = 0
-    for position, word in enumerate(words):
-        depth += (word == "(") - (word == ")")
-        if word == keyword and not depth and "." not in words[position - 1 : position + 2]:
-            return position
-    return len(words)
 
 
 def _round_up(length: int) -> int:

@@ -8,7 +8,7 @@ from typing import Any
 
 from aurora_mysql.sql.execution.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.fingerprint import count_digits, literal_key
+from aurora_mysql.sql.syntax.fingerprint import make_variant_key
 from aurora_mysql.sql.syntax.statement import Statement
 
 #: The most plans that differ only in the spelling of their result columns' names.
@@ -24,7 +24,7 @@ class _Variants:
 
 class PlanCache:
     """Maps a key, which covers everything a plan depends on except literals, to the variants of the plan. A variant is
-    selected by the values of the pinned parameters, the digit counts of the sized ones, and the spelling of names."""
+    selected by the values of the pinned parameters, the sizes of the sized ones, and the spelling of names."""
 
     def __init__(self, memory: CacheBudget, *, variants: int = 64) -> None:
         self._variants = variants
@@ -39,7 +39,7 @@ class PlanCache:
         """Return the plan for `params`. One that depends on its spelling is found only with a matching `statement`."""
         entry = self._entries.get(key)
         if entry is not None:
-            variant, slot = _variant_key(entry, params), 0
+            variant, slot = make_variant_key(entry.pinned, entry.sized, params), 0
             while (cached := entry.plans.get((variant, slot))) is not None:
                 if cached.spelling is None or (statement is not None and cached.spelling.matches(statement)):
                     self.hits += 1
@@ -65,7 +65,7 @@ class PlanCache:
             entry.plans.clear()
         if len(entry.plans) >= self._variants:
             entry.plans.pop(next(iter(entry.plans)))
-        variant, slot = _variant_key(entry, params), 0
+        variant, slot = make_variant_key(entry.pinned, entry.sized, params), 0
         while slot < _MAX_SPELLINGS - 1 and entry.plans.get((variant, slot), plan).spelling != plan.spelling:
             slot += 1
         entry.plans[variant, slot] = plan
@@ -74,8 +74,3 @@ class PlanCache:
 
 def _weigh(key: tuple[Any, ...], entry: _Variants) -> tuple[int, Collection[CachedPlan]]:
     return ENTRY_BYTES + len(key[0]), entry.plans.values()
-
-
-def _variant_key(entry: _Variants, params: Sequence[Value]) -> tuple[Any, ...]:
-    values = tuple(literal_key(params[i]) for i in entry.pinned)
-    return (*values, *(count_digits(params[i]) for i in entry.sized)) if entry.sized else values

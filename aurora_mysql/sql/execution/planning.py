@@ -22,12 +22,13 @@ from aurora_mysql.sql.execution.long_views import find_long_views
 from aurora_mysql.sql.execution.plan_cache import PlanCache
 from aurora_mysql.sql.execution.planning_threads import PlanningThreads
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.syntax.bound_values import bind, try_bind_as_numbers
 from aurora_mysql.sql.syntax.column_names import add_sized_columns, list_used_params
 from aurora_mysql.sql.syntax.fingerprint import Fingerprint, parameterize
 from aurora_mysql.sql.syntax.mode_rewrite import split_in_mode
 from aurora_mysql.sql.syntax.nested_calls import may_be_foldable, try_fold
 from aurora_mysql.sql.syntax.sql_mode import SqlMode
-from aurora_mysql.sql.syntax.statement import Statement, bind
+from aurora_mysql.sql.syntax.statement import Statement
 from aurora_mysql.sql.transactions import statements
 
 #: Longer SQL text is tokenized and planned off the event loop (see :mod:`planning_threads`).
@@ -104,7 +105,18 @@ class Planning:
         return split_in_mode(sql, ctx.settings.sql_mode)
 
     async def plan_any(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
-        """Plan a statement of any size, in a worker thread if it is expensive."""
+        """Plan a statement of any size, in a worker thread if it is expensive.
+
+        As in MySQL, a string for a placeholder in a numeric context counts as a number.
+        """
+        cached, params = await self._plan_any_form(ctx, statement)
+        if cached.numeric_placeholders:
+            statement.numeric_placeholders |= cached.numeric_placeholders
+            if (converted := try_bind_as_numbers(statement, cached.numeric_placeholders)) is not None:
+                return await self._plan_any_form(ctx, converted)
+        return cached, params
+
+    async def _plan_any_form(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
         if may_be_foldable(statement):
             fold, chars = partial(try_fold, statement), statement.length
             short = await self._threads.run(ctx, chars, fold) if chars > LONG_SQL_THRESHOLD else fold()
@@ -204,15 +216,16 @@ class Planning:
     def _cache_plan(self, plan_ctx: PlanContext, plan: Plan, key: tuple[Any, ...] | None) -> CachedPlan:
         """Wrap `plan` in a CachedPlan, and store it under `key` if it is cacheable."""
         if key is None or plan_ctx.single_use:
-            return CachedPlan(plan, plan_ctx.needs.collect(), is_generic=not plan_ctx.single_use)
+            return CachedPlan(plan, plan_ctx.needs.collect(), follows_text=not plan_ctx.single_use)
         headings = add_sized_columns(plan_ctx.headings, plan.columns or ())
         if headings and any(isinstance(value, tuple) for value in plan_ctx.params):
             # Adapting the columns to each execution would take time for every item of a long list.
             plan_ctx.pinned_params.update(list_used_params(headings, plan.columns or ()))
             headings = {}
         plan_ctx.pinned_params |= plan_ctx.inlined_params or set()
-        universal = not (plan_ctx.pinned_params or plan_ctx.sized_params or plan_ctx.rewrites_literals)
-        cached = CachedPlan(plan, plan_ctx.needs.collect(), is_generic=universal, headings=headings)
+        cached = CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.rewrites_literals, headings=headings)
+        cached.pinned_params, cached.sized_params = frozenset(plan_ctx.pinned_params), frozenset(plan_ctx.sized_params)
+        cached.numeric_placeholders = frozenset(plan_ctx.numeric_placeholders)
         cached.repeatable_params = frozenset(plan_ctx.repeatable_params)
         cached.spelling = None if plan.columns is None or plan_ctx.stores_values else plan_ctx.spelling
         if plan.cacheable:

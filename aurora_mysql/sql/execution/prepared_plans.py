@@ -14,12 +14,14 @@ from aurora_mysql.sql.context.statement_stats import counter_of
 from aurora_mysql.sql.execution.planning import LONG_SQL_THRESHOLD, Planning, should_bind_in_thread
 from aurora_mysql.sql.execution.text_cache import KnownStatement, nulls_of
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.syntax.bound_values import bind
 from aurora_mysql.sql.syntax.column_names import literal_texts, name_columns
+from aurora_mysql.sql.syntax.fingerprint import parameterize
 from aurora_mysql.sql.syntax.lexer import syntax_error
 from aurora_mysql.sql.syntax.mode_rewrite import split_in_mode
 from aurora_mysql.sql.syntax.portability.scan import find_form_warnings
 from aurora_mysql.sql.syntax.sql_mode import SqlMode, parse_sql_mode
-from aurora_mysql.sql.syntax.statement import PARAMETERIZED_STATEMENTS, Statement, bind
+from aurora_mysql.sql.syntax.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.syntax.text_patterns import same_values
 from aurora_mysql.sql.transactions.statements import is_transaction_control
 
@@ -95,15 +97,18 @@ async def try_make_entry(
     if bound.type not in PARAMETERIZED_STATEMENTS:
         return None
     cached, extracted = await planning.plan_any(ctx, bound)
-    if not (cached.plan.cacheable and cached.is_generic):
+    if not (cached.plan.cacheable and cached.follows_text):
         return None
     columns = None
     if cached.headings and cached.plan.columns is not None:
         columns = name_columns(cached.plan.columns, cached.headings, extracted, literal_texts(bound))
+    has_cells = bound.type in ("INSERT", "REPLACE") and parameterize(bound).row_params > 0
     entry = KnownStatement(
-        cached, bound.type, counter, None, nulls_of(extracted), columns, warnings=find_form_warnings(bound), shape=shape
-    )
-    return entry if same_values(entry.params(prepared.values(params)), extracted) else None
+        cached, bound.type, counter, None, nulls_of(extracted), columns, warnings=find_form_warnings(bound),
+        shape=shape,
+        has_cells=has_cells,
+    )  # fmt: skip
+    return entry if same_values(entry.bind(prepared.values(params)), extracted) else None
 
 
 def _make_shape(keyword: str, source: StatementSource) -> StatementShape:

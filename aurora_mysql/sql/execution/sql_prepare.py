@@ -8,10 +8,11 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.execution.prepared_plans import record_source
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines import call
+from aurora_mysql.sql.syntax.bound_values import bind
 from aurora_mysql.sql.syntax.lexer import TokenCursor
 from aurora_mysql.sql.syntax.mode_rewrite import split_in_mode
 from aurora_mysql.sql.syntax.sql_mode import parse_sql_mode
-from aurora_mysql.sql.syntax.statement import Statement, bind, split
+from aurora_mysql.sql.syntax.statement import Statement, split
 
 
 def parse_prepare(ctx: SessionContext, statement: Statement) -> tuple[str, str]:

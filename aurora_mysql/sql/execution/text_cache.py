@@ -1,26 +1,28 @@
-"""Texts seen before: from a statement's text to its cached plan without tokenising it.
+"""Finds the cached plan of a statement by its text, without tokenizing it.
 
-The native core cuts the literals out; what is left, verbatim, is the key. An entry is made only after the full
-tokeniser has looked at the same text and lifted exactly the same literals, and only if no quote or comment is left in
-the key, so another text with this key can't be read in another way.
+The key is the text without its literals. An entry is made only after the tokenizer has found the same literals in such
+a text. Where a plan depends on some literals, each variant has an entry of its own.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Sequence
+from collections.abc import Collection, Hashable, Sequence, Sized
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from aurora_mysql.sql.context.statement_record import ROW_STORE, FastPathFacts, StatementShape, uses_tables
 from aurora_mysql.sql.execution.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
 from aurora_mysql.sql.result import ResultColumn, Value
-from aurora_mysql.sql.syntax.lexer import unescape
+from aurora_mysql.sql.syntax.bound_values import to_literals
+from aurora_mysql.sql.syntax.fingerprint import make_variant_key
 from aurora_mysql.sql.syntax.portability.window import FormWarning
 from aurora_mysql.sql.syntax.statement import (
     PARAMETERIZED_STATEMENTS,
     Statement,
 )
-from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut, cut_as_written
+from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut, cut_any_length
+
+Key = tuple[Any, ...]
 
 
 @dataclass(frozen=True)
@@ -37,6 +39,8 @@ class KnownStatement:
     columns: list[ResultColumn] | None = None
     warnings: tuple[FormWarning, ...] = field(default=(), kw_only=True)
     shape: StatementShape = field(kw_only=True)
+    #: See :func:`aurora_mysql.sql.syntax.bound_values.to_literals`.
+    has_cells: bool = field(default=False, kw_only=True)
 
     @property
     def facts(self) -> FastPathFacts:
@@ -46,24 +50,41 @@ class KnownStatement:
         return FastPathFacts(self.shape, ROW_STORE if uses_tables(privileges) else "", privileges)
 
     def params(self, literals: Sequence[Value]) -> Sequence[Value]:
-        """The plan's parameters, given the literals of a text."""
-        if not self.nulls:
-            return literals
-        values = list(literals)
-        for at in self.nulls:
-            values.insert(at, None)
-        return values
+        """Return the plan's parameters, given the literals of a text."""
+        return _insert_nulls(literals, self.nulls)
+
+    def bind(self, values: Sequence[Value]) -> Sequence[Value]:
+        """Return the plan's parameters, given the literals and the bound values of a prepared statement."""
+        return self.params(to_literals(values, has_cells=self.has_cells))
+
+
+def _insert_nulls(literals: Sequence[Value], nulls: Sequence[int]) -> Sequence[Value]:
+    if not nulls:
+        return literals
+    values = list(literals)
+    for at in nulls:
+        values.insert(at, None)
+    return values
+
+
+class _Selector(NamedTuple):
+    """Stands in the cache for a text whose plans depend on literals."""
+
+    pinned: list[int]
+    sized: list[int]
+    nulls: tuple[int, ...]
+    has_cells: bool
+
+    def refine(self, key: Key, values: Sequence[Value]) -> Key:
+        params = _insert_nulls(to_literals(values, has_cells=self.has_cells), self.nulls)
+        if any(isinstance(one := params[at], Sized) and len(one) > LONGEST_CHARS for at in self.pinned):
+            return key
+        return (*key, repr((self.pinned, self.sized, make_variant_key(self.pinned, self.sized, params))))
 
 
 def cut(sql: str) -> Cut | None:
-    """A text's key and its literals; None when it is long (the text would be kept in the cache) or has bytes that
-    are no text. Backslashes are taken for escapes."""
-    if len(sql) > LONGEST_CHARS:
-        return None
-    found = cut_as_written(sql)
-    if found is None or "\\" not in sql:
-        return found
-    return found[0], [unescape(v) if v.__class__ is str and "\\" in v else v for v in found[1]]
+    """Return a text's key and literals, or None if the cache can't hold it."""
+    return None if len(sql) > LONGEST_CHARS else cut_any_length(sql)
 
 
 def nulls_of(lifted: Sequence[Value]) -> tuple[int, ...]:
@@ -72,32 +93,50 @@ def nulls_of(lifted: Sequence[Value]) -> tuple[int, ...]:
 
 
 class KnownStatements:
-    """By their texts' keys, or by a prepared text and the kinds of its values. `environment` is all a plan depends on
-    beside that, as in the plan cache's key."""
+    """The entries by the key of a text, or by a prepared text and the kinds of its values.
+
+    `environment` is everything else that a plan depends on, as in the plan cache's key.
+    """
 
     def __init__(self, memory: CacheBudget) -> None:
-        self._plans: GenerationalCache[tuple[Hashable, Hashable], KnownStatement] = GenerationalCache(
+        self._plans: GenerationalCache[tuple[Key, Hashable], KnownStatement | _Selector] = GenerationalCache(
             memory, _weigh, _text
         )
         self.hits = 0
 
-    def get(self, key: Hashable, environment: Hashable) -> KnownStatement | None:
+    def refine(self, key: Key, environment: Hashable, values: Sequence[Value]) -> Key:
+        """Return the key of the entry for these literals or bound values."""
+        found = self._plans.get((key, environment))
+        return found.refine(key, values) if isinstance(found, _Selector) else key
+
+    def get(self, key: Key, environment: Hashable) -> KnownStatement | None:
+        """Return the entry of a refined key, or of a text whose plan serves all literals."""
         known = self._plans.get((key, environment))
-        if known is not None:
-            self.hits += 1
+        if not isinstance(known, KnownStatement):
+            return None
+        self.hits += 1
         return known
 
-    def learn(self, key: Hashable, environment: Hashable, statement: KnownStatement) -> None:
-        self._plans.put((key, environment), statement)
+    def learn(self, key: Key, environment: Hashable, statement: KnownStatement, values: Sequence[Value]) -> None:
+        cached = statement.found
+        if cached is None or not (cached.pinned_params or cached.sized_params):
+            self._plans.put((key, environment), statement)
+            return
+        pinned, sized = cached.pinned_params, cached.sized_params
+        if isinstance(older := self._plans.get((key, environment)), _Selector):
+            pinned, sized = pinned.union(older.pinned), sized.union(older.sized)
+        selector = _Selector(sorted(pinned), sorted(sized - pinned), statement.nulls, statement.has_cells)
+        self._plans.put((key, environment), selector)
+        if (refined := selector.refine(key, values)) is not key:
+            self._plans.put((refined, environment), statement)
 
 
-def _text(key: tuple[Any, Hashable], known: KnownStatement) -> str:
-    # SHOW and the like may name no table, and tell of all.
-    return (
-        " ".join(key[0][::2]) if known.found is None or known.verb in PARAMETERIZED_STATEMENTS else "information_schema"
-    )
+def _text(key: tuple[Key, Hashable], known: KnownStatement | _Selector) -> str:
+    """Return the words by which a catalog change evicts an entry. SHOW may describe tables that it doesn't name."""
+    names_tables = isinstance(known, _Selector) or known.found is None or known.verb in PARAMETERIZED_STATEMENTS
+    return " ".join(key[0][::2]) if names_tables else "information_schema"
 
 
-def _weigh(key: tuple[Any, Hashable], known: KnownStatement) -> tuple[int, Collection[CachedPlan]]:
+def _weigh(key: tuple[Key, Hashable], known: KnownStatement | _Selector) -> tuple[int, Collection[CachedPlan]]:
     size_bytes = 2 * ENTRY_BYTES + sum([len(part) for part in key[0]])
-    return size_bytes, () if known.found is None else (known.found,)
+    return size_bytes, () if isinstance(known, _Selector) or known.found is None else (known.found,)

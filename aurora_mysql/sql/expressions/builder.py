@@ -126,12 +126,14 @@ class Builder:
     narrowed: bool = False
     #: The statement has a set operation.
     has_set_operation: bool = False
-    #: A subquery uses an aggregate or an alias of an enclosing query.
-    has_outer_reference: bool = False
     #: The columns that the SQL assumes to have letters of one case.
     assumed: set[SingleCase] = field(default_factory=set)
     #: While a window's ORDER BY is translated, the expressions that identify its rows.
     row_identity: list[str] | None = None
+    #: The condition of WHERE, ON or HAVING is being translated.
+    is_in_condition: bool = False
+    #: An outer join, a total or an aggregate without rows may give NULL for a NOT NULL column.
+    has_null_rows: bool = False
     #: The SQL of the referenced columns and variables that may hold strings of any length.
     long_strings: set[str] = field(default_factory=set)
 

@@ -98,7 +98,14 @@ def string_sort_key(e: TypedSql) -> str:
     return collated_sql(replace(e, sql=text_)) if sorts_by_code_point(collation) else sort_key_call(text_, collation)
 
 
+def is_local_timestamp(e: TypedSql) -> bool:
+    """Return True for a TIMESTAMP column that is converted to a time zone with daylight saving time."""
+    return e.origin is not None and e.type.is_timestamp and e.sql.startswith("my_convert_tz(")
+
+
 def sort_key(e: TypedSql) -> str:
+    if e.origin is not None and is_local_timestamp(e):
+        return sort_key(TypedSql(e.origin.sql, e.type))  # the instant, also where the local time repeats
     if e.type.kind == "string" and e.type.declared is not None and e.type.declared.name == "enum":
         return enum_position(e)
     if e.type.kind == "string" and e.type.declared is not None and e.type.declared.name == "set":

@@ -27,11 +27,18 @@ _DAY = r"(000[1-9]|00[1-9][0-9]|0[1-9][0-9]{2}|[1-9][0-9]{3})-[0-9]{2}-[0-9]{2}"
 _TIME_OF_DAY = r"([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]"
 
 
+def is_random(sql: str) -> bool:
+    """Return True if each occurrence of `sql` would have another value."""
+    return "random()" in sql or "uuid()" in sql or "my_random_bytes(" in sql
+
+
 def may_repeat(*arguments: str) -> bool:
     """Return True if the SQL of these arguments may be written more than once."""
     if sum(map(len, arguments)) > MAX_REPEATED_LENGTH:
         return False
-    return not any(_WARNS in argument or SUBEXPRESSION_MARK in argument for argument in arguments)
+    return not any(
+        _WARNS in argument or SUBEXPRESSION_MARK in argument or is_random(argument) for argument in arguments
+    )
 
 
 def _fast_if_matches(value: str, pattern: str, fast: str, slow: str) -> str:
@@ -206,8 +213,7 @@ def round_double(value: str, places: int, *, half: bool, slow: str) -> str:
     power = f"{10**places}e0"
     scaled = f"{value} * {power}"
     rounded = f"round_even({scaled}, 0)" if half else f"trunc({scaled})"
-    # Adding 0 turns a negative zero into a positive one.
-    return f"CASE WHEN isfinite({scaled}) THEN ({rounded} + 0e0) / {power} ELSE {value} END"
+    return f"CASE WHEN isfinite({scaled}) THEN {rounded} / {power} ELSE {value} END"
 
 
 #: Types of JSON values that DuckDB prints as MySQL does.

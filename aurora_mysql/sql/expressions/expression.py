@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar, cast
 
 from aurora_mysql.catalog.values.json_tags import JsonTag
@@ -13,6 +13,7 @@ from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, ZERO_DATE, ZERO_DA
 from aurora_mysql.engine.rows.case_stats import SingleCase
 from aurora_mysql.sql.expressions import duckdb_forms, types, zero_dates
 from aurora_mysql.sql.expressions.parameters import ConvertedParam, number_warning, string_double
+from aurora_mysql.sql.expressions.tree import Expr
 from aurora_mysql.sql.expressions.types import SqlType
 from aurora_mysql.sql.result_types import display_length
 
@@ -73,8 +74,12 @@ class TypedSql:
     is_date_string: bool = False
     #: That string may be a time instead of a date, as with ADDTIME() on a string.
     may_be_time: bool = False
-    #: For a string that is constant in the statement and spells an integer too long for a DOUBLE, that integer.
-    integer_sql: str = ""
+    #: The literal stands for a `?` of a prepared statement.
+    is_placeholder: bool = False
+    #: The same expression in the bound tree. A changed copy has none until the binder gives it one.
+    bound: Expr | None = field(default=None, init=False)
+    #: For a binary literal that is valid UTF-8, the same literal as a character string.
+    as_text: TypedSql | None = field(default=None, init=False)
 
     @property
     def is_literal(self) -> bool:
@@ -98,7 +103,8 @@ def blob_literal(value: bytes) -> str:
 
 def is_long(sql: str) -> bool:
     """Return True if `sql` should be written only once, however often its value is used."""
-    return len(sql) > duckdb_forms.MAX_REPEATED_LENGTH or duckdb_forms.SUBEXPRESSION_MARK in sql
+    is_marked = duckdb_forms.SUBEXPRESSION_MARK in sql
+    return len(sql) > duckdb_forms.MAX_REPEATED_LENGTH or is_marked or duckdb_forms.is_random(sql)
 
 
 def writes_operand_once(convert: Callable[..., _Converted]) -> Callable[..., _Converted]:

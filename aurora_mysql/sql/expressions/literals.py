@@ -22,13 +22,16 @@ from aurora_mysql.sql.expressions.casts import convert_charset
 from aurora_mysql.sql.expressions.expression import TypedSql, as_blob, as_double, blob_literal, text_literal
 from aurora_mysql.sql.expressions.scope import Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.expressions.tree import Constant, Parameter
 from aurora_mysql.sql.expressions.types import SqlType
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.dialect import LITERAL_CHARSET
+from aurora_mysql.sql.syntax.fingerprint import measure_literal
 from aurora_mysql.sql.udf.numeric import double_text
 from aurora_mysql.sql.udf.temporal_text import fraction_digits, read_datetime, read_time
 
-#: Every integer with this many digits fits in a BIGINT.
-_SAFE_BIGINT_DIGITS = 18
+#: The operations that don't need the value of a literal, and whose result's metadata doesn't show how it is written.
+_PLAIN_OPERATIONS = (exp.Predicate, exp.Add, exp.Sub, exp.Mul, exp.Div)
 #: The digits before the point of a DECIMAL user variable whose value is not known yet.
 _VARIABLE_DIGITS = 20
 #: An integer that a BIGINT may hold, but a DOUBLE may not.
@@ -58,10 +61,11 @@ def literal(translator: ExpressionTranslator, node: exp.Literal, _: Scope) -> Ty
             param_index=index,
             value=raw,
             bind=translator.builder.param,
+            is_placeholder=index in translator.builder.plan_ctx.placeholders,
         )
     if raw.isdigit():
         value = int(raw)
-        if index is not None and len(raw) > _SAFE_BIGINT_DIGITS:
+        if index is not None and (value >= 2**63 or len(raw) > len(str(2**63))):
             translator.builder.plan_ctx.pinned_params.add(index)  # with the same fingerprint, the type may differ
         if value < 2**63:
             if index is None or translator.builder.pinning:
@@ -81,6 +85,8 @@ def literal(translator: ExpressionTranslator, node: exp.Literal, _: Scope) -> Ty
             return wide_decimals.literal(raw)
         return TypedSql(f"CAST({raw} AS DOUBLE)", types.DOUBLE, param_index=index, value=float(value))
     if index is not None:
+        if (parameter := _try_number_parameter(translator.builder, node, index)) is not None:
+            return parameter
         translator.builder.plan_ctx.pinned_params.add(index)
     if "e" in raw.lower():
         return TypedSql(f"CAST('{raw}' AS DOUBLE)", types.DOUBLE, value=float(raw))
@@ -92,6 +98,26 @@ def literal(translator: ExpressionTranslator, node: exp.Literal, _: Scope) -> Ty
         return TypedSql(f"CAST('{raw}' AS DOUBLE)", types.DOUBLE, value=float(raw))
     t = types.decimal(max(digits, 1), len(fraction))
     return TypedSql(f"CAST('{raw}' AS {types.duckdb_type(t)})", t, value=raw)
+
+
+def _try_number_parameter(builder: Builder, node: exp.Literal, index: int) -> TypedSql | None:
+    """Return a decimal or a double as a parameter, or None if the plan must depend on its value."""
+    user, value = node.parent, builder.plan_ctx.params[index]
+    while isinstance(user, exp.Neg | exp.Paren):
+        user = user.parent
+    clause = node.find_ancestor(exp.Where, exp.Join, exp.Query)
+    if builder.pinning or not isinstance(user, _PLAIN_OPERATIONS) or isinstance(clause, exp.Query):
+        return None
+    t = types.DOUBLE
+    if not isinstance(value, float):
+        whole_digits, scale = measure_literal(value)
+        if not isinstance(value, Decimal) or whole_digits + scale > types.MAX_DIGITS or scale > types.MAX_SCALE:
+            return None
+        t = types.decimal(max(whole_digits + scale, 1), scale)
+        builder.plan_ctx.sized_params.add(index)
+    e = TypedSql(f"CAST({builder.param(index)} AS {types.duckdb_type(t)})", t)
+    e.bound = Parameter(t, index=index)
+    return e
 
 
 def literal_bytes(node: exp.HexString | exp.BitString) -> bytes:
@@ -117,13 +143,19 @@ def binary(translator: ExpressionTranslator, node: exp.HexString | exp.BitString
     data = literal_bytes(node)
     if len(data) > _MAX_INLINE_BYTES and not translator.builder.pinning:
         return TypedSql(f"CAST({translator.builder.param(lambda ctx, tx: data)} AS BLOB)", types.BINARY, value=data)
-    return TypedSql(blob_literal(data), types.BINARY, value=data)
+    e, text = TypedSql(blob_literal(data), types.BINARY, value=data), data.decode(errors="replace")
+    if text.encode() == data:
+        e.as_text = TypedSql(text_literal(text), types.STRING, value=text)
+        e.as_text.bound = Constant(types.STRING, value=text)
+    return e
 
 
 def introducer(translator: ExpressionTranslator, node: exp.Introducer, scope: Scope) -> TypedSql:
     e = translator.expr(node.expression, scope)
     if str(node.this).lower().lstrip("_") == "binary":
-        return TypedSql(as_blob(e) if e.type.kind == "string" else e.sql, types.BINARY)
+        result = TypedSql(as_blob(e) if e.type.kind == "string" else e.sql, types.BINARY)
+        result.as_text = e if e.type == types.STRING else e.as_text
+        return result
     charset = get_charset(str(node.this).lstrip("_")).name
     if e.type.kind == "string" and e.type.byte_codec != NON_UTF8_CODECS.get(charset):
         # The introducer names the character set of the bytes that the client sent.
@@ -150,13 +182,19 @@ def typed_literal(kind: str, text: str, tz: dt.tzinfo) -> TypedSql:
         value, is_complete = read_time(text, tz)
         if value is None or not is_complete:
             raise mysql_error(1525, "TIME", text)
-        return TypedSql(f"to_microseconds({value // dt.timedelta(microseconds=1)})", types.time(digits))
+        return _constant(f"to_microseconds({value // dt.timedelta(microseconds=1)})", types.time(digits), value)
     parsed, is_complete = read_datetime(text, tz)
     if parsed is None or not is_complete or (kind == "DATE" and parsed.time() != dt.time(0)):
         raise mysql_error(1525, "DATE" if kind == "DATE" else "DATETIME", text)
     if kind == "DATE":
-        return TypedSql(f"CAST('{parsed.date().isoformat()}' AS DATE)", types.DATE)
-    return TypedSql(f"CAST('{parsed.isoformat(' ')}' AS TIMESTAMP)", types.datetime(digits))
+        return _constant(f"CAST('{parsed.date().isoformat()}' AS DATE)", types.DATE, parsed.date())
+    return _constant(f"CAST('{parsed.isoformat(' ')}' AS TIMESTAMP)", types.datetime(digits), parsed)
+
+
+def _constant(sql: str, t: SqlType, value: Value) -> TypedSql:
+    e = TypedSql(sql, t)
+    e.bound = Constant(t, value=value)
+    return e
 
 
 def user_variable(translator: ExpressionTranslator, name: str) -> TypedSql:
@@ -167,10 +205,7 @@ def user_variable(translator: ExpressionTranslator, name: str) -> TypedSql:
     key = name.lower()
     if key in builder.plan_ctx.assigned_variables:
         return _changing_variable(builder, key, value_type(value))
-    bound = bound_value(builder, value, lambda ctx, tx: ctx.user_variables.get(key))
-    if isinstance(value, str) and LONG_INTEGER.fullmatch(value):
-        bound.integer_sql = f"({int(value)})"
-    return bound
+    return bound_value(builder, value, lambda ctx, tx: ctx.user_variables.get(key))
 
 
 def _changing_variable(builder: Builder, key: str, t: SqlType) -> TypedSql:

@@ -7,6 +7,8 @@ from decimal import Decimal
 from functools import partial
 from typing import Any
 
+from sqlglot import exp
+
 from aurora_mysql.catalog.collations.keys import (
     collation_key,
     is_binary_collation,
@@ -23,7 +25,14 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions import types, wide_decimals, zero_dates
 from aurora_mysql.sql.expressions.builder import Builder, date_rules
 from aurora_mysql.sql.expressions.casts import cast_to
-from aurora_mysql.sql.expressions.coercibility import common_collation, connection_collation, inherit_collation
+from aurora_mysql.sql.expressions.coercibility import (
+    apply_collation,
+    common_collation,
+    comparison_collation,
+    connection_collation,
+    inherit_collation,
+    search_operand,
+)
 from aurora_mysql.sql.expressions.comparison_keys import (
     bytewise,
     duckdb_collation,
@@ -94,6 +103,15 @@ def collation_of(a: TypedSql, c: TypedSql) -> str | None:
     return binary or (collations[0] if collations else None)
 
 
+COMPARISONS: dict[type, str] = {
+    exp.EQ: "=",
+    exp.NEQ: "<>",
+    exp.LT: "<",
+    exp.LTE: "<=",
+    exp.GT: ">",
+    exp.GTE: ">=",
+    exp.NullSafeEQ: "<=>",
+}
 _ORDERED = ("<", "<=", ">", ">=")
 
 
@@ -166,6 +184,7 @@ def comparison_operands(
     builder: Builder, a: TypedSql, c: TypedSql, operation: str = "=", *, is_listed: bool = False
 ) -> tuple[str, str]:
     """Convert both operands to the type in which MySQL compares them. Raises 1267."""
+    a, c = _round_to_float(builder, a, c), _round_to_float(builder, c, a)
     if a.type.kind == "null" or c.type.kind == "null":
         if a.type.conflict or c.type.conflict:
             common_collation(a, c, operation, connection_collation(builder))
@@ -191,9 +210,9 @@ def comparison_operands(
     if a.type.kind == c.type.kind == "decimal":
         return _decimal_operand(a, c.type), _decimal_operand(c, a.type)
     for text, column in ((a, c), (c, a)):
-        if text.integer_sql and operation in ("=", "<=>") and _is_indexed_integer(column):
-            # MySQL converts the search key of an index to the column's type, so ids above 2**53 stay distinct.
-            return (text.integer_sql, column.sql) if text is a else (column.sql, text.integer_sql)
+        is_big = column.type.declared is not None and column.type.declared.name == "bigint"
+        if is_big and not text.is_literal and is_exact_key_search(operation, text, column):
+            return (_to_exact_key(text), column.sql) if text is a else (column.sql, _to_exact_key(text))
     if a.type.numeric or c.type.numeric:
         return _numeric_operand(builder, a, c), _numeric_operand(builder, c, a)
     if a.type.kind == "binary" or c.type.kind == "binary":
@@ -220,7 +239,7 @@ def _wide_operand(builder: Builder, e: TypedSql, other: TypedSql) -> str:
     return wide_decimals.as_wide(e)
 
 
-def _year(value: Any) -> Any:
+def convert_year(value: Any) -> Any:
     """Convert a literal compared with a YEAR as the column would store it: 98 is 1998, '0' is 2000, 0 stays 0."""
     year = literal_number(value) if isinstance(value, str) else value
     if year not in range(100) or (not year and value not in ("0", "00")):
@@ -230,7 +249,7 @@ def _year(value: Any) -> Any:
 
 def _numeric_operand(builder: Builder, e: TypedSql, other: TypedSql) -> str:
     if other.type.is_year and e.is_literal and e.type.kind in ("string", "int"):
-        return convert_literal(builder, e, _year, "DOUBLE")
+        return convert_literal(builder, e, convert_year, "DOUBLE")
     if e.type.kind == "string" and e.is_literal:
         if other.type.kind == "decimal":
             t = other.type
@@ -280,7 +299,9 @@ def _temporal_operand(builder: Builder, e: TypedSql, other: TypedSql, is_listed:
             return e.sql
         return as_datetime(e)
     if e.type.kind == "string" and e.is_literal:
-        literal = TemporalLiteral(kind, date_rules(builder), builder.plan_ctx.settings.tzinfo, is_listed)
+        literal = TemporalLiteral(
+            kind, date_rules(builder), builder.plan_ctx.settings.tzinfo, is_listed or e.is_placeholder
+        )
         is_bound_date = kind == "date" and e.param_index is not None and not builder.pinning
         duckdb_type = "" if is_bound_date else "INTERVAL" if kind == "time" else "TIMESTAMP"
         return convert_literal(builder, e, literal.convert, duckdb_type, literal.warning_for)
@@ -318,22 +339,103 @@ def _get_key_collation(e: TypedSql) -> str | None:
     return key_collation(e.origin.relation.table, e.origin.column)
 
 
-def _try_fixed_difference(a: TypedSql, c: TypedSql) -> str | None:
-    """Return ``a - c`` for a FLOAT(m,d) and an exact number, or None for other operands.
+def find_tolerance(a: TypedSql, c: TypedSql) -> str | None:
+    """Return the difference below which a FLOAT(m,d) equals the other operand, or None if it must be the same number.
 
-    As in MySQL, a difference below half of the last decimal is 0, so that a stored 9.8 equals 9.8.
+    As in MySQL, that is half of the last decimal, so that a stored 9.8 equals 9.8.
     """
-    for column, number in ((a.type, c.type), (c.type, a.type)):
+    for column, other in ((a.type, c), (c.type, a)):
         scale = column.declared.scale if column.kind == "float" and column.declared is not None else None
-        if scale is not None and number.kind in ("int", "decimal"):
-            tolerance = f"5e-{max(scale, number.decimals) + 1}"
-            form = f"CASE WHEN abs({{0}}) < {tolerance} THEN 0 ELSE {{0}} END"
-            return evaluate_once(f"({as_double(a)} - {as_double(c)})", form.format)
+        if scale is not None and other.type.kind in ("int", "decimal"):
+            return f"5e-{max(scale, other.type.decimals) + 1}"
     return None
+
+
+def _try_fixed_difference(a: TypedSql, c: TypedSql) -> str | None:
+    if (tolerance := find_tolerance(a, c)) is None:
+        return None
+    form = f"CASE WHEN abs({{0}}) < {tolerance} THEN 0 ELSE {{0}} END"
+    return evaluate_once(f"({as_double(a)} - {as_double(c)})", form.format)
+
+
+def adopts_binary(t: SqlType) -> bool:
+    """Return True for the type of a text column, as which a binary literal is read in a comparison."""
+    return t.kind == "string" and bool(t.collation) and not t.coercible and t.byte_codec is None
+
+
+def adopt_character_set(a: TypedSql, c: TypedSql) -> tuple[TypedSql, TypedSql]:
+    """Read a binary literal as text if it is compared with a column of text, whose collation has precedence."""
+
+    def adopt(e: TypedSql, other: SqlType) -> TypedSql:
+        return e.as_text if adopts_binary(other) and e.as_text is not None else e
+
+    return adopt(a, c.type), adopt(c, a.type)
+
+
+def find_rounded_scale(builder: Builder, column: TypedSql, other: TypedSql) -> int | None:
+    """Return the decimals of a FLOAT(m,d) if a condition compares it with a value that MySQL converts to its type."""
+    declared = column.type.declared
+    is_value = not other.name and other.type.kind in ("string", "double", "decimal")
+    return declared.scale if builder.is_in_condition and is_value and column.type.kind == "float" and declared else None
+
+
+def _round_to_float(builder: Builder, e: TypedSql, column: TypedSql) -> TypedSql:
+    if (scale := find_rounded_scale(builder, column, e)) is None:
+        return e
+    form = f"CASE WHEN round({{0}}, {scale}) = {{0}} THEN COALESCE(TRY_CAST({{0}} AS FLOAT), {{0}}) ELSE {{0}} END"
+    return TypedSql(evaluate_once(as_double(e), form.format), types.DOUBLE)
+
+
+def _to_exact_key(text: TypedSql) -> str:
+    """Convert a string to the integer that it spells. A fraction becomes a number that no BIGINT equals."""
+
+    def convert(sql: str) -> str:
+        number = as_double(TypedSql(sql, text.type))
+        whole = f"CASE WHEN {{0}} = trunc({{0}}) AND abs({{0}}) < 1e30 THEN CAST({{0}} AS HUGEINT) ELSE {2**100} END"
+        spelled = f"WHEN regexp_full_match({sql}, '-?[0-9]{{1,20}}') THEN CAST({sql} AS HUGEINT)"
+        return f"CASE {spelled} WHEN {sql} IS NOT NULL THEN {evaluate_once(number, whole.format)} END"
+
+    return evaluate_once(as_string(text), convert)
+
+
+def is_exact_key_search(operator: str, text: TypedSql, column: TypedSql) -> bool:
+    """Return True if MySQL converts a string to the type of an indexed column, so that ids above 2**53 differ."""
+    is_text = text.type.kind == "string" and not (_is_enum_or_set(text) or text.is_date_string)
+    return operator in ("=", "<=>") and is_text and _is_indexed_integer(column)
+
+
+def is_null_if_zero(e: TypedSql) -> bool:
+    """Return True for a NOT NULL column of dates. As in MySQL, IS NULL finds its zero dates, for ODBC clients."""
+    column = None if e.origin is None else e.origin.column
+    return column is not None and not column.nullable and column.type.name in ("date", "datetime")
+
+
+def prepare_between(
+    builder: Builder, e: TypedSql, low: TypedSql, high: TypedSql
+) -> tuple[TypedSql, TypedSql, TypedSql]:
+    """Convert the operands of BETWEEN where its two comparisons would otherwise use different types."""
+    if any(x.explicit for x in (e, low, high)) and all(x.type.kind == "string" for x in (e, low, high)):
+        # One collation for all three.
+        name = comparison_collation((e, low, high), "between", connection_collation(builder))
+        e, low, high = (apply_collation(x, name) for x in (e, low, high))
+    if any(x.type.temporal for x in (e, low, high)) and any(
+        x.type.numeric and not x.is_literal for x in (e, low, high)
+    ):
+        # All three are compared as numbers.
+        e, low, high = (as_number(x) if x.type.temporal else x for x in (e, low, high))
+    if e.type.textual and low.type.numeric != high.type.numeric and not (low.type.temporal or high.type.temporal):
+        # One numeric bound makes both comparisons numeric.
+        low, high = (as_number(x) if x.type.textual else x for x in (low, high))
+    if e.type.kind == "json" and low.type.numeric and high.type.numeric:
+        e = as_number(e)  # BETWEEN doesn't use JSON comparison
+    elif all(x.type.kind in ("json", "string") for x in (e, low, high)):
+        e, low, high = (search_operand(x) for x in (e, low, high))
+    return e, low, high
 
 
 def compare(builder: Builder, op: str, a: TypedSql, c: TypedSql, *, is_listed: bool = False) -> TypedSql:
     """Translate ``a op c``, where `op` is one of = <> < <= > >= <=>. `is_listed` within IN, BETWEEN and CASE."""
+    a, c = adopt_character_set(a, c)
     if not is_listed and op != "<=>" and (difference := _try_fixed_difference(a, c)) is not None:
         return TypedSql(f"({difference} {op} 0)", types.BOOL)
     if op in ("=", "<=>"):

@@ -13,6 +13,8 @@ from aurora_mysql.engine.rows.case_stats import SingleCase
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.required_privileges import Privilege, SecurityContext
 from aurora_mysql.sql.expressions.expression import TypedSql
+from aurora_mysql.sql.expressions.query_tree import UNSUPPORTED_QUERY, CurrentRow, DerivedSource, Join
+from aurora_mysql.sql.expressions.tree import Aggregate, Block, OrderTerm, Query, Source, WindowCall
 from aurora_mysql.sql.expressions.types import SqlType
 from aurora_mysql.sql.result import ResultColumn
 
@@ -54,6 +56,8 @@ class RelationColumn:
     one_case: SingleCase | None = None
     #: Returns the maximum length of the values in characters.
     max_chars: Callable[[], int] = unbounded_chars
+    #: Its position in the relation.
+    position: int = 0
 
 
 @dataclass(slots=True)
@@ -80,6 +84,8 @@ class Relation:
     determined_outputs: DeterminedOutputs | None = None
     #: The columns of earlier tables that a LATERAL table reads.
     lateral_inputs: frozenset[str] = frozenset()
+    #: The relation in the bound tree.
+    source: Source = field(default_factory=lambda: Source(""))
 
     def break_cycles(self) -> None:
         """Break the reference cycles between the relation and its columns."""
@@ -135,6 +141,8 @@ class Grouping:
     #: ONLY_FULL_GROUP_BY applies.
     strict: bool = True
     rollup: bool = False
+    #: The value of each of `nodes` in a row, as opposed to a group.
+    values: list[TypedSql] = field(default_factory=list)
     #: The DuckDB grouping key for each of `nodes`.
     keys: list[str] = field(default_factory=list)
     #: Returns further determined columns, by more expensive rules (see `functional_dependences`).
@@ -166,6 +174,9 @@ class Cte:
     materialized: bool = False
     order: Sequence[str] = ()
     determined_outputs: DeterminedOutputs | None = None
+    #: Its bound query, or while a recursive CTE is being defined, its current row.
+    bound: Query | CurrentRow = UNSUPPORTED_QUERY
+    readers: list[DerivedSource] = field(default_factory=list)
 
 
 @dataclass
@@ -183,6 +194,8 @@ class Scope:
     ctes: dict[str, Cte] = field(default_factory=dict)
     #: The clause being translated, as MySQL names it in error messages.
     clause: str = "field list"
+    #: Returns the DuckDB terms that sort the rows as the access plan reads them, once WHERE and GROUP BY are known.
+    list_read_order: Callable[[], Sequence[str]] = tuple
     #: The translated select items, by alias.
     aliases: dict[str, TypedSql] = field(default_factory=dict)
     #: The select items with stars expanded: (expression, name, None) or (None, name, column).
@@ -208,6 +221,12 @@ class Scope:
     #: The sort keys that return full-text matches by relevance.
     relevance: list[str] = field(default_factory=list)
     joins: list[JoinCondition] = field(default_factory=list)
+    #: The parts of the SELECT's bound tree that its clauses have produced so far.
+    block: Block = field(default_factory=Block)
+    sources: Join | Source | None = None
+    aggregates: list[Aggregate] = field(default_factory=list)
+    window_calls: list[WindowCall] = field(default_factory=list)
+    window_terms: tuple[OrderTerm, ...] = ()
 
     def find_cte(self, name: str) -> Cte | None:
         scope: Scope | None = self
@@ -218,13 +237,23 @@ class Scope:
             scope = scope.parent
         return None
 
+    def list_row_identity(self) -> list[str]:
+        """Return the SQL of the values that identify the row, or the group, that is being translated."""
+        if self.group is not None and not self.aggregate_depth:
+            return [grouped.sql for _, grouped in self.group.nodes]
+        values = []
+        for relation in self.relations:
+            key = relation.table.key_columns if relation.table is not None else ()
+            values += [column.sql for column in relation.columns if not key or column.name in key]
+        return values
+
     def add(self, relation: Relation) -> None:
         """Add a relation. Raises 1066 for a duplicate alias, 1116 for too many tables (DuckDB plans them slowly)."""
         for other in self.relations:
             if other.alias.lower() == relation.alias.lower() and other.database == relation.database:
                 raise mysql_error(1066, relation.alias)
-        for column in relation.columns:
-            column.relation = relation
+        for position, column in enumerate(relation.columns):
+            column.relation, column.position = relation, position
         if len(self.relations) == MAX_TABLES:
             raise mysql_error(1116, MAX_TABLES)
         self.relations.append(relation)

@@ -193,6 +193,10 @@ def decimal_digits(t: SqlType) -> tuple[int, int]:
     return 20 if t.kind in ("uint", "bit") else 19, 0
 
 
+#: Every number with this many digits fits a BIGINT.
+_SIGNED_DIGITS = 18
+
+
 def unify(types: list[SqlType]) -> SqlType:
     """Return the common type of CASE, COALESCE or UNION branches."""
     non_null = [
@@ -232,7 +236,8 @@ def unify(types: list[SqlType]) -> SqlType:
             return _unify_doubles(non_null)
         if "wide" in kinds:
             return _unify_wide(non_null)
-        if "decimal" in kinds or kinds >= {"int", "uint"}:
+        exceeds_signed = any(t.kind == "uint" and decimal_digits(t)[0] > _SIGNED_DIGITS for t in non_null)
+        if "decimal" in kinds or ("int" in kinds and exceeds_signed):
             return _unify_decimals(non_null)
         if kinds & {"uint", "bit"}:
             return UINT if "int" not in kinds else INT

@@ -31,6 +31,7 @@ from aurora_mysql.sql.expressions.expression import (
     round_to_display_scale,
     text_literal,
 )
+from aurora_mysql.sql.expressions.order_terms import combine_as_bytes
 from aurora_mysql.sql.expressions.scope import Grouping, Scope, normalize_names
 from aurora_mysql.sql.expressions.size_guard import guard_packet_size
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
@@ -91,12 +92,11 @@ def aggregate(translator: ExpressionTranslator, node: exp.Expression, scope: Sco
     name = call_name(node)
     if name == "grouping":
         return _grouping(translator, node, scope)
-    owner = scope if isinstance(node.parent, exp.Window) else translator.owner_of(node, scope)
-    if owner is not scope and owner.aggregates_allowed and not owner.aggregate_depth:
+    owner = find_aggregating_scope(translator, node, scope)
+    if owner is not scope:
         # It aggregates the rows of the outer query whose columns it refers to.
-        translator.builder.has_outer_reference = True
         scope, owner.group = owner, owner.group or Grouping([], implicit=True, strict=False)
-    elif owner is not scope:
+    elif not isinstance(node.parent, exp.Window) and translator.owner_of(node, scope) is not scope:
         scope.local_row = scope.local_row or translator.builder.alias("l")
     if scope.aggregate_depth or not scope.aggregates_allowed:
         raise mysql_error(1111)
@@ -109,19 +109,32 @@ def aggregate(translator: ExpressionTranslator, node: exp.Expression, scope: Sco
         scope.aggregate_depth -= 1
 
 
-def _grouping(translator: ExpressionTranslator, node: exp.Expression, scope: Scope) -> TypedSql:
-    if scope.group is None:
+def find_aggregating_scope(translator: ExpressionTranslator, node: exp.Expression, scope: Scope) -> Scope:
+    """Return the scope of the query whose rows an aggregate in `scope` aggregates."""
+    owner = scope if isinstance(node.parent, exp.Window) else translator.owner_of(node, scope)
+    return owner if owner.aggregates_allowed and not owner.aggregate_depth else scope
+
+
+def find_rollup_keys(node: exp.Expression, scope: Scope) -> list[int]:
+    """Return the positions in GROUP BY of the arguments of GROUPING(). Raises 1111, 3602."""
+    if scope.group is None or not scope.group.rollup:
         raise mysql_error(1111)
-    items, grouped = [], [item for item, _ in scope.group.nodes]
+    numbers, grouped = [], [item for item, _ in scope.group.nodes]
     for position, argument in enumerate(node.expressions, 1):
-        translator.builder.pin_literals(argument)
         candidates = [argument, scope.items.get(argument.name.lower(), argument)]
         named = [normalize_names(item, replace(scope, alias_first=False)) for item in candidates]
         matches = next((item for item in named if item in grouped), None)
-        if matches is None or not scope.group.rollup:
-            raise mysql_error(3602, position) if scope.group.rollup else mysql_error(1111)
-        items.append(scope.group.keys[grouped.index(matches)])
-    return TypedSql(f"CAST(GROUPING({', '.join(items)}) AS BIGINT)", types.INT)
+        if matches is None:
+            raise mysql_error(3602, position)
+        numbers.append(grouped.index(matches))
+    return numbers
+
+
+def _grouping(translator: ExpressionTranslator, node: exp.Expression, scope: Scope) -> TypedSql:
+    translator.builder.pin_literals(node)
+    numbers = find_rollup_keys(node, scope)
+    assert scope.group is not None
+    return TypedSql(f"CAST(GROUPING({', '.join(scope.group.keys[at] for at in numbers)}) AS BIGINT)", types.INT)
 
 
 def _argument(translator: ExpressionTranslator, node: exp.Expression, scope: Scope) -> TypedSql:
@@ -228,7 +241,7 @@ def translate_aggregate_call(
 
 def aggregate_order(scope: Scope) -> str:
     """Return the ORDER BY clause, or '', for an order-sensitive aggregate that has none of its own."""
-    terms = [f"{relation.sql_alias}.{term}" for relation in scope.relations for term in relation.order]
+    terms = scope.list_read_order()
     return f" ORDER BY {', '.join(terms)}" if terms else ""
 
 
@@ -322,18 +335,20 @@ def _group_concat(translator: ExpressionTranslator, node: exp.GroupConcat, scope
     limit = translator.builder.plan_ctx.settings.group_concat_max_len
     is_plain = len(items) == 1 and not (items[0].type.kind == "string" and is_irregular(items[0]))
     if not distinct:
-        order = " ORDER BY " + ", ".join(keys) if keys else aggregate_order(scope)
+        order = " ORDER BY " + ", ".join([*keys, *scope.list_read_order()]) if keys else aggregate_order(scope)
         sql = f"string_agg({value}, {text_literal(separator_text)}{order})"
     elif is_plain and not keys and items[0].type.kind != "null":
         sql = _join_sorted_distinct(items[0], separator_text)
     else:
         # DuckDB can order a DISTINCT aggregate only by its own argument, so a UDF keeps the first of equal strings.
         keys += [sort_key(i) for i in items if i.type.kind != "null" and not i.is_literal]
-        order = " ORDER BY " + ", ".join(keys) if keys else ""
         collations = (i.type.collation or CONNECTION_COLLATION for i in items if i.type.kind == "string")
         collation = next((name for name in collations if not is_binary_collation(name)), "binary")
-        list_sql = f"list({value}{order}) FILTER (WHERE {value} IS NOT NULL)"
-        sql = f"my_join_distinct_in({list_sql}, {text_literal(separator_text)}, '{collation}')"
+        lists = (
+            f"list({one}{aggregate_order(scope)}) FILTER (WHERE {value} IS NOT NULL)"
+            for one in (value, combine_as_bytes(keys))
+        )
+        sql = f"my_join_first_distinct({', '.join(lists)}, {text_literal(separator_text)}, '{collation}')"
     return inherit_collation(translator.builder, items, _truncate(sql, limit))
 
 

@@ -156,8 +156,6 @@ class Function:
     #: The SQL of the default arguments for the last of `args`.
     defaults: tuple[str, ...] = ()
 
-    #: The operation in `core/native/src/exec/` that computes the function in native plans.
-    opcode: str | None = None
     duckdb_hook: DuckDbHook | None = None
     duckdb_syntax_hook: DuckDbSyntaxHook | None = None
     row_hook: RowHook | None = None

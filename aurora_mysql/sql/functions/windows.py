@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
+from typing import Any
 
 from sqlglot import exp
 
@@ -11,6 +13,7 @@ from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.expressions.casts import cast_to
 from aurora_mysql.sql.expressions.comparison_keys import group_key, sort_key
 from aurora_mysql.sql.expressions.expression import TypedSql, as_blob, as_integer, as_number
+from aurora_mysql.sql.expressions.order_terms import order_by_first_row
 from aurora_mysql.sql.expressions.scope import Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.expressions.types import SqlType
@@ -29,9 +32,10 @@ from aurora_mysql.sql.functions.scalar.intervals import unit_name
 from aurora_mysql.sql.udf.temporal import interval_parts
 
 #: The window functions that are not aggregates.
-_WINDOW_ONLY = {"row_number", "rank", "dense_rank", "percent_rank", "cume_dist", "ntile", "lag", "lead"}
-_WINDOW_ONLY |= {"first_value", "last_value", "nth_value"}
+WINDOW_ONLY = {"row_number", "rank", "dense_rank", "percent_rank", "cume_dist", "ntile", "lag", "lead"}
+WINDOW_ONLY |= {"first_value", "last_value", "nth_value"}
 
+_BY_POSITION, _BY_FRAME_POSITION = ("row_number", "ntile", "lag", "lead"), ("first_value", "last_value", "nth_value")
 _FRAME_SIDES = ("PRECEDING", "CURRENT", "FOLLOWING")
 _FRAME_DISTANCE = re.compile(r"[+-]?([0-9]{1,65}(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]{1,2})?")
 
@@ -52,7 +56,7 @@ def window(translator: ExpressionTranslator, node: exp.Window, scope: Scope) -> 
         raise mysql_error(3593, next(call_name(nested.this) for nested in inner.find_all(exp.Window)))
     t: SqlType
     wrap = "{}"
-    if name in _WINDOW_ONLY:
+    if name in WINDOW_ONLY:
         items = [translator.expr(a, scope) for a in inner.expressions]
         function, t = _translate_window_only(name, items)
         if name in ("lag", "lead", "first_value", "last_value", "nth_value") and t.kind == "bool":
@@ -90,7 +94,11 @@ def window(translator: ExpressionTranslator, node: exp.Window, scope: Scope) -> 
         wrap, function = _split_outer_casts(function)
     else:
         raise unsupported(f"{name} OVER")
-    specification = _specification(translator, node, scope)
+    specification = _specification(translator, node, scope, breaks_ties=name in _BY_POSITION)
+    if name in _BY_FRAME_POSITION and not _has_rows_frame(node, scope):
+        # The ties must stay in the frame, so only the function sorts them.
+        keys = [*_list_order_keys(translator, resolve_window(node, scope)[1], scope)[1], *_list_ties(scope)]
+        function = f"{function[:-1]} ORDER BY {', '.join(keys)})" if keys else function
     return TypedSql(wrap.replace("{}", f"{function} OVER ({specification})"), t.without_declaration())
 
 
@@ -127,7 +135,8 @@ def _translate_window_only(name: str, items: list[TypedSql]) -> tuple[str, SqlTy
     return f"{name}({items[0].sql})", items[0].type
 
 
-def _specification(translator: ExpressionTranslator, node: exp.Window, scope: Scope) -> str:
+def resolve_window(node: exp.Window, scope: Scope) -> tuple[list[Any], list[Any], exp.Expression | None]:
+    """Return the PARTITION BY items, the ORDER BY items and the frame, also from named windows. Raises 3579."""
     partition = list(node.args.get("partition_by") or [])
     order = node.args.get("order")
     frame = node.args.get("spec")
@@ -143,40 +152,55 @@ def _specification(translator: ExpressionTranslator, node: exp.Window, scope: Sc
         order = order or named.args.get("order")
         frame = frame or named.args.get("spec")
         alias = named.args.get("alias")
+    return partition, [] if order is None else order.expressions, frame
+
+
+def _has_rows_frame(node: exp.Window, scope: Scope) -> bool:
+    frame = resolve_window(node, scope)[2]
+    return frame is not None and str(frame.args["kind"]).upper() == "ROWS"
+
+
+def _list_ties(scope: Scope) -> Sequence[str]:
+    """Return the terms that sort the rows or the groups which a window's own order leaves equal."""
+    return scope.list_read_order() if scope.group is None else order_by_first_row(scope.list_read_order())
+
+
+def _list_order_keys(
+    translator: ExpressionTranslator, order: Sequence[Any], scope: Scope
+) -> tuple[list[TypedSql], list[str]]:
+    translator.builder.row_identity = scope.list_row_identity()
+    values = [translator.expr(o.this, scope) for o in order]
+    translator.builder.row_identity = None
+    return values, [order_term(sort_key(e), o) for e, o in zip(values, order, strict=True)]
+
+
+def _specification(
+    translator: ExpressionTranslator, node: exp.Window, scope: Scope, *, breaks_ties: bool = False
+) -> str:
+    partition, order, frame = resolve_window(node, scope)
     label = node.args["alias"].name if node.args.get("alias") else "<unnamed window>"
-    if any(contains_window(part) for part in [*partition, *([order] if order else [])]):
+    if any(contains_window(part) for part in [*partition, *order]):
         raise mysql_error(3595, label)
     parts = []
     sorted_by: list[str] = []
-    ordered: list[TypedSql] = []
-    translator.builder.row_identity = _row_identity(scope)
+    translator.builder.row_identity = scope.list_row_identity()
     if partition:
-        groups = [group_key(translator.expr(p, scope)) for p in partition]
-        parts.append("PARTITION BY " + ", ".join(groups))
-        sorted_by += [f"{group} NULLS FIRST" for group in groups]
-    if order is not None:
-        ordered = [translator.expr(o.this, scope) for o in order.expressions]
-        keys = [order_term(sort_key(e), o) for e, o in zip(ordered, order.expressions, strict=True)]
+        values = [translator.expr(p, scope) for p in partition]
+        parts.append("PARTITION BY " + ", ".join(map(group_key, values)))
+        sorted_by += [f"{sort_key(e)} NULLS FIRST" for e in values]
+    ordered, keys = _list_order_keys(translator, order, scope)
+    sorted_by += keys
+    is_ranking = call_name(node.this) in WINDOW_ONLY.difference(_BY_POSITION, _BY_FRAME_POSITION)
+    if breaks_ties or (_has_rows_frame(node, scope) and not is_ranking):
+        keys += _list_ties(scope)
+    if keys:
         parts.append("ORDER BY " + ", ".join(keys))
-        sorted_by += keys
-    translator.builder.row_identity = None
     # MySQL sorts the rows for each window, and returns them in the order of the last one.
     scope.window_order = sorted_by or scope.window_order
     if frame is not None:
         _check_frame(frame, ordered, label)
         parts.append(_frame(translator, frame, scope))
     return " ".join(parts)
-
-
-def _row_identity(scope: Scope) -> list[str]:
-    """Return expressions that identify an input row of a window."""
-    if scope.group is not None:
-        return [grouped.sql for _, grouped in scope.group.nodes]
-    matches = []
-    for relation in scope.relations:
-        key = relation.table.key_columns if relation.table is not None else ()
-        matches += [c.sql for c in relation.columns if not key or c.name in key]
-    return matches
 
 
 def _frame_distance(translator: ExpressionTranslator, node: exp.Expression, scope: Scope) -> str:

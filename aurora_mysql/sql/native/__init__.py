@@ -1,1 +1,1 @@
-"""Plans statements for the executor of the native core. `core/native/src/exec/plan.rs` defines the plan format."""
+"""Describes the statements that the core runs by itself. `core/native/src/exec/command.rs` defines the format."""

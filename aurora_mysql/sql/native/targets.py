@@ -2,34 +2,48 @@
 
 from __future__ import annotations
 
+from sqlglot import exp
+
 from aurora_mysql.catalog.model import Column, ForeignKey, Table
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES, TEXT_BYTES
 from aurora_mysql.engine.ordering import MAX_BYTES
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.dml.rows.table_writer import parse_stored_expression
-from aurora_mysql.sql.native.builder import PlanBuilder
-from aurora_mysql.sql.native.expressions import ExpressionCompiler
-from aurora_mysql.sql.native.indexes import TableIndexes, find_positions
-from aurora_mysql.sql.native.limits import require_small_tree
-from aurora_mysql.sql.native.operands import Data, NotNativeError, Operand, Source, describe_type, require
-from aurora_mysql.sql.native.scope import Scope
+from aurora_mysql.sql.expressions.scope import Scope
+from aurora_mysql.sql.expressions.types import SqlType, from_column_type
+from aurora_mysql.sql.native.builder import CommandBuilder, find_positions
+from aurora_mysql.sql.native.refusal import NotNativeError, require
+from aurora_mysql.sql.rows.assembler import Data, Register
 
 
-def compile_stored_expression(scope: Scope, text: str) -> Operand:
-    """Compile a default or a CHECK constraint."""
-    node = scope.builder.plan_ctx.track_temporary(parse_stored_expression(text))
-    require_small_tree(node)
-    return ExpressionCompiler(scope).compile(node)
+def parse_stored(builder: CommandBuilder, text: str) -> exp.Expression:
+    """Parse a default or a CHECK constraint."""
+    return builder.plan_ctx.track_temporary(parse_stored_expression(text))
 
 
-def describe_target(builder: PlanBuilder, source: Source, written: set[int]) -> Data:
-    """Return the plan's `Target`, with the constraints that involve the `written` columns."""
-    table = source.table
-    assert table is not None
+def classify(t: SqlType) -> str:
+    """Return the kind of values that the core stores for a type, or "other"."""
+    declared = t.declared
+    if declared is not None and (declared.zerofill or declared.name in ("set", "year", "bit") or t.is_geometry):
+        return "other"
+    if t.kind == "double" and (t.scale or (declared is not None and declared.scale is not None)):
+        return "other"
+    if t.kind == "string":
+        return "enum" if declared is not None and declared.name == "enum" else "text"
+    return (
+        "int"
+        if t.integral
+        else t.kind
+        if t.kind in ("null", "decimal", "double", "binary", "date", "datetime")
+        else "other"
+    )
+
+
+def describe_target(builder: CommandBuilder, table: Table, scope: Scope, first: Register, written: set[int]) -> Data:
+    """Return the `Target` whose row is in `scope`, with the constraints that involve the `written` columns."""
     require(
         table.partitioning is None and all(column.generated is None for column in table.columns), PythonReason.TABLE
     )
-    indexes = TableIndexes(builder, table)
     automatic = {at for at, column in enumerate(table.columns) if column.auto_increment}
 
     unique_keys, parents = [], []
@@ -41,7 +55,7 @@ def describe_target(builder: PlanBuilder, source: Source, written: set[int]) -> 
                 require(
                     automatic.isdisjoint(positions), PythonReason.TABLE
                 )  # Constraints are checked before the id is generated.
-                unique_keys.append((index.name, indexes.describe_lockable(positions)))
+                unique_keys.append((index.name, builder.describe_lockable(table, positions)))
     for key in table.foreign_keys:
         positions = find_positions(table, key.columns)
         if not written.isdisjoint(positions):
@@ -59,28 +73,28 @@ def describe_target(builder: PlanBuilder, source: Source, written: set[int]) -> 
         }
         for at, column in enumerate(table.columns)
     ]
-    scope = Scope(builder, sources=[source])
+    checks = [parse_stored(builder, check.expression) for check in table.checks if check.enforced]
     return {
-        "first_slot": source.first_slot,
+        "first_register": first,
         "columns": columns,
-        "primary_key": indexes.describe_lockable(table.key_positions),
+        "primary_key": builder.describe_lockable(table, table.key_positions),
         "unique_keys": unique_keys,
         "parents": parents,
-        "checks": [compile_stored_expression(scope, check.expression).data for check in table.checks if check.enforced],
+        "checks": [builder.compile_fragment(builder.bind_condition(check, scope)) for check in checks],
     }
 
 
-def describe_children(builder: PlanBuilder, table: Table) -> list[Data]:
+def describe_children(builder: CommandBuilder, table: Table) -> list[Data]:
     """Return the lookups that find the rows which reference a row of `table`."""
     children = _list_children(builder, table)
     return [_describe_lookup(builder, table, key.ref_columns, child, key.columns) for child, key in children]
 
 
-def _list_children(builder: PlanBuilder, table: Table) -> list[tuple[Table, ForeignKey]]:
+def _list_children(builder: CommandBuilder, table: Table) -> list[tuple[Table, ForeignKey]]:
     return builder.plan_ctx.catalog.referencing.get((table.database, table.name), [])
 
 
-def _describe_parent(builder: PlanBuilder, table: Table, key: ForeignKey) -> Data:
+def _describe_parent(builder: CommandBuilder, table: Table, key: ForeignKey) -> Data:
     parent = builder.plan_ctx.catalog.table(key.ref_database, key.ref_table)
     if parent is None:
         raise NotNativeError(PythonReason.TABLE)
@@ -90,22 +104,27 @@ def _describe_parent(builder: PlanBuilder, table: Table, key: ForeignKey) -> Dat
 
 
 def _describe_lookup(
-    builder: PlanBuilder, table: Table, names: tuple[str, ...], other: Table, other_names: tuple[str, ...]
+    builder: CommandBuilder, table: Table, names: tuple[str, ...], other: Table, other_names: tuple[str, ...]
 ) -> Data:
     for name, other_name in zip(names, other_names, strict=True):
         # With foreign_key_checks off, DDL can leave a key whose columns don't match.
         own, referenced = table.column(name), other.column(other_name)
-        require(own and referenced and describe_type(own.type) == describe_type(referenced.type), PythonReason.TABLE)
-    index = TableIndexes(builder, other).describe_lockable(find_positions(other, other_names))
+        require(own and referenced and _describe_key_type(own) == _describe_key_type(referenced), PythonReason.TABLE)
+    index = builder.describe_lockable(other, find_positions(other, other_names))
     return {"index": index, "positions": find_positions(table, names)}
 
 
-def _describe_storage(builder: PlanBuilder, column: Column) -> Data:
+def _describe_key_type(column: Column) -> object:
+    declared = column.type
+    return classify(from_column_type(declared)), declared.collation, declared.scale, declared.unsigned, declared.values
+
+
+def _describe_storage(builder: CommandBuilder, column: Column) -> Data:
     declared, settings = column.type, builder.plan_ctx.settings
     name, scale = declared.name, declared.scale or 0
     length = TEXT_BYTES.get(name, 1 if declared.length is None else declared.length)
     storage: Data = "Other"
-    match describe_type(declared).kind:
+    match classify(from_column_type(declared)):
         case "int":
             low, high = INTEGER_RANGES[name, declared.unsigned]
             storage = {"Int": {"min": low, "max": high}}
@@ -118,13 +137,13 @@ def _describe_storage(builder: PlanBuilder, column: Column) -> Data:
         case "text" if max_byte := MAX_BYTES.get(declared.charset or ""):
             limits = {"max_length": length, "counts_chars": name not in TEXT_BYTES, "max_byte": max_byte}
             storage = {"Text": {**limits, "trims": name == "char"}}
-        case "bytes":
+        case "binary":
             storage = {"Bytes": {"min_length": length if name == "binary" else 0, "max_length": length}}
         case "enum":
             storage = {"Enum": declared.values}
         case "date":
             storage = "Date"
-        case "datetime" if name == "datetime" or settings.zone_name == "UTC":
+        case "datetime":
             rounds = not settings.date_rules.truncates_fractions
             storage = {"DateTime": {"digits": scale, "rounds": rounds, "is_timestamp": name == "timestamp"}}
     return storage

@@ -10,6 +10,7 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.core.types import LockMode
+from aurora_mysql.engine.columnstore.snapshot import QueryResult
 from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.locking import get_last_lsn, has_whole_table, lock_keys, lock_ranges
 from aurora_mysql.engine.transaction.queries import run_query
@@ -19,6 +20,7 @@ from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.query.row_runner import Found, try_run
 from aurora_mysql.sql.query.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.query.system_table_scan import load_system_tables
 from aurora_mysql.sql.result import Value
@@ -121,9 +123,11 @@ async def lock_rows(
     calls = StoredCallRunner(rows, ctx, tx, services)
     for _ in range(MAX_ROUNDS):
         seen_lsns = [get_last_lsn(tx, table) for table in rows.tables]
-        relations = await load_system_tables(rows.relations, ctx, services)
-        find = partial(run_query, tx, rows.sql, tables=rows.tables, latest=True, relations=relations)
-        result = await calls.run_until_resolved(params, find)
+        result: Found | QueryResult | None = await try_run(rows.program, ctx, tx, params, latest=True)
+        if result is None:
+            relations = await load_system_tables(rows.relations, ctx, services)
+            find = partial(run_query, tx, rows.sql, tables=rows.tables, latest=True, relations=relations)
+            result = await calls.run_until_resolved(params, find)
         candidates = await rows.in_key_order(result.rows)
         if clause.skip_locked:
             return await _lock_free_rows(rows, candidates, clause, tx, limit)

@@ -14,7 +14,6 @@ from aurora_mysql.sql.context import named_locks
 from aurora_mysql.sql.context.plan import PlanContext, ReadPlan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import call_name
-from aurora_mysql.sql.query.memory.base import MemoryFirst
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 
 _Call = Callable[[Engine, SessionContext, Sequence[Any]], Awaitable[int | None]]
@@ -33,24 +32,19 @@ _CALLS: dict[tuple[str, int], _Call] = {("get_lock", 2): _get, ("release_lock", 
 
 
 @dataclass
-class NamedLockCall(MemoryFirst):
-    """The plan of a lone named-lock call. `param_indexes` locate its arguments among the statement's literals.
-
-    `general` is the statement's ordinary plan, which only describes the result. It must never run, or the lock would be
-    taken twice.
-    """
+class NamedLockCall:
+    """The plan of a lone named-lock call. `param_indexes` locate its arguments among the statement's literals."""
 
     call: _Call
     param_indexes: Sequence[int]
     engine: Engine
-    general: ReadPlan
     columns: list[ResultColumn] | None
     writes: bool = False
     is_ddl: bool = False
     needs_transaction: bool = True
     cacheable: bool = True
 
-    async def _from_memory(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> ResultSet:
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> ResultSet:
         assert self.columns is not None
         result = await self.call(self.engine, ctx, [params[index] for index in self.param_indexes])
         ctx.found_rows = 1
@@ -72,4 +66,4 @@ def try_plan_named_lock(ast: exp.Expression, plan_ctx: PlanContext, general: Rea
     ]
     if call is None or len(param_indexes) < len(node.expressions):
         return None
-    return NamedLockCall(call, param_indexes, plan_ctx.engine, general, general.columns, cacheable=general.cacheable)
+    return NamedLockCall(call, param_indexes, plan_ctx.engine, general.columns, cacheable=general.cacheable)

@@ -1,21 +1,18 @@
-"""Plan a SELECT: choose between the row store and DuckDB, and add the locks that it needs."""
+"""Plan a SELECT: choose between the row executor and DuckDB, and add the locks that it needs."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Sized
 
 from sqlglot import exp
 
-from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.plan import Plan, PlanContext, ReadPlan
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.query.literal_variants import LiteralVariants
 from aurora_mysql.sql.query.locking import LockClause, lock_clause_of, reads_all_rows, rows_to_lock
-from aurora_mysql.sql.query.memory.base import MemoryFirst
-from aurora_mysql.sql.query.memory.point import point_select
-from aurora_mysql.sql.query.memory.select_planner import memory_select, memory_union
-from aurora_mysql.sql.query.named_lock_call import try_plan_named_lock
+from aurora_mysql.sql.query.named_lock_call import NamedLockCall, try_plan_named_lock
 from aurora_mysql.sql.query.read_locks.planner import has_single_search, plan_read_locks
 from aurora_mysql.sql.query.read_locks.statements import (
     LockingQuery,
@@ -23,7 +20,14 @@ from aurora_mysql.sql.query.read_locks.statements import (
     implied_rules,
     needs_more_than_matching_rows,
 )
-from aurora_mysql.sql.query.result_clauses import check_into, counts_all_rows, take_into_names, take_offset_and_limit
+from aurora_mysql.sql.query.result_clauses import (
+    check_into,
+    counts_all_rows,
+    read_count,
+    take_into_names,
+    take_offset_and_limit,
+)
+from aurora_mysql.sql.query.row_query import RowQuery
 from aurora_mysql.sql.query.select_plan import SelectPlan
 from aurora_mysql.sql.query.sequential.select import try_plan_sequential
 from aurora_mysql.sql.query.side_effects import has_effects
@@ -32,8 +36,11 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.parser import literal_text
 from aurora_mysql.sql.transactions.statements import reads_lock
 from aurora_mysql.sql.translate.output import SelectSql
-from aurora_mysql.sql.translate.select import translate_select
+from aurora_mysql.sql.translate.select import COUNTED_LIMITS, translate_select
 from aurora_mysql.sql.translate.subqueries import EXACT
+
+#: A plan that keeps its statement's text must not keep longer literals alive.
+_MAX_KEPT_CHARS = 256
 
 
 def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool = False) -> Plan:
@@ -65,8 +72,8 @@ def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool =
             return plan
     else:
         plan = _plan(ast, plan_ctx, clause, into, for_write=for_write, latest=locks_all)
-    if not isinstance(plan, SelectPlan | MemoryFirst):
-        return plan  # a point lookup locks its own key
+    if isinstance(plan, NamedLockCall) or (isinstance(plan, RowQuery) and plan.lock is not None):
+        return plan  # it takes its own lock
     rules = implied_rules(ast, plan_ctx) if clause is None else explicit_rules(ast, clause, locks_subqueries=locks_all)
     locks = plan_read_locks(original, rules, plan_ctx)
     return plan if locks is None else LockingQuery(locks, plan)
@@ -80,20 +87,15 @@ def _plan(
     *,
     for_write: bool,
     latest: bool = False,
-) -> Plan:
+) -> ReadPlan | NamedLockCall:
     """Plan a query that locks its result rows according to `clause`.
 
-    With `latest`, it reads the latest committed state of all its tables, which row store plans can't do.
+    With `latest`, it reads the latest committed state of all its tables.
     """
-    # The row evaluator relies on the values that user variables have during planning.
-    uses_memory = plan_ctx.uses_row_store and not latest and not plan_ctx.assigned_variables
-    if not into and uses_memory:
-        point = point_select(ast, plan_ctx, clause)
-        if point is not None:
-            return point
     count_all = counts_all_rows(ast)
-    is_rewritten = isinstance(ast, exp.Select) and (count_all or clause is not None)
-    original = plan_ctx.track_temporary(ast.copy()) if is_rewritten else ast
+    is_plain = clause is None and not into and not latest
+    if count_all and is_plain:
+        ast.meta[COUNTED_LIMITS] = {name: ast.args.get(name) for name in ("limit", "offset")}
     skipping = clause is not None and clause.skip_locked and isinstance(ast, exp.Select)
     offset_limit = take_offset_and_limit(ast) if count_all or skipping else None
     locked = None
@@ -114,8 +116,14 @@ def _plan(
                 ast.append("expressions", exp.alias_(column, "key"))
                 hidden += 1
     # A retry of an optimistic query would repeat the work that precedes it, such as locking.
-    simple = clause is None and offset_limit is None and not into and not latest
-    select, exact = _translate_with_fallback(ast, plan_ctx) if simple else (translate_select(ast, plan_ctx), None)
+    simple = is_plain and offset_limit is None
+    if simple:
+        select, exact = _translate_with_fallback(ast, plan_ctx, for_rows=True)
+    else:
+        select, exact = translate_select(ast, plan_ctx, for_rows=True), None
+    program, read_offset = select.program, read_count(ast.args.get("offset"))
+    if is_plain:
+        select.program = None  # `RowQuery` has tried it before
     columns = select.columns[: len(select.columns) - hidden] if hidden else select.columns
     check_into(into, len(columns))
     plan = SelectPlan(
@@ -128,11 +136,12 @@ def _plan(
         locked_keys=locked_keys,
         limits_locks=not reads_all,
         offset_limit=offset_limit,
+        read_offset=read_offset,
         count_all=count_all,
         into=into,
         cacheable=select.cacheable and not locked_keys,
         latest=latest,
-        exact=None if exact is None else SelectPlan(plan_ctx.services, exact, columns),
+        exact=None if exact is None else SelectPlan(plan_ctx.services, exact, columns, read_offset=read_offset),
     )
     if (
         select.sleep_s
@@ -141,33 +150,32 @@ def _plan(
     ):
         plan.only_sleeps = not ast.args.get("from_") and call_name(ast.expressions[0].unalias()) == "sleep"
 
-    has_materialized = select.relations and any("filled" in query.meta for query in ast.find_all(exp.Select))
-    if uses_memory and not (into or select.has_outer_reference or has_materialized):
-        variant_params = plan_ctx.inlined_params if simple and plan_ctx.inlined_params else None
-        general = (
-            plan
-            if variant_params is None
-            else _with_literal_variants(original, plan_ctx, plan, frozenset(variant_params))
-        )
-        in_memory = (
-            memory_union(original, plan_ctx, general)
-            if type(original) is exp.Union and clause is None
-            else try_plan_named_lock(original, plan_ctx, general) or memory_select(original, plan_ctx, general, clause)
-        )
-        if in_memory is not None:
-            if variant_params is not None:
-                variant_params.clear()
-            return in_memory
-    return plan
+    if program is None:
+        return (is_plain and plan_ctx.uses_row_store and try_plan_named_lock(ast, plan_ctx, plan)) or plan
+    if clause is not None and program.key is not None and not (into or offset_limit or program.needs_python):
+        return RowQuery(program, plan, columns, plan.cacheable, clause)
+    if not is_plain:
+        return plan
+    general: ReadPlan = plan
+    if simple and plan_ctx.inlined_params and _has_short_literals(plan_ctx):
+        general = _with_literal_variants(ast, plan_ctx, plan, frozenset(plan_ctx.inlined_params))
+        plan_ctx.inlined_params.clear()
+    return RowQuery(program, general, columns, plan.cacheable)
 
 
-def _translate_with_fallback(ast: exp.Expression, plan_ctx: PlanContext) -> tuple[SelectSql, SelectSql | None]:
+def _translate_with_fallback(
+    ast: exp.Expression, plan_ctx: PlanContext, *, for_rows: bool = False
+) -> tuple[SelectSql, SelectSql | None]:
     """Return the query and, if it is optimistic, the exact query to fall back to."""
-    select = translate_select(ast, plan_ctx, optimistic=True)
+    select = translate_select(ast, plan_ctx, optimistic=True, for_rows=for_rows)
     if not select.optimistic:
         return select, None
     exact = translate_select(ast, plan_ctx)
     return (exact, None) if select.sleep_s or select.calls or select.stored_calls else (select, exact)
+
+
+def _has_short_literals(plan_ctx: PlanContext) -> bool:
+    return all(not isinstance(one, Sized) or len(one) <= _MAX_KEPT_CHARS for one in plan_ctx.params)
 
 
 def _with_literal_variants(
@@ -186,7 +194,7 @@ def _with_literal_variants(
         needs = RequiredPrivileges()
         context = PlanContext(catalog, database, ctx, services.engine, services, sql_text, params, needs=needs)
         select, exact = _translate_with_fallback(tree, context)
-        other = None if exact is None else SelectPlan(services, exact, first.columns)
-        return SelectPlan(services, select, first.columns, exact=other)
+        other = None if exact is None else SelectPlan(services, exact, first.columns, read_offset=first.read_offset)
+        return SelectPlan(services, select, first.columns, read_offset=first.read_offset, exact=other)
 
     return LiteralVariants(first, literals, plan_ctx.params, make)

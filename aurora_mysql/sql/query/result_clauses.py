@@ -53,21 +53,18 @@ def take_into_names(ast: exp.Expression) -> list[str]:
     return names
 
 
+def read_count(clause: exp.Expression | None) -> Callable[[Sequence[Value]], int | None]:
+    """Return the function that gives the number of a LIMIT or OFFSET clause, or None without one."""
+    if clause is None:
+        return lambda params: None
+    value = clause.args.get("expression")
+    if not isinstance(value, exp.Literal) or value.is_string or not str(value.this).isdigit():
+        raise mysql_error(1064, "LIMIT", 1)
+    index, number = value.meta.get("param"), int(value.this)
+    return (lambda params: number) if index is None else (lambda params: int(params[index]))
+
+
 def take_offset_and_limit(ast: exp.Expression) -> Callable[[Sequence[Value]], tuple[int, int | None]]:
     """Remove LIMIT and OFFSET from the statement, and return a function that gives (offset, limit)."""
-
-    def reader(key: str) -> Callable[[Sequence[Value]], int | None]:
-        node = ast.args.pop(key, None)
-        if node is None:
-            return lambda params: None
-        value = node.args.get("expression")
-        if not isinstance(value, exp.Literal) or value.is_string or not str(value.this).isdigit():
-            raise mysql_error(1064, "LIMIT", 1)
-        index = value.meta.get("param")
-        number = int(value.this)
-        if index is None:
-            return lambda params: number
-        return lambda params: int(params[index])
-
-    limit, offset = reader("limit"), reader("offset")
+    limit, offset = read_count(ast.args.pop("limit", None)), read_count(ast.args.pop("offset", None))
     return lambda params: (offset(params) or 0, limit(params))

@@ -11,10 +11,11 @@ from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.sql.context.services import InstanceServices, ObjectFilter
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions.builder import SystemTableUse
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.translate.system_table_filters import read_system_table
 
 
 async def load_system_tables(
@@ -33,11 +34,7 @@ async def load_system_tables(
     tables: dict[str, Any] = {}
     time_slice = TimeSlice(ctx)
     for use in uses:
-        if use.names and params is not None:
-            names = {field: str(source(ctx, params)) for field, source in use.names.items()}
-            rows = use.relation.scan(ctx, services, ObjectFilter(**names))
-        else:
-            rows = use.relation.rows(ctx, services)
+        rows = read_system_table(use, ctx, services, params)
         arrays = []
         for index, (_, kind) in enumerate(use.relation.columns):
             if time_slice.is_over():

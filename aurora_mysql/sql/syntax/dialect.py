@@ -67,9 +67,16 @@ def _variable(parser: Any) -> Any:
     return parser._parse_column_ops(variable)
 
 
+def _like(parser: Any, subject: Any) -> Any:
+    """Parse the rest of LIKE. sqlglot accepts only a literal after ESCAPE."""
+    like = exp.Like(this=subject, expression=parser._parse_range_rhs())
+    return exp.Escape(this=like, expression=parser._parse_unary()) if parser._match(TokenType.ESCAPE) else like
+
+
 def _install() -> None:
     parser = MySQL.Parser
     parser.UNARY_PARSERS[TokenType.PARAMETER] = _variable
+    parser.RANGE_PARSERS[TokenType.LIKE] = _like
     # SET is reserved. sqlglot would take it for an alias in ``UPDATE (SELECT ...) x, t SET ...``.
     parser.TABLE_ALIAS_TOKENS = parser.TABLE_ALIAS_TOKENS - {TokenType.SET}
     # In MySQL, < and = have equal precedence. Merge them into the EQUALITY level: assignment targets are parsed at the

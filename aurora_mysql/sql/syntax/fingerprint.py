@@ -13,7 +13,9 @@ from typing import Any
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax import list_rewrite
+from aurora_mysql.sql.syntax.bound_values import BoundText
 from aurora_mysql.sql.syntax.grammar.statements import check_text, check_tokens
+from aurora_mysql.sql.syntax.lifted_values import HEX_KINDS, lift_values, read_negative
 from aurora_mysql.sql.syntax.statement import Statement
 
 #: The prefixes of hexadecimal literals. Some identifiers also start with ``0x``.
@@ -32,6 +34,9 @@ class Fingerprint:
     `rewrites_literals` is True if the tokens make `params` differ from the literals of the text: a minus sign is part
     of a value, or the order differs. Comparing the values can't show that, because -0 equals 0.
 
+    `placeholders` has the number of the ``?`` that a string has replaced, by the index of that parameter. `hex_params`
+    says for the index of each lifted hexadecimal literal whether it had _binary.
+
     If the statement may contain list parameters (see :mod:`.list_rewrite`), `without_lists` returns its fingerprint
     with one parameter per literal.
     """
@@ -49,6 +54,8 @@ class Fingerprint:
     row_alias: str = ""
     row_columns: list[str] = field(default_factory=list)
     without_lists: Callable[[], Fingerprint] | None = None
+    placeholders: dict[int, int] = field(default_factory=dict)
+    hex_params: dict[int, bool] = field(default_factory=dict)
 
 
 _PRIORITIES = ("LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY")
@@ -226,6 +233,7 @@ def parameterize(statement: Statement) -> Fingerprint:
 
 def _extract_literals(statement: Statement, *, lists: bool = True) -> Fingerprint:
     has_lists = list_rewrite.may_have_lists(statement)
+    statement = statement if has_lists else lift_values(statement)
     if not has_lists:
         tokens, literals = list(statement.tokens), statement.literals
     else:
@@ -237,14 +245,20 @@ def _extract_literals(statement: Statement, *, lists: bool = True) -> Fingerprin
     params: list[Value] = []
     kinds: list[str] = []
     positions: list[int] = []
+    placeholders, hex_params = dict[int, int](), dict[int, bool]()
     for index, (kind, value) in literals.items():
         if kind == "p":
             kind, value = "s", ""
+        elif kind in HEX_KINDS:
+            hex_params[len(params)] = kind == HEX_KINDS[1]
+        elif isinstance(token := tokens[index], BoundText):
+            placeholders[len(params)] = token.number
         tokens[index] = "?" + kind
-        kinds.append(kind)
+        kinds.append("s" if kind in HEX_KINDS else kind)
         params.append(value)
         positions.append(index)
-    fingerprint = Fingerprint(" ".join(tokens), params, kinds, tokens, positions)
+    key = " ".join(tokens) + (f" {placeholders}" if placeholders else "")
+    fingerprint = Fingerprint(key, params, kinds, tokens, positions, placeholders=placeholders, hex_params=hex_params)
     if has_lists and lists:
         fingerprint.without_lists = lambda: _extract_literals(statement, lists=False)
     return fingerprint
@@ -335,9 +349,13 @@ def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Finge
                 if kind not in "iIdDf":
                     return None
                 signature.append("?v")
-                # Negating a Decimal with the minus operator would round it to the default context's 28 digits.
-                params.append(value.copy_negate() if isinstance(value, Decimal) and value else -value)
+                params.append(_negate(value))
                 index, has_minus = index + 1, True
+            elif (
+                starts_value and (negative := read_negative(token)) and tokens[index + 1 : index + 2] in ([","], [")"])
+            ):
+                signature.append("?v")
+                params.append(_negate(negative[1]))
             elif token in ("NULL", "null"):
                 if not starts_value or tokens[index + 1 : index + 2] not in ([","], [")"]):
                     return None
@@ -379,5 +397,23 @@ def literal_key(value: Value) -> tuple[type, Any]:
     return type(value), str(value) if isinstance(value, Decimal | float) else value
 
 
+def _negate(value: Any) -> Value:
+    # The minus operator would round a Decimal to the default context's 28 digits.
+    return value.copy_negate() if isinstance(value, Decimal) and value else -value
+
+
 def count_digits(value: Value) -> int:
     return len(str(value).lstrip("-"))
+
+
+def measure_literal(value: Value) -> tuple[int, int]:
+    """Return what the plan of a sized literal depends on: its digits, or whether a pattern starts with a wildcard."""
+    if isinstance(value, Decimal):
+        whole, _, fraction = f"{value:f}".partition(".")
+        return len(whole.lstrip("-0")), len(fraction)
+    return (value.startswith(("%", "_")) if isinstance(value, str) else count_digits(value)), 0
+
+
+def make_variant_key(pinned: Sequence[int], sized: Sequence[int], params: Sequence[Value]) -> tuple[Any, ...]:
+    """Return a key that is equal for the parameters that one plan serves."""
+    return (*(literal_key(params[at]) for at in pinned), *(measure_literal(params[at]) for at in sized))

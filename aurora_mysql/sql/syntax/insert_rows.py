@@ -18,8 +18,8 @@ from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.fingerprint import parameterize
 from aurora_mysql.sql.syntax.lexer import unescape
-from aurora_mysql.sql.syntax.statement import has_invalid_bytes, split
-from aurora_mysql.sql.syntax.text_patterns import KINDS, cut_as_written, same_values, trustworthy
+from aurora_mysql.sql.syntax.statement import SHORT_DECIMAL_DIGITS, has_invalid_bytes, split
+from aurora_mysql.sql.syntax.text_patterns import cut_any_length, same_values
 
 #: Matches the text before the first row.
 HEAD = re.compile(r"\s*(?:INSERT|REPLACE)\s[^'\"\\#?;/-]*?\bVALUES\s*(?=\()", re.IGNORECASE)
@@ -74,13 +74,10 @@ def try_read_rows(sql: str) -> InsertRows | None:
             patterns.append(_LITERAL_CELL.pattern)
             converters.append(_parse_literals)
             continue
-        normalized = cut_as_written(cell)
-        if normalized is None or _SPACED_NEGATIVE_CELL.fullmatch(cell) or not trustworthy(*normalized, normalized[1]):
+        found = cut_any_length(cell)
+        if found is None or _SPACED_NEGATIVE_CELL.fullmatch(cell) or not _KINDS.keys() >= set(found.key[1::2]):
             return None
-        parts, kinds = (
-            normalized[0][::2],
-            [_STRING_KIND if code == "s" else KINDS[code] for code in normalized[0][1::2]],
-        )
+        parts, kinds = found.key[::2], [_KINDS[code] for code in found.key[1::2]]
         fragments = [re.escape(part) + kind for part, (kind, _) in zip(parts, [*kinds, ("", str)], strict=True)]
         patterns.append("".join(fragments))
         converters += [partial(map, convert) for _, convert in kinds]
@@ -173,4 +170,10 @@ def _parse_string(text: str) -> str:
     return unescape(text[1:-1]) if "\\" in text or "''" in text else text[1:-1]
 
 
-_STRING_KIND: tuple[str, Callable[[str], Any]] = (f"({_STRING})", _parse_valid_string)
+#: The pattern and the converter for the kinds of literals within a cell's expression.
+_KINDS: dict[str, tuple[str, Callable[[str], Any]]] = {
+    "i": (r"(0|[1-9]\d{0,17})", int),
+    "s": (f"({_STRING})", _parse_valid_string),
+    "d": (rf"((?:0|[1-9]\d{{0,{SHORT_DECIMAL_DIGITS - 1}}})\.\d{{1,10}})", Decimal),
+    "D": (rf"([1-9]\d{{{SHORT_DECIMAL_DIGITS},17}}\.\d{{1,10}})", Decimal),
+}

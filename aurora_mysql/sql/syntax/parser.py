@@ -251,6 +251,9 @@ def _inline_literals(fingerprint: Fingerprint) -> list[str]:
         value: Any = fingerprint.params[index]
         if value is None:
             tokens[position] = "NULL"
+        elif index in fingerprint.hex_params:
+            introducer = "_binary" * fingerprint.hex_params[index]
+            tokens[position - 2 : position + 2] = ["", introducer, f"0x{value}" if value else "x''", ""]
         elif isinstance(value, str):
             quoted = _format_literal(value)
             # sqlglot turns every INTERVAL amount into a string, so parentheses mark one that really is a string.

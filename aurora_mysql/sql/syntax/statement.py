@@ -9,7 +9,7 @@ from __future__ import annotations
 import datetime as dt
 import math
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
@@ -75,10 +75,11 @@ class Statement:
     Attributes:
         text: the SQL text, for result column names, error messages and the hand-written parsers.
         tokens: the source text of each token.
-        literals: token index -> (kind, value). Kinds: s string, i integer of up to 18 digits, I longer integer,
+        literals: token index -> (kind, value). Kinds: s string, i integer that fits a BIGINT, I longer integer,
             d decimal, D long decimal, f double, p unbound ``?``, ``*i`` and ``*s`` a whole IN list.
         type: the first word in upper case, such as SELECT.
         bound_positions: the indexes of the tokens that replaced a ``?``.
+        numeric_placeholders: the numbers of the placeholders whose context makes a string count as a number.
         is_first_row: `tokens` has only the first row of a multi-row INSERT.
         row_values: the values of all rows of such an INSERT, if they are known.
         hints: the text of each optimizer hint comment, with the index of the token that follows it.
@@ -96,6 +97,7 @@ class Statement:
     is_first_row: bool = False
     row_values: list[Value] | None = None
     hints: tuple[tuple[int, str], ...] = ()
+    numeric_placeholders: frozenset[int] = frozenset()
 
     @property
     def length(self) -> int:
@@ -206,7 +208,7 @@ def split(
             tokens.append(_hexadecimal(raw))
             edits.append((start, offset, tokens[-1]))
         elif kind == "number":
-            current.literals[len(tokens)] = _parse_number(text)
+            current.literals[len(tokens)] = parse_number_token(text)
             tokens.append(text)
         elif kind == "param":
             current.literals[len(tokens)] = ("p", None)
@@ -358,15 +360,16 @@ def _format_invalid_bytes(text: str) -> str:
     return match.group().encode("utf-8", "surrogateescape").hex().upper()
 
 
-def _parse_number(text: str) -> tuple[str, Value]:
+def parse_number_token(text: str) -> tuple[str, Value]:
     if text.isdigit():
-        return ("i" if len(text) < 19 else "I", parse_integer(text))
+        value = parse_integer(text)
+        return ("i" if len(text) < 20 and value < 2**63 else "I", value)
     if "e" in text or "E" in text:
         return ("f", parse_double(text))
-    return (_decimal_kind(text), Decimal(text))
+    return (find_decimal_kind(text), Decimal(text))
 
 
-def _decimal_kind(text: str) -> str:
+def find_decimal_kind(text: str) -> str:
     """Return the kind d or D. Decimals of the same kind can share a plan."""
     integer, _, fraction = text.partition(".")
     return "d" if len(integer) <= SHORT_DECIMAL_DIGITS and len(fraction) <= SHORT_DECIMAL_DIGITS else "D"
@@ -390,13 +393,12 @@ def to_literal(value: Value) -> tuple[str, Value, str]:
     if isinstance(value, bool):
         return ("i", int(value), str(int(value)))
     if isinstance(value, int):
-        small = -(10**18) < value < 10**18
-        return ("i" if small and value >= 0 else "", value, str(value))
+        return ("i" if 0 <= value < 2**63 else "", value, str(value))
     if isinstance(value, float):
         return ("f" if value >= 0 else "", value, double_text(value))
     if isinstance(value, Decimal):
         text = f"{value:f}"
-        return (_decimal_kind(text) if value >= 0 else "", value, text)
+        return (find_decimal_kind(text) if value >= 0 else "", value, text)
     if isinstance(value, bytes | bytearray | memoryview):
         return ("", value, _hexadecimal(value))
     if isinstance(value, dt.datetime):
@@ -406,25 +408,6 @@ def to_literal(value: Value) -> tuple[str, Value, str]:
     else:
         text = str(value)
     return ("s", text, "'" + text.replace("\\", "\\\\").replace("'", "''") + "'")
-
-
-def literal_kinds(values: Sequence[Value]) -> tuple[str, ...] | None:
-    """Return the kinds that :func:`bind` would give `values`, or None if one might stay in the SQL text."""
-    kinds = []
-    for value in values:
-        if value.__class__ is int:
-            if not 0 <= value < 10**18:
-                return None
-            kinds.append("i")
-        elif value.__class__ is str:
-            kinds.append("s")
-        elif value.__class__ is float and value >= 0:
-            kinds.append("f")
-        elif value.__class__ is Decimal and value >= 0:
-            kinds.append(_decimal_kind(f"{value:f}"))
-        else:
-            return None
-    return tuple(kinds)
 
 
 def _time_text(value: dt.timedelta) -> str:
@@ -448,46 +431,3 @@ def query_for_value(expression: str, *, ansi_quotes: bool) -> Statement:
 PARAMETERIZED_STATEMENTS = frozenset(
     ("SELECT", "WITH", "(", "VALUES", "TABLE", "INSERT", "REPLACE", "UPDATE", "DELETE")
 )
-
-
-def bind(statement: Statement, values: Sequence[Value]) -> Statement:
-    """Return `statement` with each ``?`` replaced by a value. Raises 1210 if the number of values is wrong."""
-    if len(values) != statement.param_count:
-        raise mysql_error(1210, "EXECUTE")
-    remaining = iter(values)
-    tokens, literals = list(statement.tokens), {}
-    for index, (kind, value) in statement.literals.items():
-        if kind != "p":
-            literals[index] = (kind, value)
-            continue
-        value = next(remaining)
-        if isinstance(value, str | float) and _is_limit_argument(tokens, index):
-            value = _row_count(value)
-        elif isinstance(value, dt.date) and tokens[index - 2][:20].upper() == "UNIX_TIMESTAMP":
-            value = f"{value:%Y-%m-%d %H:%M:%S.%f}"  # MySQL types this parameter as DATETIME(6).
-        bound_kind, bound_value, tokens[index] = to_literal(value)
-        if bound_kind:
-            literals[index] = (bound_kind, bound_value)
-    # The hand-written parsers read the text, so it must contain the values.
-    text = (
-        statement.text if statement.type in PARAMETERIZED_STATEMENTS or not statement.param_count else " ".join(tokens)
-    )
-    positions = frozenset(index for index, (kind, _) in statement.literals.items() if kind == "p")
-    return Statement(text, tokens, literals, statement.type, bound_positions=positions, hints=statement.hints)
-
-
-def _is_limit_argument(tokens: Sequence[str], index: int) -> bool:
-    """Return True if the token at `index` is an argument of LIMIT or OFFSET."""
-    before = index - 3 if tokens[index - 1] == "," else index - 1
-    return tokens[before].upper() in ("LIMIT", "OFFSET")
-
-
-def _row_count(value: str | float) -> Value:
-    """Convert a LIMIT argument that was bound as a DOUBLE or string. Raises 1210 unless it is an integer >= 0."""
-    try:
-        number = int(value)
-    except (ValueError, OverflowError):
-        raise mysql_error(1210, "EXECUTE") from None
-    if number < 0 or number != float(value):
-        raise mysql_error(1210, "EXECUTE")
-    return number

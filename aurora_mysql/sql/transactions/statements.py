@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
@@ -37,6 +38,16 @@ _SAVEPOINT_PREFIXES = frozenset(
     ("ROLLBACK TO", "ROLLBACK TO SAVEPOINT", "ROLLBACK WORK TO", "ROLLBACK WORK TO SAVEPOINT", "RELEASE SAVEPOINT")
 )
 _LEVELS = ("READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE")
+_SESSION_SCOPE = re.compile(r"^SET (?:LOCAL |@@SESSION\.|@@(?=AUTOCOMMIT)|(?=AUTOCOMMIT))")
+_MAX_NATIVE_TOKENS = 8
+_NATIVE_NAMES = {
+    "START TRANSACTION READ ONLY": "BEGIN READ ONLY",
+    "SET SESSION AUTOCOMMIT = ?": "AUTOCOMMIT",
+    **{f"SET SESSION AUTOCOMMIT = {word}": "AUTOCOMMIT ON" for word in ("ON", "TRUE")},
+    **{f"SET SESSION AUTOCOMMIT = {word}": "AUTOCOMMIT OFF" for word in ("OFF", "FALSE")},
+    **{f"SET SESSION TRANSACTION {mode}": mode for mode in ("READ ONLY", "READ WRITE")},
+    **{f"SET SESSION TRANSACTION ISOLATION LEVEL {level.replace('-', ' ')}": level for level in _LEVELS[1:3]},
+}
 
 
 def isolation_of(services: InstanceServices, ctx: SessionContext) -> str:
@@ -172,9 +183,16 @@ def classify_simple(statement: Statement) -> str | None:
     return verb if verb in ("BEGIN", "COMMIT", "ROLLBACK") else None
 
 
-def get_fast_path(services: InstanceServices, statement: Statement, *, read_only: bool) -> FastWrite | None:
-    """Return the fast path for a simple BEGIN, COMMIT or ROLLBACK, or None for any other statement. `read_only` is the
-    session's default access mode."""
+def classify_native(statement: Statement) -> str | None:
+    """Return the core's name for a statement that only controls transactions, or None if the core can't run it."""
+    if len(statement.tokens) > _MAX_NATIVE_TOKENS:
+        return None
+    words = " ".join("?" if at in statement.literals else token.upper() for at, token in enumerate(statement.tokens))
+    return classify_simple(statement) or _NATIVE_NAMES.get(_SESSION_SCOPE.sub("SET SESSION ", words))
+
+
+def get_fast_path(services: InstanceServices, statement: Statement) -> FastWrite | None:
+    """Return the fast path for a simple BEGIN, COMMIT or ROLLBACK, or None for any other statement."""
     verb = classify_simple(statement)
     if verb == "BEGIN":
 
@@ -184,7 +202,7 @@ def get_fast_path(services: InstanceServices, statement: Statement, *, read_only
             if ctx.table_locks or (ctx.transaction is not None and not ctx.transaction.end_at_once()):
                 return None
             ctx.transaction = None
-            begin(services, ctx, read_only=read_only, isolation=isolation)
+            begin(services, ctx, isolation=isolation)
             return _OK
 
         return try_begin

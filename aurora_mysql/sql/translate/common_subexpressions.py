@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
-from aurora_mysql.sql.expressions.duckdb_forms import SUBEXPRESSION_MARK
+from aurora_mysql.sql.expressions.duckdb_forms import SUBEXPRESSION_MARK, is_random
 from aurora_mysql.sql.expressions.expression import WARN, is_long
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.util.recursion_limit import stack_overrun_error
@@ -74,7 +74,8 @@ class Subexpressions:
             if self._level:
                 self._levels[e.sql] = self._level
         if marked and is_long(e.sql) and not e.is_literal:
-            number = self._numbers.setdefault(e.sql, len(self._sqls))
+            # Two calls of UUID() have the same text, but not the same value.
+            number = len(self._sqls) if is_random(e.sql) else self._numbers.setdefault(e.sql, len(self._sqls))
             if number == len(self._sqls):
                 self._sqls.append(e.sql)
             return replace(e, sql=f"{SUBEXPRESSION_MARK}{number}{SUBEXPRESSION_MARK}")
@@ -107,6 +108,6 @@ class Subexpressions:
         return f"list_transform([{value}], lambda shared_: {body})[1]"
 
     def _should_share(self, number: str, count: int) -> bool:
-        """Return True if a value used `count` times should be computed once: it is long, or would warn repeatedly."""
+        """Return True if a value used `count` times should be computed once: it is long or random, or may warn."""
         text = self._sqls[int(number)]
-        return (count - 1) * len(text) > _MAX_REPEATED or WARN in text
+        return (count - 1) * len(text) > _MAX_REPEATED or WARN in text or is_random(text)

@@ -20,6 +20,7 @@ from aurora_mysql.sql.expressions.comparison_keys import bytewise, collated_sql,
 from aurora_mysql.sql.expressions.expression import CONNECTION_COLLATION, TypedSql, as_number
 from aurora_mysql.sql.expressions.parameters import ConvertedParam
 from aurora_mysql.sql.expressions.scope import Scope
+from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.list_rewrite import CASE_OF_LIST, EACH
 from aurora_mysql.sql.syntax.mixed_lists import ANY_OF
@@ -158,7 +159,7 @@ def _literal(value: Value) -> exp.Expression:
     return exp.Neg(this=number) if text[0] == "-" else number
 
 
-def has_list(translator: ScalarTranslator, node: exp.Expression) -> bool:
+def has_list(translator: ExpressionTranslator, node: exp.Expression) -> bool:
     """Return True if `node` is an internal call that stands for a list, not a user's function of the same name."""
     if not isinstance(node, exp.Anonymous) or node.this not in (CASE_OF_LIST, EACH, ANY_OF):
         return False

@@ -76,7 +76,8 @@ class _ValueGroups:
         elif self._subject.type.temporal:
             self._add_datetime(value)
         elif isinstance(value, bytes):
-            self._groups.setdefault("bytes", []).append(value.hex())
+            is_text = operators.adopts_binary(self._subject.type) and value.decode(errors="replace").encode() == value
+            self._groups.setdefault("text" if is_text else "bytes", []).append(value.hex())
         elif isinstance(value, int | float | Decimal) and self._is_text:
             self._add_number(value, types.DOUBLE)
         elif not isinstance(value, str) or self._builder.plan_ctx.has_non_utf8_literals:

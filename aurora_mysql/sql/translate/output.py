@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from sqlglot import exp
 
@@ -11,12 +12,15 @@ from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.engine.rows.case_stats import SingleCase
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.expressions import types
+from aurora_mysql.sql.bind.conversions import to_displayed
+from aurora_mysql.sql.bind.nodes import get_bound, relabel
+from aurora_mysql.sql.expressions import tree, types
 from aurora_mysql.sql.expressions.builder import RowCall, SessionCall, SystemTableUse
 from aurora_mysql.sql.expressions.casts import cast_to
 from aurora_mysql.sql.expressions.comparison_keys import collated_sql, is_ci
 from aurora_mysql.sql.expressions.expression import TypedSql, as_number, round_to_display_scale
 from aurora_mysql.sql.expressions.parameters import ParamSource
+from aurora_mysql.sql.expressions.query_tree import UNSUPPORTED_QUERY, DerivedSource
 from aurora_mysql.sql.expressions.scope import DeterminedOutputs, Relation, RelationColumn, unbounded_chars
 from aurora_mysql.sql.expressions.types import SqlType
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
@@ -32,6 +36,7 @@ from aurora_mysql.sql.result_types import (
     from_type,
     table_column,
 )
+from aurora_mysql.sql.rows.program import RowProgram
 from aurora_mysql.sql.translate.metadata.definitions import TermSizer, choose_column_type, define_column
 from aurora_mysql.sql.translate.metadata.lengths import Lengths, measure_chars
 from aurora_mysql.sql.translate.metadata.terms import ColumnOrigin, Term
@@ -141,6 +146,7 @@ class Query:
     materialized: bool = False
     order: Sequence[str] = ()
     determined_outputs: DeterminedOutputs | None = None
+    bound: tree.Query = UNSUPPORTED_QUERY
 
     def _complete_origin(self, column: OutputColumn, origin: ColumnOrigin) -> ColumnOrigin:
         return replace(
@@ -165,6 +171,7 @@ class Query:
         ]
         relation = Relation(alias, "", sql_alias, columns, materialized=self.materialized, order=self.order)
         relation.determined_outputs = self.determined_outputs
+        relation.source = DerivedSource(alias, self.bound, len(columns))
         return relation
 
 
@@ -199,9 +206,15 @@ def select_item(name: str, e: TypedSql, *, merged: bool = False) -> tuple[str, O
     return e.sql, out
 
 
-def cast_columns(query: Query, targets: list[OutputColumn], alias: str) -> str:
+def bind_item(e: TypedSql, out: OutputColumn) -> tree.Expr:
+    """Return the bound tree of a select item for which `select_item` has returned `out`."""
+    value = get_bound(e)
+    return relabel(to_displayed(value) if out.type.display_scale is None else value, out.type)
+
+
+def cast_columns(query: Query, targets: list[OutputColumn], alias: str, *more_items: str) -> str:
     """Return the SQL of `query`, a branch of a set operation or recursive CTE, cast to the types of `targets`."""
-    items, unchanged = [], True
+    items, unchanged = [], not more_items
     for i, (column, target) in enumerate(zip(query.columns, targets, strict=True), 1):
         e = TypedSql(f"{alias}.c{i}", column.type, collated=column.collated)
         same_type = column.type.kind == target.type.kind and column.type.kind not in ("decimal", "null", "wide")
@@ -225,7 +238,7 @@ def cast_columns(query: Query, targets: list[OutputColumn], alias: str) -> str:
         return query.sql
     if query.has_level:
         items.append(f"{alias}.lvl AS lvl")
-    return f"SELECT {', '.join(items)} FROM ({query.sql}) AS {alias}"
+    return f"SELECT {', '.join([*items, *more_items])} FROM ({query.sql}) AS {alias}"
 
 
 def unify_columns(name: str, sides: list[OutputColumn]) -> OutputColumn:
@@ -261,6 +274,13 @@ def check_column_names(names: Sequence[str], width: int) -> None:
         seen.add(name.lower())
 
 
+class OptionalSort(NamedTuple):
+    """The final clause of a join without ORDER BY and LIMIT, and the tables that the join reads completely."""
+
+    clause: str
+    scanned: tuple[Table, ...]
+
+
 @dataclass(slots=True)
 class SelectSql:
     """A translated query: DuckDB SQL with $1..$n, the parameter sources, the tables read and the result columns."""
@@ -282,8 +302,9 @@ class SelectSql:
     narrowed: bool = False
     #: The columns assumed to have letters of one case (see :mod:`aurora_mysql.engine.rows.case_stats`).
     assumed: frozenset[SingleCase] = frozenset()
-    #: A subquery uses an aggregate or an alias of an enclosing query.
-    has_outer_reference: bool = field(default=False, kw_only=True)
+    #: The same query for the row executor, if it was asked for and there is one.
+    program: RowProgram | None = field(default=None, kw_only=True)
+    optional_sort: OptionalSort | None = field(default=None, kw_only=True)
 
     @property
     def optimistic(self) -> bool:

@@ -23,6 +23,7 @@ from aurora_mysql.sql.expressions.expression import (
     as_boolean,
     as_number,
     as_string,
+    evaluate_once,
     text_literal,
     zero_literal,
 )
@@ -33,20 +34,11 @@ from aurora_mysql.sql.syntax.parser import LIST_PARAM, ROW_LIST_PARAMS
 from aurora_mysql.sql.translate import in_lists, subqueries
 from aurora_mysql.sql.translate.protocols import ScalarTranslator
 
-COMPARISONS: dict[type, str] = {
-    exp.EQ: "=",
-    exp.NEQ: "<>",
-    exp.LT: "<",
-    exp.LTE: "<=",
-    exp.GT: ">",
-    exp.GTE: ">=",
-    exp.NullSafeEQ: "<=>",
-}
 _MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
 def compare(translator: ScalarTranslator, node: exp.Binary, scope: Scope) -> TypedSql:
-    op = COMPARISONS[type(node)]
+    op = operators.COMPARISONS[type(node)]
     left, right = row_items(node.this), row_items(node.expression)
     if isinstance(node.expression, exp.Any | exp.All):
         return subqueries.quantified(translator.selects, op, node, scope)
@@ -112,9 +104,7 @@ def _listed(translator: ScalarTranslator, op: str, a: TypedSql, c: TypedSql, cou
 def is_(translator: ScalarTranslator, node: exp.Is, scope: Scope) -> TypedSql:
     e = translator.expr(node.this, scope)
     if isinstance(node.expression, exp.Null):
-        column = None if e.origin is None else e.origin.column
-        if e.type.zero and column is not None and not column.nullable and column.type.name != "timestamp":
-            # As in MySQL, IS NULL finds zero dates in NOT NULL columns, for ODBC clients.
+        if e.type.zero and operators.is_null_if_zero(e):
             return TypedSql(f"({e.sql} IS NULL OR {e.sql} = {zero_literal(e.type.kind)})", types.BOOL)
         return TypedSql(f"({e.sql} IS NULL)", types.BOOL)
     if isinstance(node.expression, exp.Boolean):
@@ -126,22 +116,7 @@ def between(translator: ScalarTranslator, node: exp.Between, scope: Scope) -> Ty
     e = translator.expr(node.this, scope)
     low, high = translator.expr(node.args["low"], scope), translator.expr(node.args["high"], scope)
     check_mix(translator.builder, [e, low, high], "between")
-    if any(x.explicit for x in (e, low, high)) and all(x.type.kind == "string" for x in (e, low, high)):
-        # One collation for all three.
-        name = comparison_collation((e, low, high), "between", connection_collation(translator.builder))
-        e, low, high = (apply_collation(x, name) for x in (e, low, high))
-    if any(x.type.temporal for x in (e, low, high)) and any(
-        x.type.numeric and not x.is_literal for x in (e, low, high)
-    ):
-        # All three are compared as numbers.
-        e, low, high = (as_number(x) if x.type.temporal else x for x in (e, low, high))
-    if e.type.textual and low.type.numeric != high.type.numeric and not (low.type.temporal or high.type.temporal):
-        # One numeric bound makes both comparisons numeric.
-        low, high = (as_number(x) if x.type.textual else x for x in (low, high))
-    if e.type.kind == "json" and low.type.numeric and high.type.numeric:
-        e = as_number(e)  # BETWEEN doesn't use JSON comparison
-    elif all(x.type.kind in ("json", "string") for x in (e, low, high)):
-        e, low, high = (search_operand(x) for x in (e, low, high))
+    e, low, high = operators.prepare_between(translator.builder, e, low, high)
     return TypedSql(f"({_listed(translator, '>=', e, low)} AND {_listed(translator, '<=', e, high)})", types.BOOL)
 
 
@@ -180,20 +155,34 @@ def in_(translator: ScalarTranslator, node: exp.In, scope: Scope) -> TypedSql:
     return TypedSql("(" + " OR ".join(_listed(translator, "=", e, v, len(values)) for v in values) + ")", types.BOOL)
 
 
+def _translate_escape(translator: ScalarTranslator, node: exp.Expression, scope: Scope) -> tuple[str | None, str]:
+    """Return the escape character if it is a literal, and its SQL. Raises 1210 unless it is one constant character."""
+    e = translator.expr(node, scope)
+    if node.find(exp.Column):
+        raise mysql_error(1210, "ESCAPE")
+    if not e.is_literal or e.type.kind == "binary":
+        checked = "CASE WHEN length({0}) > 1 THEN error('AURORA:1210:ESCAPE') ELSE COALESCE({0}, '') END"
+        return None, evaluate_once(as_string(e), checked.format)
+    escape = str(translator.constant(e) or "")
+    return escape, text_literal(escape)
+
+
 def like(translator: ScalarTranslator, node: exp.Expression, scope: Scope) -> TypedSql:
-    escape = "\\"
+    escape: str | None = "\\"
+    escape_sql = text_literal("\\")
     if isinstance(node, exp.Escape):
-        escape = str(translator.constant(translator.expr(node.expression, scope)) or "")
-        node = node.this
-    e, pattern = search_operand(translator.expr(node.this, scope)), translator.expr(node.args["expression"], scope)
+        (escape, escape_sql), node = _translate_escape(translator, node.expression, scope), node.this
+    e, pattern = operators.adopt_character_set(
+        search_operand(translator.expr(node.this, scope)), translator.expr(node.args["expression"], scope)
+    )
     check_mix(translator.builder, [e, pattern], "like")
     collation = operators.collation_of(e, pattern) or connection_collation(translator.builder)
     if "binary" in (e.type.kind, pattern.type.kind):
         collation = "binary"
     sensitive = not is_ci(collation)
-    sql = f"my_like_in({as_string(e)}, {as_string(pattern)}, {text_literal(escape)}, '{collation}')"
+    sql = f"my_like_in({as_string(e)}, {as_string(pattern)}, {escape_sql}, '{collation}')"
     if is_binary_operation([e, pattern]):
-        sql = f"my_like_bytes({as_blob(e)}, {as_blob(pattern)}, {text_literal(escape)})"
+        sql = f"my_like_bytes({as_blob(e)}, {as_blob(pattern)}, {escape_sql})"
     is_native = (sensitive or is_implicit_collation(collation)) and not is_language_collation(collation)
     if is_native and pattern.type.kind == "string" and pattern.is_literal and escape == "\\":
         fast = try_native_pattern(pattern.value)
@@ -212,7 +201,7 @@ def like(translator: ScalarTranslator, node: exp.Expression, scope: Scope) -> Ty
                 )
             sql = f"(encode({subject}) = encode({subject}) AND CAST({subject} AS VARCHAR) LIKE {text_literal(fast)})"
             if e.collated:
-                sql = f"my_like({subject}, {pattern.sql}, {text_literal(escape)}, TRUE)"
+                sql = f"my_like({subject}, {pattern.sql}, {escape_sql}, TRUE)"
     if node.args.get("negate"):
         sql = f"(NOT {sql})"
     return TypedSql(sql, types.BOOL)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Protocol
 
 from sqlglot import exp
@@ -11,6 +12,8 @@ from aurora_mysql.sql.expressions.builder import Builder
 from aurora_mysql.sql.expressions.expression import TypedSql
 from aurora_mysql.sql.expressions.scope import RelationColumn, Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.expressions.tree import Expr
+from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.translate.column_names import ColumnNames
 from aurora_mysql.sql.translate.output import Query
 
@@ -21,6 +24,8 @@ class ScalarTranslator(ExpressionTranslator, Protocol):
     selects: QueryTranslator
 
     def condition(self, node: exp.Expression, scope: Scope) -> str: ...
+
+    def bind_condition(self, node: exp.Expression, scope: Scope) -> tuple[str, Expr]: ...
 
     def column_sql(self, column: RelationColumn) -> TypedSql: ...
 
@@ -35,6 +40,8 @@ class QueryTranslator(Protocol):
     database: str
     views: list[View]
     top: exp.Expression | None
+    planner: AccessPlanner
+    ordered: set[int]
 
     @property
     def translator(self) -> ScalarTranslator: ...
@@ -42,6 +49,16 @@ class QueryTranslator(Protocol):
     def query(self, node: exp.Expression, parent: Scope | None) -> Query: ...
 
     def derived_query(self, node: exp.Expression, parent: Scope | None) -> Query: ...
+
+    def fork(self, builder: Builder, given: Mapping[int, TypedSql]) -> ExpressionTranslator: ...
+
+    def ordered_query(self, node: exp.Expression, parent: Scope | None) -> Query: ...
+
+    def exports_order(self, node: exp.Expression) -> bool: ...
+
+    def keeps_order(self, node: exp.Expression) -> bool: ...
+
+    def bind_count(self, clause: exp.Expression | None) -> Expr | None: ...
 
     def row_count(self, part: exp.Expression) -> str: ...
 

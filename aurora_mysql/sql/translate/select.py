@@ -6,21 +6,26 @@ For example, ``SELECT a FROM t`` becomes ``SELECT r1."a" AS c1 FROM t7 AS r1 ORD
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import View
 from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bind.conversions import make_group_term
+from aurora_mysql.sql.bind.nodes import get_bound
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import STARRED
-from aurora_mysql.sql.expressions import operators
+from aurora_mysql.sql.expressions import operators, tree, types
 from aurora_mysql.sql.expressions.builder import Builder, SystemTableUse
 from aurora_mysql.sql.expressions.comparison_keys import group_key, is_ci, needs_group_key
 from aurora_mysql.sql.expressions.expression import TypedSql
+from aurora_mysql.sql.expressions.order_terms import order_by_first_row, split_term
 from aurora_mysql.sql.expressions.parameters import ConvertedParam, limit_value
+from aurora_mysql.sql.expressions.query_tree import Groups, Select
 from aurora_mysql.sql.expressions.scope import (
     Grouping,
     RelationColumn,
@@ -29,11 +34,15 @@ from aurora_mysql.sql.expressions.scope import (
     record_column_read,
 )
 from aurora_mysql.sql.functions import column_coercion
-from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window, is_aggregate
+from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window, is_aggregate
+from aurora_mysql.sql.plan.joins import AccessPlanner, covers
+from aurora_mysql.sql.rows.program import NeedsDuckDB, RowProgram
+from aurora_mysql.sql.rows.queries import compile_query
 from aurora_mysql.sql.syntax.column_names import MAX_COLUMN_NAME_LENGTH
 from aurora_mysql.sql.syntax.parentheses import row_items, unwrap
+from aurora_mysql.sql.translate.clauses import row_order
 from aurora_mysql.sql.translate.clauses.cte import with_clause
-from aurora_mysql.sql.translate.clauses.derived_order import export_order, inherited_order
+from aurora_mysql.sql.translate.clauses.derived_order import export_order
 from aurora_mysql.sql.translate.clauses.from_clause import FromClause
 from aurora_mysql.sql.translate.clauses.functional_dependencies import Dependences
 from aurora_mysql.sql.translate.clauses.grouping import (
@@ -46,56 +55,90 @@ from aurora_mysql.sql.translate.clauses.grouping import (
 )
 from aurora_mysql.sql.translate.clauses.order import (
     MAX_SORTED_COLUMNS,
-    key_order,
+    add_hidden_key,
     order_terms,
     try_sort_before_projection,
 )
-from aurora_mysql.sql.translate.clauses.set_operations import SetOperations
+from aurora_mysql.sql.translate.clauses.row_order import Order
+from aurora_mysql.sql.translate.clauses.set_operations import SetOperations, bind_union_all
 from aurora_mysql.sql.translate.clauses.window_rewrite import WindowRewrite, try_window_rewrite
 from aurora_mysql.sql.translate.column_names import ColumnNames, named_part
 from aurora_mysql.sql.translate.in_lists import has_list
 from aurora_mysql.sql.translate.output import (
+    OptionalSort,
     OutputColumn,
     Query,
     SelectSql,
+    bind_item,
     cast_columns,
     mark_merged,
     select_item,
     unify_columns,
 )
-from aurora_mysql.sql.translate.predicates import COMPARISONS
 from aurora_mysql.sql.translate.subqueries import COMPARED, EXACT, NAMELESS
 from aurora_mysql.sql.translate.system_table_filters import push_down_names
 from aurora_mysql.sql.translate.translator import Translator
 
+#: A key in the meta of a query with SQL_CALC_FOUND_ROWS: its LIMIT and OFFSET clauses, which DuckDB must not apply.
+COUNTED_LIMITS = "counted_limits"
+_ORDERED_AGGREGATES = ("group_concat", "json_arrayagg", "json_objectagg")
 _BARE_LITERAL = re.compile(r"\(*(?:[A-Za-z]+|-?[0-9.][-+\w.]*|'(?:[^']|'')*+')\)*")
 
 
 class SelectTranslator:
     """Translates the queries of one statement. `views` are those being expanded, innermost last."""
 
-    def __init__(self, builder: Builder, column_names: ColumnNames) -> None:
+    def __init__(
+        self, builder: Builder, column_names: ColumnNames, given: Mapping[int, TypedSql] | None = None
+    ) -> None:
         self.builder = builder
-        self.translator = Translator(builder, self)
+        self.translator = Translator(builder, self, given)
         builder.plan_ctx.track_temporary(self)
         self.column_names = column_names
         self.database = builder.plan_ctx.database
         self.views: list[View] = []
         #: The outermost query, whose rows the statement returns.
         self.top: exp.Expression | None = None
+        #: The id() of the other queries whose order reaches the statement's result.
+        self.ordered: set[int] = set()
+        self.planner = AccessPlanner()
+        self.optional_sort: OptionalSort | None = None
         #: How many aggregations consume all rows of the query that is being translated.
         self._consumers = 0
         #: The innermost view, derived table or CTE that is being translated.
         self._derived: exp.Expression | None = None
 
+    def fork(self, builder: Builder, given: Mapping[int, TypedSql]) -> Translator:
+        """Return a translator for a separate query, which has the `given` translations of some nodes."""
+        return SelectTranslator(builder, self.column_names, given).translator
+
     def break_cycles(self) -> None:
-        del self.translator
+        del self.translator.site, self.translator
 
     # --- queries ---------------------------------------------------------------------------------------------
 
     def query(self, node: exp.Expression, parent: Scope | None) -> Query:
         """Translate a query. `parent` is the scope of the enclosing query, if any."""
-        node = unwrap(node)
+        site, self.translator.site = self.translator.site, None
+        try:
+            query = self._query(unwrap(node), parent)
+        finally:
+            self.translator.site = site
+        if site is not None:
+            site.queries.append((query.bound, [TypedSql("", c.type, collated=c.collated) for c in query.columns]))
+        return query
+
+    def keeps_order(self, node: exp.Expression) -> bool:
+        """Return True if the order of a query's rows can matter, other than to a query that reads it in FROM."""
+        return node is self.top or id(node) in self.ordered or node.args.get("limit") is not None
+
+    def exports_order(self, node: exp.Expression) -> bool:
+        """Return True for the query of a derived table whose order may show in the query that reads it."""
+        return node is self._derived and not self._consumers
+
+    def _query(self, node: exp.Expression, parent: Scope | None) -> Query:
+        if isinstance(node, exp.Subquery | exp.Paren) and (self.keeps_order(node) or node.args.get("order")):
+            self.ordered.add(id(unwrap(node.this)))
         if (materialized := node.meta.get("filled")) is not None:
             name = self.builder.alias("virtual")
             self.builder.relations.append(SystemTableUse(name, materialized))
@@ -134,6 +177,10 @@ class SelectTranslator:
     def derived_query(self, node: exp.Expression, parent: Scope | None) -> Query:
         """Translate the query of a view, derived table or CTE. Its text may select hidden sort keys as well."""
         mark_merged(node)
+        return self.ordered_query(node, parent)
+
+    def ordered_query(self, node: exp.Expression, parent: Scope | None) -> Query:
+        """Translate a query that also selects the keys of its order."""
         outer, self._derived = self._derived, unwrap(node)
         try:
             return self.query(node, parent)
@@ -151,24 +198,31 @@ class SelectTranslator:
         source = node.args.get("from_")
         joins = [j for j in node.args.get("joins") or [] if not isinstance(j.this.this, exp.Parameter)]
         aggregating = node.args.get("group") is not None or any(contains_aggregate(n) for n in node.expressions)
-        self._consumers += aggregating
+        ignores_order = aggregating and not any(map(_has_ordered_aggregate, node.expressions))
+        self._consumers += ignores_order
         from_sql = FromClause(self, scope).translate(None if source is None else source.this, joins)
-        self._consumers -= aggregating
+        self._consumers -= ignores_order
         for window in node.args.get("windows") or []:
             scope.windows[window.name.lower()] = window
-        conditions = []
+        conditions, bound_where = [], list[tree.Expr]()
         where = node.args.get("where")
         rewrite = (
             try_window_rewrite(node, scope, self.builder.plan_ctx)
             if self.builder.optimistic and self.builder.found_names is None
             else None
         )
-        if rewrite is not None:
-            from_sql = self._apply_window_rewrite(rewrite, scope, from_sql)
-        elif where is not None:
+        if where is not None:
             scope.clause = "where clause"
-            conditions.append(translator.condition(where.this, scope))
-            push_down_names(where.this, scope, self.builder)
+            condition, bound_condition = translator.bind_condition(where.this, scope)
+            bound_where.append(bound_condition)
+            if rewrite is not None:
+                from_sql = self._apply_window_rewrite(rewrite, scope, from_sql)
+            else:
+                conditions.append(condition)
+                push_down_names(where.this, scope, self.builder)
+        if parent is not None and NAMELESS in node.meta and _calls_random(node) and (row := parent.list_row_identity()):
+            # DuckDB runs a subquery once, unless it refers to the outer row.
+            conditions.append(f"hash({', '.join(row)}) IS NOT NULL")
         entries = scope.entries = self._entries(node, scope)
         if self.builder.found_names is not None:
             self.builder.found_names.entries[id(node)] = entries
@@ -186,12 +240,19 @@ class SelectTranslator:
         if scope.group is not None:
             scope.group.strict = scope.group.strict and not node.meta.get(GROUPING_CHECKED)
             accept_dependent_columns(scope.group, dependences)
+            self.builder.has_null_rows |= scope.group.implicit or scope.group.rollup
+        keys = () if scope.group is None else tuple(make_group_term(get_bound(e)) for e in scope.group.values)
+        reads = Select(block=scope.block, sources=scope.sources, where=tuple(bound_where))
+        # Only aggregates and windows ask for this order, and the plan of their queries depends on no later clause.
+        grouped = replace(reads, groups=None if scope.group is None else Groups(keys, ()))
+        scope.list_read_order = partial(row_order.list_read_terms, translator, scope.relations, grouped)
         scope.aggregates_allowed = True
         item_sqls, columns, expressions = self._items(node, entries, scope)
-        having_sql = ""
+        having_sql, bound_having = "", list[tree.Expr]()
         if having is not None:
             scope.clause, scope.alias_first = "having clause", True
-            having_sql = translator.condition(having.this, scope)
+            having_sql, bound_condition = translator.bind_condition(having.this, scope)
+            bound_having.append(bound_condition)
             scope.alias_first = False
             if scope.group is None:
                 conditions.append(having_sql)
@@ -225,43 +286,39 @@ class SelectTranslator:
         has_clauses = parent or rest or distinct or level or scope.group or node.args.get("limit") or scope.window_order
         if not has_clauses and not any(has_list(translator, item) for item in node.expressions):
             query.row = [text.removesuffix(f" AS c{number}") for number, text in enumerate(item_sqls, 1)]
-        terms: list[str] = []
         hidden: list[str] = []
-        if order is not None:
-            scope.clause = "order clause"
-            single_row = scope.group is not None and scope.group.implicit
-            if scope.group is not None and single_row:
-                scope.group.strict = False  # a single row needs no sort, but the names must resolve
-            terms = order_terms(translator, order, scope, expressions, hidden if distinct else None)
-            if single_row:
-                terms, hidden = [], []
-        elif rollup:
-            terms = [f"{part} NULLS FIRST" for g in groups for part in (f"GROUPING({g})", g)]
-            if distinct:
-                terms = []
-        elif scope.window_order and not distinct and scope.group is None:
-            terms = scope.window_order
-        elif scope.relevance and not distinct and scope.group is None:
-            terms = [] if node.meta.get(NAMELESS) and not node.args.get("limit") else scope.relevance
-        elif scope.group is None and not distinct and (node is self.top or node.args.get("limit") is not None):
-            terms = key_order(translator, scope) or inherited_order(scope)
-        sort_keys = ""
+        explicit = self._translate_order(node, scope, expressions, groups, hidden if distinct else None)
+        bound_items = tuple(bind_item(e, column) for (e, _), column in zip(expressions, columns, strict=True))
+        limits = node.meta.get(COUNTED_LIMITS, node.args)
+        bound = replace(
+            reads,
+            groups=None if scope.group is None else Groups(keys, tuple(scope.aggregates), rollup),
+            having=tuple(bound_having),
+            windows=tuple(scope.window_calls),
+            items=bound_items,
+            distinct=tuple(map(make_group_term, bound_items)) if distinct else (),
+            order=explicit.bound,
+            offset=self.bind_count(limits.get("offset")),
+            limit=self.bind_count(limits.get("limit")),
+            counts_all_rows=COUNTED_LIMITS in node.meta,
+        )
+        query.bound, ties = self._break_ties(node, scope, bound)
+        terms, sort_keys = list(explicit.terms), ""
+        if distinct and ties:
+            terms += [add_hidden_key(key, hidden) + direction for key, direction in map(split_term, ties)]
+        elif self.keeps_order(node) or (terms and node is self._derived):
+            terms = list(dict.fromkeys([*terms, *ties]))
         if node is self._derived:
-            is_simple = scope.group is None and not distinct
-            # The table's key breaks ties, so that the outer query always sees the same order.
-            exported = (
-                [*terms, *key_order(translator, scope)]
-                if terms and is_simple
-                else inherited_order(scope)
-                if is_simple
-                else terms
-            )
-            sort_keys, query.order = export_order(list(dict.fromkeys(exported)))
+            sort_keys, query.order = export_order(terms or ties)
         if hidden:
             # Deduplicate on the selected items, and sort each result row by the hidden keys of one source row.
             keyword = _distinct_on(expressions)
             visible = ", ".join(f"distinct_rows.c{i}" for i in range(1, len(columns) + 1))
             rows = f"SELECT {keyword}{', '.join([*item_sqls, *hidden])}{rest}"
+            if ties:
+                first = terms if scope.group or scope.window_calls else terms[len(explicit.terms) :]
+                inner = [term.removeprefix("distinct_rows.") for term in first if term.startswith("distinct_rows.o")]
+                rows += f" ORDER BY {', '.join(inner)}"
             query.sql = f"SELECT {visible}{sort_keys} FROM ({rows}) AS distinct_rows"
             terms.append(visible)
         elif terms and distinct and (padded or not all(t.split(" ")[0].isdigit() for t in terms)):
@@ -274,13 +331,92 @@ class SelectTranslator:
             and node is self.top
             and not (joins or distinct or scope.group)
         ):
-            first = try_sort_before_projection(item_sqls, [e for e, _ in expressions], rest, terms, scope.relations)
-            if first is not None:
-                query.sql, terms = first, []
+            early = try_sort_before_projection(item_sqls, [e for e, _ in expressions], rest, terms, scope.relations)
+            if early is not None:
+                query.sql, terms = early, []
         if terms:
-            query.sql += f" ORDER BY {', '.join(terms)}"
+            query.sql += (clause := f" ORDER BY {', '.join(terms)}")
+            if node is self.top and not (explicit.terms or distinct or scope.group or limits.get("limit")):
+                self.optional_sort = row_order.find_optional_sort(self.planner.plan(bound), clause)
         query.sql += self.limit(node)
         return query
+
+    def _translate_order(
+        self,
+        node: exp.Select,
+        scope: Scope,
+        items: list[tuple[TypedSql, str]],
+        groups: list[str],
+        hidden: list[str] | None,
+    ) -> Order:
+        """Return the order of ORDER BY, or the one that ROLLUP, a window or a full-text search implies."""
+        group, order = scope.group, node.args.get("order")
+        if order is not None:
+            scope.clause = "order clause"
+            if group is not None and group.implicit:
+                group.strict = False  # a single row needs no sort, but the names must resolve
+                order_terms(self.translator, order, scope, items, None if hidden is None else [])
+                return Order()
+            return order_terms(self.translator, order, scope, items, hidden)
+        if hidden is not None:
+            return Order()
+        if group is not None and group.rollup:
+            terms = tuple(f"{part} NULLS FIRST" for key in groups for part in (f"GROUPING({key})", key))
+            return Order(row_order.sort_totals(scope.block, [output for _, output in group.nodes]), terms)
+        if group is None and scope.window_order:
+            return Order(scope.window_terms, tuple(scope.window_order))
+        is_shown = not node.meta.get(NAMELESS) or node.args.get("limit")
+        return Order(terms=tuple(scope.relevance)) if group is None and is_shown else Order()
+
+    def _break_ties(self, node: exp.Select, scope: Scope, bound: Select) -> tuple[Select, Sequence[str]]:
+        """Return the block with its complete order, and the DuckDB terms that follow those of its ORDER BY."""
+        group, is_visible = scope.group, self.keeps_order(node)
+        has_ordered_values = bool(bound.windows) or any(isinstance(one.function, dict) for one in scope.aggregates)
+        has_ordered_values |= group is not None and not group.strict
+        if not (is_visible or node is self._derived or has_ordered_values):
+            return bound, ()
+        if group is not None and not group.nodes and not has_ordered_values:
+            return bound, ()
+        natural = row_order.find_input_order(self.translator, scope.relations, bound)
+        bound, terms = replace(bound, input_order=natural.bound), natural.terms
+        if bound.distinct and (
+            covers(bound.order, bound.distinct) or not (is_visible or bound.order or self.exports_order(node))
+        ):
+            return bound, ()
+        if group is None or bound.groups is None:
+            return bound, terms
+        if covers(bound.order, bound.groups.keys) or (group.rollup and not node.args.get("order")):
+            return bound, ()
+        if group.rollup:
+            totals = row_order.sort_totals(scope.block, [output for _, output in group.nodes])
+            flags = [f"{part} NULLS FIRST" for key in group.keys for part in (f"GROUPING({key})", key)]
+            return replace(bound, order=(*bound.order, *totals)), flags
+        if len(scope.relations) > 1 or not terms:
+            keys = row_order.sort_by(
+                [self._read_key(e, output, scope) for e, (_, output) in zip(group.values, group.nodes, strict=True)]
+            )
+            return replace(bound, order=(*bound.order, *keys.bound)), keys.terms
+        return bound, order_by_first_row(
+            terms, is_plain_key=natural.bound[0].key.type.integral and scope.relations[0].table is not None
+        )
+
+    def _read_key(self, value: TypedSql, output: TypedSql, scope: Scope) -> TypedSql:
+        """Return the value of a grouping key in a group. DuckDB doesn't group by a column that other keys determine."""
+        if value.origin is None:
+            return output
+        return check_grouping(value, scope, self.builder.plan_ctx.track_temporary(exp.column(value.name)))
+
+    def bind_count(self, clause: exp.Expression | None) -> tree.Expr | None:
+        """Return the bound number of a LIMIT or OFFSET clause. `row_count` reports an invalid one."""
+        value = None if clause is None else clause.args.get("expression")
+        if not isinstance(value, exp.Literal) or not str(value.this).isdecimal():
+            return None
+        index = value.meta.get("param")
+        return (
+            tree.Constant(types.INT, value=limit_value(value.this))
+            if index is None
+            else tree.Parameter(types.INT, index=index)
+        )
 
     def _has_own_aggregate(self, node: exp.Expression, scope: Scope) -> bool:
         """Return True if `node` has an aggregate of this query, as opposed to one over an enclosing query's columns."""
@@ -303,7 +439,9 @@ class SelectTranslator:
         scope.window_order = saved_order
         sides = [TypedSql(text, column.type, collated=column.collated), other]
         comparison = operators.compare(
-            self.builder, COMPARISONS[type(rewrite.comparison)], *(sides if rewrite.at_left else reversed(sides))
+            self.builder,
+            operators.COMPARISONS[type(rewrite.comparison)],
+            *(sides if rewrite.at_left else reversed(sides)),
         )
         alias = self.builder.alias("w")
         item_sqls: list[str] = []
@@ -408,11 +546,11 @@ class SelectTranslator:
 
     def _row_value(
         self, node: exp.Expression, name: str, cell: exp.Expression, scope: Scope
-    ) -> tuple[str, OutputColumn]:
+    ) -> tuple[str, OutputColumn, tree.Expr]:
         e = self.translator.expr(cell, scope)
         text, out = select_item(name, e)
         out.set_term(self.translator.terms.build(node, cell, e, None), e, is_materialized=True)
-        return text, out
+        return text, out, bind_item(e, out)
 
     def limit(self, node: exp.Expression) -> str:
         parts = {"LIMIT": node.args.get("limit"), "OFFSET": node.args.get("offset")}
@@ -434,7 +572,8 @@ class SelectTranslator:
     def apply_order_and_limit(self, query: Query, node: exp.Expression, parent: Scope | None) -> Query:
         order = node.args.get("order")
         limit = self.limit(node)
-        if order is None and not limit:
+        limits = node.meta.get(COUNTED_LIMITS, node.args)
+        if order is None and not limit and COUNTED_LIMITS not in node.meta:
             return query
         alias = self.builder.alias("u")
         relation = query.relation("", alias)
@@ -444,12 +583,26 @@ class SelectTranslator:
         for column in order.find_all(exp.Column) if order and isinstance(node, exp.SetOperation) else ():
             if column.table and column.find_ancestor(exp.Query) is node and parent is None:
                 raise mysql_error(1250, column.table, "global ORDER clause")
-        terms = [] if order is None else order_terms(self.translator, order, scope, items)
+        explicit = Order() if order is None else order_terms(self.translator, order, scope, items)
+        number = tree.ColumnRef(types.INT, source=relation.source, position=tree.ROW_NUMBER)
+        bound = Select(
+            sources=relation.source,
+            input_order=(tree.OrderTerm(number, number),),
+            items=tuple(get_bound(e) for e, _ in items),
+            order=explicit.bound,
+            offset=self.bind_count(limits.get("offset")),
+            limit=self.bind_count(limits.get("limit")),
+            counts_all_rows=COUNTED_LIMITS in node.meta,
+        )
+        terms, rows, selected = list(explicit.terms), query.sql, "*"
+        if terms and self.keeps_order(node) and not query.has_level:
+            rows, selected = f"SELECT *, row_number() OVER () AS nth FROM ({rows})", "* EXCLUDE (nth)"
+            terms.append(f"{alias}.nth")
         sort_keys, exported = export_order(terms if node is self._derived else ())
-        sql = f"SELECT *{sort_keys} FROM ({query.sql}) AS {alias}"
+        sql = f"SELECT {selected}{sort_keys} FROM ({rows}) AS {alias}"
         if terms:
             sql += f" ORDER BY {', '.join(terms)}"
-        return Query(sql + limit, query.columns, order=exported)
+        return Query(sql + limit, query.columns, order=exported, bound=bound)
 
     def values(self, node: exp.Values, parent: Scope | None) -> Query:
         scope = Scope(parent=parent, database=self.database)
@@ -466,9 +619,20 @@ class SelectTranslator:
         columns = [unify_columns(f"column_{i}", [r[i][1] for r in rows]) for i in range(len(rows[0]))]
         parts = []
         for cells_ in rows:
-            sql = "SELECT " + ", ".join(f"{text} AS c{i}" for i, (text, _) in enumerate(cells_, 1))
-            parts.append(cast_columns(Query(sql, [c for _, c in cells_]), columns, self.builder.alias("u")))
-        return self.apply_order_and_limit(Query(" UNION ALL ".join(f"({p})" for p in parts), columns), node, parent)
+            sql = "SELECT " + ", ".join(f"{text} AS c{i}" for i, (text, _, _) in enumerate(cells_, 1))
+            parts.append(cast_columns(Query(sql, [c for _, c, _ in cells_]), columns, self.builder.alias("u")))
+        bound = bind_union_all([Select(items=tuple(cell[2] for cell in row)) for row in rows], columns)
+        query = Query(" UNION ALL ".join(f"({p})" for p in parts), columns, bound=bound)
+        return self.apply_order_and_limit(query, node, parent)
+
+
+def _has_ordered_aggregate(item: exp.Expression) -> bool:
+    return any(is_aggregate(part) and call_name(part) in _ORDERED_AGGREGATES for part in item.walk())
+
+
+def _calls_random(node: exp.Select) -> bool:
+    calls = (call for call in node.find_all(exp.Anonymous) if not call.expressions)
+    return any(call_name(call) in ("rand", "uuid", "uuid_short") for call in calls)
 
 
 def _distinct_on(items: list[tuple[TypedSql, str]]) -> str:
@@ -492,13 +656,18 @@ def new_translator(ast: exp.Expression, plan_ctx: PlanContext, *, optimistic: bo
 
 
 def translate_select(
-    ast: exp.Expression, plan_ctx: PlanContext, *, optimistic: bool = False, names: ResolvedNames | None = None
+    ast: exp.Expression,
+    plan_ctx: PlanContext,
+    *,
+    optimistic: bool = False,
+    names: ResolvedNames | None = None,
+    for_rows: bool = False,
 ) -> SelectSql:
     """Translate a query. TIMESTAMP values are in the session's time zone.
 
     With `optimistic`, sums may be computed in 64 bits, and the query fails before its first row on overflow. The SQL
     may also rely on the current letter case statistics, which the caller must check again when it runs the query.
-    `names` receives the results of name resolution.
+    `names` receives the results of name resolution. `for_rows` also asks for the row executor's program.
 
     Raises:
         MySQLError: the error that MySQL reports for the query, or 1235 if it is unsupported.
@@ -509,9 +678,17 @@ def translate_select(
     query = selects.query(ast, None)
     if selects.builder.narrowed and selects.builder.has_set_operation:
         # The first branch of a set operation may give rows before the second one fails.
-        return translate_select(ast, plan_ctx)
+        return translate_select(ast, plan_ctx, for_rows=for_rows)
     plan_ctx.spelling = plan_ctx.spelling or selects.column_names.make_spelling()
-    return finish_translation(selects, query)
+    return finish_translation(selects, query, for_rows=for_rows)
+
+
+def translate_for_explain(ast: exp.Expression, plan_ctx: PlanContext) -> tuple[SelectSql, tree.Query, AccessPlanner]:
+    """Return a query with its bound tree, and the planner that has chosen its indexes."""
+    selects = new_translator(ast, plan_ctx)
+    selects.top = unwrap(ast)
+    query = selects.query(ast, None)
+    return finish_translation(selects, query, for_rows=True), query.bound, selects.planner
 
 
 def describe_query(ast: exp.Expression, plan_ctx: PlanContext) -> list[OutputColumn]:
@@ -521,7 +698,18 @@ def describe_query(ast: exp.Expression, plan_ctx: PlanContext) -> list[OutputCol
     return selects.query(ast, None).columns
 
 
-def finish_translation(selects: SelectTranslator, query: Query) -> SelectSql:
+def _try_compile_rows(selects: SelectTranslator, query: Query) -> RowProgram | None:
+    builder, plan_ctx = selects.builder, selects.builder.plan_ctx
+    has_effects = builder.calls or builder.stored_calls or builder.sleeps or selects.translator.has_assignment
+    if has_effects or not plan_ctx.uses_row_store or plan_ctx.assigned_variables or plan_ctx.single_use:
+        return None
+    try:
+        return compile_query(query.bound, selects.planner, len(plan_ctx.params), plan_ctx.settings.tzinfo)
+    except NeedsDuckDB:
+        return None
+
+
+def finish_translation(selects: SelectTranslator, query: Query, *, for_rows: bool = False) -> SelectSql:
     builder = selects.builder
     sql, sources = builder.finish(query.sql)
     columns = [c.definition() for c in query.columns]
@@ -529,5 +717,6 @@ def finish_translation(selects: SelectTranslator, query: Query) -> SelectSql:
     return SelectSql(
         sql, sources, builder.tables, columns, builder.relations, builder.cacheable, sum(builder.sleeps),
         query.columns, builder.calls, builder.stored_calls, builder.recursive, irregular, builder.narrowed,
-        frozenset(builder.assumed), has_outer_reference=builder.has_outer_reference,
+        frozenset(builder.assumed),
+        program=_try_compile_rows(selects, query) if for_rows else None, optional_sort=selects.optional_sort,
     )  # fmt: skip

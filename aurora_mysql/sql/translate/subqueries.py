@@ -7,10 +7,12 @@ from collections.abc import Callable
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.expressions import operators, types
+from aurora_mysql.sql.expressions import operators, tree, types
 from aurora_mysql.sql.expressions.comparison_keys import sort_key
 from aurora_mysql.sql.expressions.expression import WARN, TypedSql, as_json, is_long
+from aurora_mysql.sql.expressions.query_tree import Select
 from aurora_mysql.sql.expressions.scope import Scope
+from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.syntax.parentheses import row_items, unwrap
 from aurora_mysql.sql.translate.output import Query, mark_merged
 from aurora_mysql.sql.translate.protocols import QueryTranslator
@@ -43,7 +45,29 @@ def scalar(selects: QueryTranslator, node: exp.Expression, scope: Scope) -> Type
     if unwrap(node).meta.get("ignore"):
         alone = f"CASE WHEN my_is_one_row(count(*), {WARN}) THEN first(c1) END"
         return TypedSql(f"(SELECT {alone} FROM ({query.sql}) AS {selects.builder.alias('v')})", t)
+    if _is_conditional(node) and _may_have_several_rows(query.bound):
+        # DuckDB runs a subquery for every row, so only the use of its value may fail.
+        found = f"(SELECT {{n: count(*), v: first(c1)}} FROM ({query.sql}) AS {selects.builder.alias('v')})"
+        checked = "CASE WHEN found_['n'] > 1 THEN error('AURORA:1242:') ELSE found_['v'] END"
+        return TypedSql(f"list_transform([{found}], lambda found_: {checked})[1]", t)
     return TypedSql(f"({query.sql})", t, collated=column.collated)
+
+
+def _is_conditional(node: exp.Expression) -> bool:
+    """Return True if an enclosing expression may not need the value of `node`."""
+    parent = node.parent
+    while isinstance(parent, exp.Subquery) or not (parent is None or isinstance(parent, exp.Query)):
+        is_choice = isinstance(parent, exp.Anonymous) and call_name(parent) in ("coalesce", "ifnull", "elt")
+        if isinstance(parent, exp.Case | exp.If | exp.Or) or is_choice:
+            return True
+        parent = parent.parent
+    return False
+
+
+def _may_have_several_rows(query: tree.Query) -> bool:
+    if not isinstance(query, Select):
+        return True
+    return query.sources is not None and (query.groups is None or bool(query.groups.keys))
 
 
 def exists(selects: QueryTranslator, node: exp.Expression, scope: Scope) -> TypedSql:

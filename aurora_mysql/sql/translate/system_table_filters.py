@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from sqlglot import exp
 
-from aurora_mysql.sql.expressions.builder import Builder, NameSource
+from aurora_mysql.sql.context.services import InstanceServices, ObjectFilter
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.expressions.builder import Builder, NameSource, SystemTableUse
 from aurora_mysql.sql.expressions.scope import Scope
+from aurora_mysql.sql.expressions.tree import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.parentheses import conjuncts
 
 #: The field of `ObjectFilter` that each column restricts.
@@ -15,6 +21,8 @@ _FIELDS = {
     "index_schema": "database",
     "table_name": "table",
 }
+#: DuckDB runs a query that reads more rows of a system table.
+_MAX_LOADED_ROWS = 2000
 
 
 def push_down_names(condition: exp.Expression, scope: Scope, builder: Builder) -> None:
@@ -42,3 +50,28 @@ def _try_name_source(node: exp.Expression) -> NameSource | None:
     if type(node) is exp.Anonymous and node.name.lower() in ("database", "schema"):
         return lambda ctx, params: ctx.database
     return None
+
+
+def read_system_table(
+    use: SystemTableUse, ctx: SessionContext, services: InstanceServices, params: Sequence[Value] | None
+) -> Sequence[Sequence[Value]]:
+    """Return the rows of a system table. With `params`, rows that the conditions exclude may be missing."""
+    rows: Sequence[Sequence[Value]]
+    if use.names and params is not None:
+        names = {field: str(source(ctx, params)) for field, source in use.names.items()}
+        rows = use.relation.scan(ctx, services, ObjectFilter(**names))
+    else:
+        rows = list(use.relation.rows(ctx, services))
+    return rows
+
+
+def make_loader(use: SystemTableUse, services: InstanceServices) -> PythonFunction:
+    """Return the function through which the row executor reads a system table."""
+
+    def load(run: Run) -> list[tuple[Value, ...]]:
+        rows = read_system_table(use, run.ctx, services, run.params)
+        if len(rows) > _MAX_LOADED_ROWS:
+            raise RestartInDuckDB
+        return list(map(tuple, rows))
+
+    return PythonFunction(load)

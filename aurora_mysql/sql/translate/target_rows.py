@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from operator import itemgetter
 
 from sqlglot import exp
@@ -13,12 +13,15 @@ from aurora_mysql.engine.time_slice import sort_in_slices
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.expressions import tree, types
+from aurora_mysql.sql.expressions.query_tree import Select
 from aurora_mysql.sql.expressions.scope import Relation, Scope
 from aurora_mysql.sql.translate.clauses.cte import with_clause
 from aurora_mysql.sql.translate.clauses.from_clause import FromClause
-from aurora_mysql.sql.translate.clauses.order import key_order, order_terms
+from aurora_mysql.sql.translate.clauses.order import order_terms
+from aurora_mysql.sql.translate.clauses.row_order import Order, find_input_order
 from aurora_mysql.sql.translate.lock_ranges import SearchedRanges, search_under_limit, searched_ranges
-from aurora_mysql.sql.translate.output import OutputColumn, Query, SelectSql, select_item
+from aurora_mysql.sql.translate.output import OutputColumn, Query, SelectSql, bind_item, select_item
 from aurora_mysql.sql.translate.select import finish_translation, new_translator
 
 #: DuckDB refuses a larger LIMIT.
@@ -103,6 +106,7 @@ def translate_rows_query(
     translator = selects.translator
     items: list[str] = []
     columns: list[OutputColumn] = []
+    values: list[tree.Expr] = []
     out: list[Target] = []
     for relation in relations:
         table = relation.table
@@ -112,26 +116,36 @@ def translate_rows_query(
         for position in positions if only is None else [table.position[name.lower()] for name in only]:
             column = relation.columns[position]
             items.append(column.sql)
+            values.append(tree.ColumnRef(column.type, source=relation.source, position=position))
             columns.append(
                 OutputColumn(column.name, column.type, column=column.column, table=table, alias=relation.alias)
             )
     extra_start = len(items)
     scope.clause = "field list"
     for item in extra_items:
-        text, column_ = select_item("", translator.expr(item, scope), merged=plan_ctx.stores_values)
+        e = translator.expr(item, scope)
+        text, column_ = select_item("", e, merged=plan_ctx.stores_values)
+        values.append(bind_item(e, column_))
         items.append(text)
         columns.append(column_)
     sql = f"{prefix}SELECT {', '.join(f'{t} AS c{i}' for i, t in enumerate(items, 1))} FROM {from_sql}"
+    bound = Select(sources=scope.sources, items=tuple(values), limit=selects.bind_count(limit))
     if where is not None:
         scope.clause = "where clause"
-        sql += f" WHERE {translator.condition(where.this if isinstance(where, exp.Where) else where, scope)}"
-    if order is not None:
+        condition, test = translator.bind_condition(where.this if isinstance(where, exp.Where) else where, scope)
+        sql, bound = f"{sql} WHERE {condition}", replace(bound, where=(test,))
+    # A row that a join finds several times gets the new values of its first match.
+    if order is not None or limit is not None or (extra_items and len(scope.relations) > 1):
         scope.clause = "order clause"
-        terms = order_terms(translator, order, scope, [])
-        if terms:
-            sql += f" ORDER BY {', '.join(terms)}"
-    elif limit is not None and (terms := key_order(translator, scope)):
-        sql += f" ORDER BY {', '.join(terms)}"
+        explicit = Order() if order is None else order_terms(translator, order, scope, [])
+        bound = replace(bound, order=explicit.bound)
+        natural = find_input_order(translator, scope.relations, bound)
+        bound, terms = replace(bound, input_order=natural.bound), dict.fromkeys([*explicit.terms, *natural.terms])
+        sql += f" ORDER BY {', '.join(terms)}" if terms else ""
+    if bound.limit is not None and (skipped := selects.bind_count(offset)) is not None:
+        bound = replace(
+            bound, limit=tree.Call(types.INT, (bound.limit, skipped), opcode={"arithmetic": {"add": "signed"}})
+        )
     if limit is not None and offset is not None:
         total = f"CAST({selects.row_count(limit)} AS HUGEINT) + {selects.row_count(offset)}"
         sql += f" LIMIT CAST(least({total}, {_MAX_LIMIT}) AS BIGINT)"
@@ -139,7 +153,7 @@ def translate_rows_query(
         sql += selects.limit(exp.Select(limit=limit))
     if translator.has_assignment:
         raise unsupported("assigning user variables in this part of a statement")
-    select = finish_translation(selects, Query(sql, columns))
+    select = finish_translation(selects, Query(sql, columns, bound=bound), for_rows=True)
     searched = searched_ranges(where, out[0].table, out[0].alias) if len(scope.relations) == len(out) == 1 else None
     return RowsSql(
         select.sql,
@@ -161,6 +175,7 @@ def translate_rows_query(
         searched if limit is None else search_under_limit(searched),
         order is not None,
         keys_only,
+        program=select.program,
     )
 
 

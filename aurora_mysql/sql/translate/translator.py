@@ -1,4 +1,4 @@
-"""Translate sqlglot expression nodes to DuckDB SQL with a MySQL type. Unknown nodes raise error 1235.
+"""Resolve the names and types of an expression, and produce its bound tree and DuckDB SQL. Unknown nodes raise 1235.
 
 For example, ``a + 1`` becomes ``(r1.a + CAST($1 AS BIGINT))`` of type BIGINT.
 """
@@ -6,15 +6,21 @@ For example, ``a + 1`` becomes ``(r1.a + CAST($1 AS BIGINT))`` of type BIGINT.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import get_collation
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.expressions import arithmetic, literals, operators, types
+from aurora_mysql.sql.bind.binder import bind_node
+from aurora_mysql.sql.bind.conversions import to_condition
+from aurora_mysql.sql.bind.dates import to_local
+from aurora_mysql.sql.bind.nodes import NoRowFormError, get_bound
+from aurora_mysql.sql.bind.site import Site
+from aurora_mysql.sql.expressions import arithmetic, literals, operators, tree, types
 from aurora_mysql.sql.expressions.builder import Builder, subtracts_signed
 from aurora_mysql.sql.expressions.casts import cast
 from aurora_mysql.sql.expressions.coercibility import apply_collation, check_mix
@@ -38,11 +44,15 @@ from aurora_mysql.sql.translate.clauses.grouping import check_grouping
 from aurora_mysql.sql.translate.column_names import named_part, unparenthesized_name
 from aurora_mysql.sql.translate.common_subexpressions import Subexpressions, takes_placeholders
 from aurora_mysql.sql.translate.metadata.terms import TermBuilder
+from aurora_mysql.sql.translate.placeholder_types import note_numeric_placeholders
 from aurora_mysql.sql.translate.protocols import QueryTranslator
+from aurora_mysql.sql.translate.single_node import compute_in_duckdb
 from aurora_mysql.sql.translate.stored_functions import stored_call
 
 #: String types of at most 64 KB.
 _SHORT_STRING_TYPES = frozenset(("char", "varchar", "binary", "varbinary", "enum", "set", "tinytext", "tinyblob"))
+#: DuckDB runs a statement with more nodes.
+_MAX_BOUND_NODES = 5000
 _STRING_KINDS = frozenset(("string", "binary", "json"))
 
 
@@ -54,6 +64,13 @@ def _case_operands(subject: TypedSql, value: TypedSql) -> tuple[TypedSql, TypedS
     return tuple(TypedSql(as_string(e), binary_string) if e.type.kind == "json" else e for e in (subject, value))  # type: ignore[return-value]
 
 
+def _is_listed(column: RelationColumn, scope: Scope) -> bool:
+    """Return True if a grouped query selects a column or groups by it."""
+    is_selected = any(e.origin is column or e.name == column.name for e in scope.aliases.values())
+    is_starred = any(other is column for _, _, other in scope.entries)
+    return is_selected or is_starred or (scope.group is not None and scope.group.has(column))
+
+
 _MIN_BIGINT = "CAST(-9223372036854775808 AS BIGINT)"
 
 
@@ -62,9 +79,15 @@ _PLACEHOLDER = re.compile("\x01(\\d+|[WDS])\x01|\x02\\d+\x02")
 
 
 class Translator:
-    """Translates the expressions of one statement, each in the scope that the caller passes."""
+    """Translates the expressions of one statement, each in the scope that the caller passes.
 
-    def __init__(self, builder: Builder, selects: QueryTranslator) -> None:
+    With `given` translations of some nodes, by their id(), it builds no bound tree.
+    """
+
+    def __init__(self, builder: Builder, selects: QueryTranslator, given: Mapping[int, TypedSql] | None = None) -> None:
+        self._given, self._remaining_nodes = given, _MAX_BOUND_NODES if given is None else 0
+        #: The node that is being translated, which collects its operands.
+        self.site: Site | None = None
         self.builder = builder
         self.selects = selects
         self.values = Subexpressions()
@@ -83,7 +106,20 @@ class Translator:
         Raises:
             MySQLError: the error that MySQL reports for the expression, or 1235 if it is unsupported.
         """
-        group = scope.group
+        if self._given and (given := self._given.get(id(node))) is not None:
+            return replace(given)
+        outer = self.site
+        site = self.site = Site(self, node, scope)
+        try:
+            e = self._translate(site)
+        finally:
+            self.site = outer
+        if outer is not None:
+            outer.operands.append((node, e))
+        return e
+
+    def _translate(self, site: Site) -> TypedSql:
+        node, scope, group = site.node, site.scope, site.scope.group
         if group is not None and not scope.aggregate_depth:
             grouped = group.find_expression(node, scope)
             if grouped is not None:
@@ -105,6 +141,12 @@ class Translator:
             e = handler(self, node, scope)
         finally:
             values.accepts_placeholder = marked
+        bound, site.result = e.bound, e
+        if site.operands and self.builder.plan_ctx.placeholders:
+            note_numeric_placeholders(site)
+        self._remaining_nodes -= 1
+        if bound is None and self._remaining_nodes >= 0:
+            bound = bind_node(site, partial(compute_in_duckdb, self.selects.fork))
         if (
             is_call
             and e.type.kind in _STRING_KINDS
@@ -115,13 +157,25 @@ class Translator:
                 e = guard_memory(e)
         self._string_depth = max(sibling_depth, self._string_depth)
         self._translated[id(node)] = node, e
-        return values.finish(e, marked=marked)
+        e = values.finish(e, marked=marked)
+        e.bound = bound
+        return e
 
     def expand_shared(self, sql: str) -> str:
         return self.values.expand(sql)
 
     def condition(self, node: exp.Expression, scope: Scope) -> str:
         return as_boolean(self.expr(node, scope))
+
+    def bind_condition(self, node: exp.Expression, scope: Scope) -> tuple[str, tree.Expr]:
+        """Return the SQL and the bound tree of the condition of a clause."""
+        was_in_condition, self.builder.is_in_condition = self.builder.is_in_condition, True
+        e = self.expr(node, scope)
+        self.builder.is_in_condition = was_in_condition
+        try:
+            return as_boolean(e), to_condition(get_bound(e))
+        except NoRowFormError:
+            return as_boolean(e), tree.Unsupported(types.BOOL)
 
     def _branch_condition(self, node: exp.Expression, scope: Scope) -> str:
         """Translate the condition of IF or CASE. Unlike other conditions, it converts a JSON value to a number."""
@@ -166,6 +220,10 @@ class Translator:
                     )  # don't reveal which columns exist
             raise mysql_error(1054, display_name(node), scope.clause)
         column, owner = resolved
+        # HAVING sees its own query's columns only if that selects them or groups by them.
+        is_hidden = scope.alias_first and scope.group is not None and not (scope.aggregate_depth or scope.barrier)
+        if is_hidden and owner is scope and scope.parent is not None and not _is_listed(column, scope):
+            column, owner = self._find(node, scope.parent) or resolved
         return check_grouping(self.column_sql(column), owner, node)
 
     def _outer_item(self, name: str, scope: Scope) -> TypedSql | None:
@@ -177,7 +235,6 @@ class Translator:
             if item is not None:
                 if outer.clause == "field list" and aggregates.contains_aggregate(item):
                     raise mysql_error(1247, name, "reference to group function")
-                self.builder.has_outer_reference = True
                 return self.expr(item, outer)
         return None
 
@@ -223,6 +280,8 @@ class Translator:
             origin=column,
             one_case=column.one_case,
         )
+        if column.relation is not None:
+            e.bound = tree.ColumnRef(column.type, source=column.relation.source, position=column.position)
         if e.collated and not is_implicit_collation(e.type.collation):
             e.sql, e.collated = strip_collation(e.sql), False
         declared = column.type.declared
@@ -233,11 +292,12 @@ class Translator:
             and declared.name == "char"
             and SqlMode.PAD_CHAR_TO_FULL_LENGTH in self.builder.plan_ctx.settings.sql_mode
         ):
-            e.sql = f"rpad({e.sql}, {declared.length or 1}, ' ')"
+            e.sql, e.bound = f"rpad({e.sql}, {declared.length or 1}, ' ')", tree.Unsupported(e.type)
         if declared is not None and declared.name == "timestamp" and column.column is not None:
             tz = self.builder.plan_ctx.settings.zone_name
             if tz != "UTC":
                 e.sql = f"my_convert_tz({column.sql}, 'UTC', {text_literal(tz)})"
+                e.bound = e.bound and to_local(e.bound, self.builder.plan_ctx.settings)
         return e
 
     # --- structure -------------------------------------------------------------------------------------------
@@ -505,5 +565,5 @@ _HANDLERS: dict[type, Handler] = {
     exp.PropertyEQ: Translator.assignment,
     **dict.fromkeys(SYNTAX_FUNCTIONS, Translator.special),
 }
-for _comparison in predicates.COMPARISONS:
+for _comparison in operators.COMPARISONS:
     _HANDLERS[_comparison] = predicates.compare

@@ -7,6 +7,7 @@ operators. UDF names appear in redo records and in offloaded reads, so never ren
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cache
 from typing import Any, TypeVar
 
 import duckdb
@@ -30,6 +31,12 @@ def udf(
         return function
 
     return register
+
+
+@cache
+def find_udf(name: str) -> Callable[..., Any]:
+    """Return the Python function of a UDF."""
+    return next(function for own_name, function, *_ in FUNCTIONS if own_name == name)
 
 
 #: Vectorized UDFs, which get Arrow columns of about 2,000 rows: (name, function, parameter types, result type).

@@ -35,6 +35,15 @@ def join_distinct_in(values: list[str], divider: str, collation: str) -> str:
     return divider.join(seen.values())
 
 
+@udf("my_join_first_distinct", ["VARCHAR[]", "BLOB[]", "VARCHAR", "VARCHAR"], "VARCHAR")
+def join_first_distinct(values: list[str], sort_keys: list[bytes], divider: str, collation: str) -> str:
+    """Join the first of the `values` that are equal in `collation`, in the order of their `sort_keys`."""
+    seen: dict[str, tuple[bytes, str]] = {}
+    for value, sort_key in zip(values, sort_keys, strict=True):
+        seen.setdefault(collation_key(value, collation), (sort_key, value))
+    return divider.join(value for _, value in sorted(seen.values(), key=lambda pair: pair[0]))
+
+
 @udf("my_weight", ["VARCHAR", "VARCHAR"], "VARCHAR")
 def weight(text: str, collation: str) -> str:
     """Return the collation key, which is equal for strings that compare equal."""

@@ -16,8 +16,8 @@ from aurora_mysql.session.mysql.protocol.results import ResultEncoder
 from aurora_mysql.session.mysql.protocol.text_encoding import to_text
 from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.sql.functions.bootstrap import bootstrap
-from aurora_mysql.sql.query.memory.base import through_duckdb
 from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.query.row_query import through_duckdb
 from aurora_mysql.sql.query.select_plan import ENCODING_THRESHOLD_ROWS, SelectPlan
 from aurora_mysql.sql.result import EncodedResult, EncodedRows, ResultColumn
 from tests.golden.select.data import ROWS, TABLES

@@ -79,6 +79,13 @@ pub struct LockRequest<'a> {
     pub may_wait: bool,
 }
 
+/// The values of FOUND_ROWS() and LAST_INSERT_ID(), if they are from statements that the core has just run.
+#[derive(Clone, Copy, Default)]
+pub struct SessionResults {
+    pub found_rows: Option<u64>,
+    pub last_insert_id: Option<u64>,
+}
+
 /// The session state that a plan may depend on, other than what selects its plan cache.
 #[derive(Clone, Copy, Default)]
 pub struct SessionFlags {
@@ -87,9 +94,12 @@ pub struct SessionFlags {
     pub checks_foreign_keys: bool,
     /// False if `SET timestamp` has fixed the session's time.
     pub uses_real_time: bool,
+    /// No function needs to warn about a result of this size.
+    pub max_string_bytes: usize,
     /// The catalog has changed while a command waited for a lock. Only that command may still run, and only on the
     /// tables whose metadata locks it has.
     pub has_old_catalog: bool,
+    pub results: SessionResults,
 }
 
 pub trait Context {
@@ -126,8 +136,11 @@ pub trait Context {
 
 /// The result of a statement.
 pub enum Outcome {
-    /// The number of row packets that the plan appended to the response.
-    Rows(usize),
+    /// The number of row packets that the plan appended to the response, and the value of FOUND_ROWS().
+    Rows {
+        sent: u64,
+        found: u64,
+    },
     Written(Written),
 }
 

@@ -12,6 +12,8 @@ use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value, Values};
 pub const END: u8 = 0xff;
 /// `prefix + AFTER_NULL` sorts after the keys that continue with NULL, and before all other continuations.
 pub const AFTER_NULL: u8 = NULL + 1;
+/// Ends an encoded string.
+pub const STRING_END: [u8; 2] = [0, 0];
 const NULL: u8 = 0;
 const STRING: u8 = 1;
 const ZERO: u8 = 0x40;
@@ -22,15 +24,13 @@ const UNASSIGNED: u8 = END - 1;
 /// The day numbers from which `catalog/values/zero_date.py` counts the dates of year 0, and the other zero dates.
 const YEAR_ZERO_DAY: i64 = *CALENDAR_DAYS.start() - 1000;
 const IRREGULAR_BASE_DAY: i64 = *CALENDAR_DAYS.end() + 100_000;
-const EPOCH_JULIAN_DAY: i64 = 2_440_588;
+pub const EPOCH_JULIAN_DAY: i64 = 2_440_588;
 
 /// Appends a value of a column of type `kind`. The caller has already replaced text with one of its collation's keys.
-///
-/// A date may also be given as its ordinal, which `engine/rowstore/ordinals.py` computes as `rank_time` does.
 pub fn append(key: &mut Vec<u8>, kind: Kind, value: Value) -> Result<()> {
     match (kind, value) {
         (_, Value::Null)
-        | (Kind::Int | Kind::Unsigned | Kind::Date | Kind::DateTime, Value::Int(_))
+        | (Kind::Int | Kind::Unsigned, Value::Int(_))
         | (Kind::Date, Value::Date(_))
         | (Kind::DateTime, Value::DateTime(_))
         | (Kind::Time, Value::Time(_))
@@ -60,6 +60,22 @@ pub fn append_unchecked(key: &mut Vec<u8>, value: Value) {
     }
 }
 
+/// Appends a value. A number of any type is appended as a column of `kind` stores it, or else in its canonical form.
+pub fn append_number_as(key: &mut Vec<u8>, kind: Option<Kind>, value: Value) {
+    if let (Some(Kind::Float), Value::Float(_)) = (kind, value) {
+        return append_unchecked(key, value);
+    }
+    with_canonical(value, |value| match (kind, value) {
+        (Some(Kind::Decimal), Value::Int(number)) => append_decimal(key, number.to_string().as_bytes()),
+        (Some(Kind::Float), Value::Int(number)) => append_unchecked(key, Value::Float(number as f64)),
+        (Some(Kind::Float), Value::Decimal(digits)) => {
+            let number = str::from_utf8(digits).ok().and_then(|text| text.parse().ok());
+            append_unchecked(key, number.map_or(value, Value::Float));
+        }
+        _ => append_unchecked(key, value),
+    });
+}
+
 /// Calls `visit` with the one form that all equal numbers share: an integer if possible, else a decimal.
 pub fn with_canonical<T>(value: Value, visit: impl FnOnce(Value) -> T) -> T {
     let text;
@@ -81,7 +97,7 @@ fn trim_end(data: &[u8], byte: u8) -> &[u8] {
 }
 
 /// Numbers dates by year, month and day, which also gives '2024-00-15' and '2024-02-31' their places.
-fn rank_time(days: i64, clock_us: i64) -> i128 {
+pub fn rank_time(days: i64, clock_us: i64) -> i128 {
     let date = CALENDAR_DAYS.contains(&days).then(|| time::Date::from_julian_day((days + EPOCH_JULIAN_DAY) as i32));
     let rank = match date {
         Some(Ok(date)) => (i128::from(date.year()) * 13 + date.month() as i128) * 32 + i128::from(date.day()),
@@ -105,7 +121,7 @@ fn append_string(key: &mut Vec<u8>, data: &[u8]) {
             key.push(1);
         }
     }
-    key.extend_from_slice(&[0, 0]);
+    key.extend_from_slice(&STRING_END);
 }
 
 /// Appends the sign, the exponent and the significant digits. For a negative number, the last two are inverted.

@@ -7,6 +7,7 @@ assignment that leaves a value as it was.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import lru_cache
 from typing import Any
 
 from aurora_mysql.session.mysql.protocol.transaction_tracking import TransactionTracker
@@ -51,11 +52,8 @@ class SessionTracker:
         if not self.has_changes and not tracks_every_statement(ctx):
             return b""
         changed = self._find_changed_variables()
-        tracked = {name.strip() for name in (self._get("session_track_system_variables") or "").lower().split(",")}
         blocks = [
-            _build_block(_SYSTEM_VARIABLE, name, _format(value))
-            for name, value in changed.items()
-            if name in tracked or "*" in tracked
+            _build_block(_SYSTEM_VARIABLE, name, _format(value)) for name, value in changed.items() if self.tracks(name)
         ]
         is_new_database = ctx.database != self._database
         if is_new_database and self._get("session_track_schema"):
@@ -66,6 +64,10 @@ class SessionTracker:
         if previous is not None and self._objects is not None and has_changed:
             blocks.append(bytes((_STATE_CHANGE,)) + lenenc_bytes(b"1"))
         return b"".join(blocks) + self._report_transaction(has_rows=has_rows)
+
+    def tracks(self, name: str) -> bool:
+        """Return True if the client is told about changes of a system variable."""
+        return not _split_names(self._get("session_track_system_variables") or "").isdisjoint((name, "*"))
 
     def _get(self, name: str) -> Any:
         return self._ctx.variables.get(name, VARIABLES[name].default)
@@ -96,6 +98,11 @@ class SessionTracker:
         if characteristics is not None and level == "CHARACTERISTICS":
             blocks += _build_block(_TRANSACTION_CHARACTERISTICS, characteristics)
         return blocks
+
+
+@lru_cache(64)
+def _split_names(text: str) -> frozenset[str]:
+    return frozenset(name.strip() for name in text.lower().split(","))
 
 
 def _format(value: Any) -> str:

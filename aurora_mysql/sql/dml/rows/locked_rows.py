@@ -30,7 +30,7 @@ from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions.duckdb_errors import map_duckdb_error
-from aurora_mysql.sql.query.memory.key_access import Access
+from aurora_mysql.sql.query.row_runner import try_run
 from aurora_mysql.sql.query.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.query.system_table_scan import load_system_tables
 from aurora_mysql.sql.result import Value
@@ -51,23 +51,22 @@ async def find_and_lock_rows(
     ctx: SessionContext,
     tx: Transaction,
     params: Sequence[Value],
-    access: Access | None = None,
     *,
     as_columns: bool = False,
     mode: LockMode = "X",
 ) -> list[Row] | ColumnRows:
     """Return the rows of `query`, with every target row locked and unchanged since it was read.
 
-    `access` finds the rows in the row store when it can. `as_columns` allows a columnar result for a large
-    single-target query. As in InnoDB, the condition is re-evaluated if another transaction changes a row while this one
-    waits for its lock, so the condition holds for every row written.
+    `as_columns` allows a columnar result for a large single-target query. As in InnoDB, the condition is re-evaluated
+    if another transaction changes a row while this one waits for its lock, so it holds for every row written.
     """
     if query.searched is not None:
         await lock_ranges(tx, query.searched.table, query.searched.bind(params, ctx), mode="X")
     calls = StoredCallRunner(query, ctx, tx, services)
     for _ in range(_MAX_ATTEMPTS):
         seen_lsns = [get_last_lsn(tx, target.table) for target in query.targets]
-        rows: Sequence[Row] | None = None if access is None else await access.rows(ctx, tx, params, latest=True)
+        found = await try_run(query.program, ctx, tx, params, latest=True)
+        rows: Sequence[Row] | None = None if found is None else found.rows
         if rows is None:
             try:
                 relations = await load_system_tables(query.relations, ctx, services)

@@ -102,7 +102,7 @@ def _current(
         return compiler.once(CompiledExpr(SqlType(kind, scale=digits), now, constant=True))
 
 
-_current("datetime", "now", "current_timestamp", "localtime", "localtimestamp", nullable=False, opcode="now")
+_current("datetime", "now", "current_timestamp", "localtime", "localtimestamp", nullable=False)
 _current("datetime", "sysdate", volatility=Volatility.VOLATILE)
 _current("datetime", "utc_timestamp", utc=True)
 _current("date", "curdate", "current_date")

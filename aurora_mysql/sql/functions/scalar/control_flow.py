@@ -58,9 +58,7 @@ def _compile_coalesce(compiler: Compiler, args: list[CompiledExpr]) -> CompiledE
     return CompiledExpr(t, first_not_null, constant=all(arg.constant for arg in args))
 
 
-_coalescing = partial(
-    native, max_length=_longest, nullable=all, passes_argument=True, row_hook=_compile_coalesce, opcode="coalesce"
-)
+_coalescing = partial(native, max_length=_longest, nullable=all, passes_argument=True, row_hook=_compile_coalesce)
 _coalescing("coalesce", arity=(1, UNLIMITED))(_coalesce_sql)
 _coalescing("ifnull", arity=2)(_coalesce_sql)
 

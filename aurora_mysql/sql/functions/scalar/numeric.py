@@ -136,7 +136,7 @@ def sign(x: float) -> int:
 native("mod", arity=2)(lambda translator, args: arithmetic.modulo(translator.builder, args[0], args[1]))
 
 
-@native("abs", arity=1, opcode="abs")
+@native("abs", arity=1)
 def abs_(_: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     n = as_number(args[0])
     if n.type.kind == "wide":
@@ -278,7 +278,7 @@ def _round_double(value: float, places: int, half: bool) -> float:
     scaled = value * power if places >= 0 else value / power
     if not math.isfinite(scaled):
         return value
-    units = float(round(scaled) if half else math.trunc(scaled))
+    units = math.copysign(round(scaled) if half else math.trunc(scaled), scaled)
     return units / power if places >= 0 else units * power
 
 

@@ -94,18 +94,24 @@ def _locate_in(needle: str, haystack: str, start: int, collation: str) -> int:
     return match + 1
 
 
-def _get_search_collation(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
+def find_search_collation(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     """Return the collation in which the first two arguments are compared."""
     if any(arg.type.kind == "binary" for arg in args[:2]):
         return "binary"
     return operators.collation_of(args[0], args[1]) or connection_collation(translator.builder)
 
 
+def find_locate_collation(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
+    """Return the collation of LOCATE, which prefers that of the searched string."""
+    collation, (needle, haystack) = find_search_collation(translator, args), args[:2]
+    if collation != "binary" and not needle.explicit and not haystack.is_literal:
+        return haystack.type.collation or collation
+    return collation
+
+
 @locate.duckdb
 def _locate_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    collation, (needle, haystack) = _get_search_collation(translator, args), args[:2]
-    if collation != "binary" and not needle.explicit and not haystack.is_literal:
-        collation = haystack.type.collation or collation  # MySQL searches in the collation of the searched string.
+    collation = find_locate_collation(translator, args)
     exact = collation == "binary" or not is_ci(collation)
     start = _START.to_sql(args[2]) if len(args) == 3 else "0"
     fallback = f"my_locate_in({as_string(args[0])}, {as_string(args[1])}, {start}, '{collation}')"
@@ -159,17 +165,18 @@ def _find_in_set_in(needle: str, members: str, collation: str) -> int:
     return next((position for position, other in enumerate(keys, 1) if other == key), 0)
 
 
+def find_set_definition(e: TypedSql) -> str | None:
+    """Return the members of a stored SET column, among which FIND_IN_SET counts. A merged view gives a plain string."""
+    declared, origin = e.type.declared, e.origin
+    is_stored = origin is not None and (origin.column is not None or origin.relation.materialized)
+    return ",".join(declared.values) if is_stored and declared is not None and declared.name == "set" else None
+
+
 @find_in_set.duckdb
 def _find_in_set_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str | None:
-    declared, origin = args[1].type.declared, args[1].origin
-    # For a stored SET column, MySQL returns the member's position in the column's definition. Through a merged view,
-    # MySQL treats the value as a plain string.
-    is_stored = origin is not None and (origin.column is not None or origin.relation.materialized)
-    if is_stored and declared is not None and declared.name == "set":
-        return (
-            f"my_find_set_member({as_string(args[0])}, {as_string(args[1])}, {text_literal(','.join(declared.values))})"
-        )
-    return f"my_find_in_set_in({as_string(args[0])}, {as_string(args[1])}, '{_get_search_collation(translator, args)}')"
+    if (definition := find_set_definition(args[1])) is not None:
+        return f"my_find_set_member({as_string(args[0])}, {as_string(args[1])}, {text_literal(definition)})"
+    return f"my_find_in_set_in({as_string(args[0])}, {as_string(args[1])}, '{find_search_collation(translator, args)}')"
 
 
 @udf("my_find_set_member", ["VARCHAR", "VARCHAR", "VARCHAR"], "BIGINT")

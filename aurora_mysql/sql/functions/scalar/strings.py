@@ -65,7 +65,6 @@ _MAX_REPLACED_CHARS = 1 << 20
     "length",
     "octet_length",
     args=(BYTES,),
-    opcode="length",
     returns=types.INT,
     sql="octet_length({0})",
     infallible=True,
@@ -83,7 +82,6 @@ def bit_length(data: bytes) -> int:
     "char_length",
     "character_length",
     args=(STRING,),
-    opcode="char_length",
     returns=types.INT,
     sql="length({0})",
     infallible=True,
@@ -101,7 +99,6 @@ def _char_length_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str | Non
 @builtin(
     "concat",
     rest=(STRING,),
-    opcode="concat",
     min_args=1,
     returns=string_like(ALL),
     joins=ALL,
@@ -140,7 +137,6 @@ def _chain(operator: str, operands: list[str]) -> str:
 @builtin(
     "concat_ws",
     rest=(STRING,),
-    opcode="concat_ws",
     min_args=2,
     returns=string_like(ALL),
     joins=ALL,
@@ -176,18 +172,18 @@ _UPPER_CASE = _CaseMap(lambda character: converted if len(converted := character
 _LOWER_CASE = _CaseMap(lambda character: character if character == "ẞ" else character.lower()[0])
 
 
-@builtin(
-    "upper", "ucase", args=(STRING,), opcode="upper", returns=SAME_STRING, max_length=first_length, infallible=True
-)
+@builtin("upper", "ucase", args=(STRING,), returns=SAME_STRING, max_length=first_length, infallible=True)
 def upper(value: str) -> str:
     return value.upper() if value.isascii() else value.translate(_UPPER_CASE)
 
 
-@builtin(
-    "lower", "lcase", args=(STRING,), opcode="lower", returns=SAME_STRING, max_length=first_length, infallible=True
-)
+@builtin("lower", "lcase", args=(STRING,), returns=SAME_STRING, max_length=first_length, infallible=True)
 def lower(value: str) -> str:
     return value.lower() if value.isascii() else value.translate(_LOWER_CASE)
+
+
+#: The dotted and the dotless i each have their own capital.
+_TURKISH_CASES = {"upper": "'i', '\u0130'", "lower": "'I', '\u0131'"}
 
 
 def _change_case_sql(name: str, exception: str, _: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql | None:
@@ -195,6 +191,8 @@ def _change_case_sql(name: str, exception: str, _: ExpressionTranslator, args: l
     if args[0].type.kind == "binary":
         return args[0]
     value = as_string(args[0])
+    if (args[0].type.collation or "").endswith("_turkish_ci"):
+        return f"my_{name}(translate(decode(encode({value})), {_TURKISH_CASES[name]}))"
     if not duckdb_forms.may_repeat(value):
         return None
     return f"CASE WHEN contains({value}, '{exception}') THEN my_{name}({value}) ELSE {name}({value}) END"

@@ -53,7 +53,6 @@ substring = builtin(
     args=(STRING, INT, INT),
     returns=SAME_STRING,
     udf="my_substring",
-    opcode="substring",
     keeps_characters=True,
     infallible=True,
     syntax={exp.Substring: ("this", "start", "length")},
@@ -106,7 +105,7 @@ _string_end = partial(
 )
 
 
-@_string_end("left", opcode="left")
+@_string_end("left")
 def left(value: str, count: int) -> str:
     return value[: max(count, 0)]
 
@@ -119,7 +118,7 @@ def _left_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql:
     return f"left({as_string(value)}, {_count_sql(args[1])})"
 
 
-@_string_end("right", opcode="right", bytewise=FIRST)
+@_string_end("right", bytewise=FIRST)
 def right(value: str, count: int) -> str:
     return value[-count:] if count > 0 else ""
 

@@ -1,19 +1,18 @@
-"""EXPLAIN. The traditional table is derived from the statement (`traditional`), TREE from DuckDB's plan (`tree`).
-
-FORMAT=JSON combines the two.
-"""
+"""EXPLAIN, which shows the plan of the executor that would run the statement now."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from time import perf_counter
 from typing import TYPE_CHECKING, Any
 
 import duckdb
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import ColumnType, Table
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error, unsupported
@@ -21,13 +20,17 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.expressions.parameters import bind_sources
-from aurora_mysql.sql.query.explain.traditional import Step, explain_steps, key_bytes
+from aurora_mysql.sql.expressions.tree import Query
+from aurora_mysql.sql.plan.joins import AccessPlanner
+from aurora_mysql.sql.query.explain.row_tree import describe_tree
+from aurora_mysql.sql.query.explain.traditional import Step, StepLister
 from aurora_mysql.sql.query.explain.tree import TreeContext, plan_tree, table_name, was_measured
+from aurora_mysql.sql.query.row_runner import predict_duckdb_reason, try_run
 from aurora_mysql.sql.query.system_table_scan import load_system_tables
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.translate.output import SelectSql
-from aurora_mysql.sql.translate.select import translate_select
+from aurora_mysql.sql.translate.select import translate_for_explain
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.services import InstanceServices
@@ -51,14 +54,15 @@ _COLUMNS: list[tuple[str, ColumnType]] = [
 
 @dataclass
 class ExplainPlan:
-    """The plan of an EXPLAIN. `select` is the statement's query, if any; `title` is the top line for a write."""
+    """The plan of an EXPLAIN. `query` is the statement's query, if any. For a write, `title` is the top line of the
+    tree, and `mark_write` changes the query's steps."""
 
     services: InstanceServices
-    select: SelectSql | None
-    steps: list[Step]
+    query: tuple[SelectSql, Query, AccessPlanner] | None
     form: str
     analyze: bool
     title: str = ""
+    mark_write: Callable[[list[Step]], None] | None = None
     columns: list[ResultColumn] | None = None
     writes: bool = False
     is_ddl: bool = False
@@ -74,16 +78,43 @@ class ExplainPlan:
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None and self.columns is not None
         try:
-            if self.form == "TRADITIONAL":
-                return ResultSet(self.columns, [await self._row(s, tx) for s in self.steps])
-            plan = "" if self.select is None else await self._duckdb_plan(self.select, ctx, tx, params)
+            reason = None if self.query is None else await predict_duckdb_reason(self.query[0].program, ctx, tx)
             if self.form == "TREE":
-                tree = plan_tree(plan, self._tree_context()) if plan else ""
+                tree = await self._describe_tree(ctx, tx, params, uses_duckdb=reason is not None)
                 return ResultSet(self.columns, [("\n".join(part for part in (self.title, tree) if part) + "\n",)])
-            lines = [await self._row(s, tx) for s in self.steps]
+            lines = [await self._row(step, tx) for step in self._list_steps(reason)]
+            if self.form == "TRADITIONAL":
+                return ResultSet(self.columns, lines)
+            plan = (
+                "" if self.query is None or reason is None else await self._duckdb_plan(self.query[0], ctx, tx, params)
+            )
             return ResultSet(self.columns, [(json_document(lines, plan, self._names()),)])
         except duckdb.Error as error:
             raise map_duckdb_error(error) from error
+
+    def _list_steps(self, reason: DuckDbReason | None) -> list[Step]:
+        steps = []
+        if self.query is not None:
+            steps = StepLister(self.query[2], uses_indexes=reason is None).list_steps(self.query[1])
+            steps[0].extras += [] if reason is None else [f"Using DuckDB ({reason})"]
+        if self.mark_write is not None:
+            self.mark_write(steps)
+        return steps
+
+    async def _describe_tree(
+        self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], *, uses_duckdb: bool
+    ) -> str:
+        if self.query is None:
+            return ""
+        (select, bound, planner), began_s = self.query, perf_counter()
+        if not uses_duckdb and not self.analyze:
+            return describe_tree(bound, planner, params)
+        if not uses_duckdb and (found := await try_run(select.program, ctx, tx, params)) is not None:
+            actual = f"  (actual time={(perf_counter() - began_s) * 1000:.3f} rows={len(found.rows)} loops=1)"
+            first, separator, rest = describe_tree(bound, planner, params).partition("\n")
+            return first + actual + separator + rest
+        context = TreeContext(self._names(), [column.name for column in select.columns])
+        return plan_tree(await self._duckdb_plan(select, ctx, tx, params), context)
 
     async def _row(self, step: Step, tx: Transaction) -> tuple[Any, ...]:
         rows: int | None = None
@@ -91,13 +122,9 @@ class ExplainPlan:
             rows = 1
         elif step.table is not None and not step.writes_only:
             rows = await self._estimate_rows(step, step.table, tx)
-        key = None if step.key is None else step.key.name
-        length = None if step.key is None or step.table is None else str(key_bytes(step.table, step.key))
-        ref = "const" if step.access in ("const", "ref") else None
-        filtered = None if rows is None else 100.0
         return (
-            step.number, step.select_type, step.name, None, step.access, step.possible, key, length, ref, rows,
-            filtered, step.extra,
+            step.number, step.select_type, step.name, None, step.access, step.possible, step.key, step.key_length,
+            step.ref, rows, None if rows is None else 100.0, "; ".join(step.extras) or None,
         )  # fmt: skip
 
     async def _estimate_rows(self, step: Step, table: Table, tx: Transaction) -> int:
@@ -105,11 +132,11 @@ class ExplainPlan:
         name = table.physical_name
         result = await run_query(tx, f"SELECT count(*) FROM {name}", tables=[table])
         rows = int(result.rows[0][0])
-        if step.key is None or not rows:
+        if step.access in (None, "ALL", "index") or not rows:
             return rows
-        if step.access == "range":
+        if step.access != "ref":
             return max(1, rows // 3)  # the customary selectivity estimate for a range
-        column = '"' + step.key.columns[0].replace('"', '""') + '"'
+        column = '"' + table.columns[step.first_position].name.replace('"', '""') + '"'
         result = await run_query(tx, f"SELECT stats({column}) FROM {name} LIMIT 1", tables=[table])
         distinct_count = dict(result.rows[0][0] or {}).get("approx_unique") if result.rows else None
         return max(1, rows // int(distinct_count)) if distinct_count else rows
@@ -131,28 +158,7 @@ class ExplainPlan:
 
     def _names(self) -> dict[str, str]:
         """Return the user-visible table names, keyed by their DuckDB names."""
-        return {} if self.select is None else {table.storage_name: table.name for table in self.select.tables}
-
-    def _tree_context(self) -> TreeContext:
-        columns = () if self.select is None else self.select.columns
-        return TreeContext(self._names(), [column.name for column in columns], self._lookups())
-
-    def _lookups(self) -> dict[str, str]:
-        """Return descriptions that replace DuckDB's scans where the row store would use an index. Not for ANALYZE."""
-        if self.analyze or len(self.steps) != 1:
-            return {}
-        (step,) = self.steps
-        description = _LOOKUPS.get(step.access or "")
-        if description is None or step.table is None or step.key is None:
-            return {}
-        return {step.table.storage_name: f"{description} on {step.name} using {step.key.name}"}
-
-
-_LOOKUPS = {
-    "const": "Single-row index lookup",
-    "ref": "Index lookup",
-    "range": "Index range scan",
-}
+        return {} if self.query is None else {table.storage_name: table.name for table in self.query[0].tables}
 
 
 def plan_explain(
@@ -178,11 +184,10 @@ def plan_explain(
     if not isinstance(ast, exp.Query):
         raise mysql_error(1064, "EXPLAIN", 1)
     ast = ast.transform(_without_assignment)
-    steps = explain_steps(ast, plan_ctx)
-    select = translate_select(ast, plan_ctx)
-    if analyze and select.stored_calls:
+    query = translate_for_explain(ast, plan_ctx)
+    if analyze and query[0].stored_calls:
         raise unsupported("EXPLAIN ANALYZE with stored functions")
-    return ExplainPlan(plan_ctx.services, select, steps, "TREE" if analyze and form == "TRADITIONAL" else form, analyze)
+    return ExplainPlan(plan_ctx.services, query, "TREE" if analyze and form == "TRADITIONAL" else form, analyze)
 
 
 def _without_assignment(node: exp.Expression) -> exp.Expression:
@@ -191,7 +196,7 @@ def _without_assignment(node: exp.Expression) -> exp.Expression:
 
 
 def json_document(lines: Sequence[tuple[Any, ...]], plan: str, names: Mapping[str, str]) -> str:
-    """Return the FORMAT=JSON document: MySQL's structure, plus DuckDB's plan under "execution_plan"."""
+    """Return the FORMAT=JSON document: MySQL's structure, plus the plan of DuckDB, if it runs the query."""
     tables = []
     for line in lines:
         number, kind, name, _, access, possible, key, length, ref, rows, filtered, extra = line
@@ -203,7 +208,7 @@ def json_document(lines: Sequence[tuple[Any, ...]], plan: str, names: Mapping[st
         if key is not None:
             table |= {"key": key, "key_length": length}
         if ref is not None:
-            table["ref"] = [ref]
+            table["ref"] = ref.split(",")
         if rows is not None:
             table |= {"rows_examined_per_scan": rows, "filtered": f"{filtered:.2f}"}
         if extra is not None:
@@ -242,26 +247,25 @@ def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanC
     target = ast.find(exp.Table)
     assert target is not None, "a write has a target"
     read = _source_query(ast)
-    steps = [] if read is None else explain_steps(read, plan_ctx)
-    if statement_type in ("INSERT", "REPLACE"):
-        steps.insert(0, Step(1, statement_type, target.name, access="ALL", writes_only=True))
-    else:
-        written = {node.name.lower() for node in _write_targets(ast)}
-        single = len(steps) == 1
+    is_insert = statement_type in ("INSERT", "REPLACE")
+    written = set() if is_insert else {node.name.lower() for node in _write_targets(ast)}
+    is_single = read is not None and not read.args.get("joins")
+    deletes_all = statement_type == "DELETE" and is_single and not any(map(ast.args.get, ("where", "limit", "order")))
+    name = target.name
+
+    def mark_write(steps: list[Step]) -> None:
+        if is_insert:
+            steps.insert(0, Step(1, statement_type, name, access="ALL", writes_only=True))
+            return
         for step in steps:
-            if single or str(step.name).lower() in written:
+            if step.number == 1 and (is_single or str(step.name).lower() in written):
                 step.select_type = statement_type
-        if (
-            single
-            and statement_type == "DELETE"
-            and not any(ast.args.get(part) for part in ("where", "limit", "order"))
-        ):
-            steps[0].name, steps[0].access, steps[0].extra = None, None, "Deleting all rows"
-    title = (
-        f"-> {statement_type.capitalize()}{' into' if statement_type in ('INSERT', 'REPLACE') else ''} {target.name}"
-    )
-    select = None if read is None else translate_select(read, plan_ctx)
-    return ExplainPlan(plan_ctx.services, select, steps, form, False, title)
+        if deletes_all:
+            steps[0].name, steps[0].access, steps[0].extras = None, None, ["Deleting all rows"]
+
+    title = f"-> {statement_type.capitalize()}{' into' if is_insert else ''} {name}"
+    query = None if read is None else translate_for_explain(read, plan_ctx)
+    return ExplainPlan(plan_ctx.services, query, form, False, title, mark_write)
 
 
 def _source_query(ast: exp.Expression) -> Any:

@@ -1,4 +1,4 @@
-"""EXPLAIN FORMAT=TREE and EXPLAIN ANALYZE: render DuckDB's plan with MySQL's operator names."""
+"""EXPLAIN FORMAT=TREE and EXPLAIN ANALYZE for a query that DuckDB runs, with MySQL's operator names."""
 
 from __future__ import annotations
 
@@ -44,12 +44,10 @@ class TreeContext:
     Attributes:
         tables: the user-visible table names, by DuckDB name.
         result: the names of the result columns, which sorts refer to as c1, c2, ...
-        lookups: the access description of each table that is not scanned, by DuckDB name.
     """
 
     tables: Mapping[str, str] = field(default_factory=dict)
     result: Sequence[str] = ()
-    lookups: Mapping[str, str] = field(default_factory=dict)
 
 
 def plan_tree(plan: str, context: TreeContext) -> str:
@@ -121,7 +119,7 @@ def _describe(
     conditions = " and ".join(items("Conditions"))
     if name in ("SEQ_SCAN", "TABLE_SCAN"):
         physical = str(info.get("Table", "")).rpartition(".")[2]
-        access = context.lookups.get(physical, f"Table scan on {table_name(physical, context.tables) or '<temporary>'}")
+        access = f"Table scan on {table_name(physical, context.tables) or '<temporary>'}"
         filters = items("Filters")
         condition = filters[0] if len(filters) == 1 else f"({' and '.join(filters)})"
         return ([f"Filter: {condition}"] if filters else []) + [access]

@@ -17,7 +17,6 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.evaluator.compiler import compile_row_expression
 from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.query.locking import reads_all_rows
-from aurora_mysql.sql.query.memory.select_planner import written_rows_access
 from aurora_mysql.sql.query.read_locks.blocks import Block, BlockBuilder, Source, Subquery, is_mergeable
 from aurora_mysql.sql.query.read_locks.index_choice import (
     IndexChoice,
@@ -226,8 +225,9 @@ class _Planner:
         read.searches = choice.searches
         if condition is not None and not all(search.is_key_lookup for search in choice.searches):
             read.keys = self._keys(source, condition, steps)
-        if not choice.is_correlated and (read.keys is not None or read.scan is not None):
-            read.access = written_rows_access(condition, source.node, read.table, self.plan_ctx)
+        if not choice.is_correlated and read.scan is not None:
+            rows = self._rows(source, [column.name for column in read.table.columns], condition)
+            read.program = None if rows is None else rows.program
 
     def _keys(self, source: Source, condition: exp.Expression | None, steps: list[_Step]) -> SelectSql | None:
         """Translate the query for the keys of the rows of `source` that meet `condition` for some row of `steps`."""
@@ -347,7 +347,7 @@ class _Planner:
             limit=None if limit is None else exp.Limit(expression=exp.Literal.number(limit)),
         )
         try:
-            query = translate_select(self.plan_ctx.track_temporary(select), self.plan_ctx)
+            query = translate_select(self.plan_ctx.track_temporary(select), self.plan_ctx, for_rows=True)
         except MySQLError:
             return None
         return None if query.stored_calls or query.calls or query.sleep_s else query

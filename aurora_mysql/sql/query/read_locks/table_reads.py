@@ -33,9 +33,10 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.evaluator.compiler import RowFunction
 from aurora_mysql.sql.expressions.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.expressions.parameters import bind_sources
-from aurora_mysql.sql.query.memory.key_access import Access
+from aurora_mysql.sql.query.row_runner import try_run
 from aurora_mysql.sql.query.system_table_scan import load_system_tables
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.rows.program import RowProgram
 from aurora_mysql.sql.translate.lock_ranges import SearchedRanges
 from aurora_mysql.sql.translate.output import SelectSql
 
@@ -68,6 +69,8 @@ class Execution:
         the statement doesn't, so it is left to the statement to report errors and warnings."""
         ctx, warned = self.ctx, len(self.ctx.warnings)
         try:
+            if (found := await try_run(query.program, ctx, self.tx, self.params, latest=True)) is not None:
+                return found.rows
             values = bind_sources(query.sources, ctx, self.tx, self.params, later=True)
         except MySQLError:
             return None
@@ -121,7 +124,7 @@ class TableRead:
     searches: list[SearchedRanges] = field(default_factory=list)
     values: SelectSql | None = None
     keys: SelectSql | None = None
-    access: Access | None = None
+    program: RowProgram | None = None
     matching: SelectSql | None = None
     scan: LimitedScan | None = None
     precedes_write: bool = False
@@ -200,18 +203,14 @@ class TableRead:
         return get_last_lsn(tx, self.table) == seen_lsn or await self._lock_rows_in_ranges(run)
 
     async def _lock_rows_in_ranges(self, run: Execution) -> bool:
-        rows = await self._from_memory(run)
-        keys: Sequence[KeyValues] | None
-        if rows is not None:
-            keys = [tuple([row[at] for at in self.table.key_positions]) for row in rows]
-        else:
-            keys = None if self.keys is None else await run.rows(self.keys)
+        keys = None if self.keys is None else await run.rows(self.keys)
         if keys is not None:
             await self._lock_keys(run.tx, keys)
         return keys is not None
 
     async def _from_memory(self, run: Execution) -> list[Row] | None:
-        return None if self.access is None else await self.access.rows(run.ctx, run.tx, run.params, latest=True)
+        found = await try_run(self.program, run.ctx, run.tx, run.params, latest=True)
+        return None if found is None else found.rows
 
     async def _lock_matching(self, run: Execution, query: SelectSql) -> None:
         """Lock the rows that match, and no gaps."""

@@ -72,5 +72,7 @@ _BY_DATABASE: dict[str, dict[str, SystemTable]] = {
 }
 SYSTEM_TABLES = SystemTables(
     _BY_DATABASE,
-    catalog_tables={name: _finish(name, table) for name, table in (objects.RELATIONS | constraints.RELATIONS).items()},
+    catalog_tables={
+        name: _BY_DATABASE["information_schema"][name] for name in objects.RELATIONS | constraints.RELATIONS
+    },
 )

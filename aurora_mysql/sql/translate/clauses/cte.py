@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.expressions import types
+from aurora_mysql.sql.bind.nodes import call, constant
+from aurora_mysql.sql.expressions import tree, types
 from aurora_mysql.sql.expressions.comparison_keys import group_key, is_ci, needs_group_key
 from aurora_mysql.sql.expressions.duckdb_errors import error_expression
 from aurora_mysql.sql.expressions.expression import TypedSql
+from aurora_mysql.sql.expressions.query_tree import UNSUPPORTED_QUERY, CurrentRow, DerivedSource, Recursion, Select
 from aurora_mysql.sql.expressions.scope import UNBOUNDED_CHARS, Cte, Scope
+from aurora_mysql.sql.translate.clauses.set_operations import bind_cast, make_row_keys
 from aurora_mysql.sql.translate.output import OutputColumn, Query, cast_columns, check_column_names
 from aurora_mysql.sql.translate.protocols import QueryTranslator
 
@@ -33,6 +38,8 @@ def with_clause(selects: QueryTranslator, with_: exp.Expression, parent: Scope |
             rows = _translate_recursive(selects, body, name, column_names, rows_name, scope)
             definitions.append(f"{rows_name} AS ({rows.sql})")
             query = Query(_select_result(selects, body, rows_name, rows.columns), rows.columns)
+            # The row executor fills a CTE before it reads it, so it can't run a recursion that only LIMIT ends.
+            query.bound = UNSUPPORTED_QUERY if body.args.get("limit") else rows.bound
         else:
             query = selects.derived_query(body, scope)
         scope.ctes[name.lower()] = Cte(
@@ -42,6 +49,7 @@ def with_clause(selects: QueryTranslator, with_: exp.Expression, parent: Scope |
             materialized=query.materialized,
             order=query.order,
             determined_outputs=query.determined_outputs,
+            bound=query.bound,
         )
         definitions.append(f"{sql_name} AS ({query.sql})")
     return scope, definitions
@@ -94,17 +102,41 @@ def _translate_recursive(
         is_short = f"(SELECT {count} FROM recurring.{sql_name}) < {' + '.join(counts)}"
         previous_rows = f"(SELECT * FROM {sql_name} WHERE {is_short})"
     cte = Cte(previous_rows, _columns(Query("", columns), column_names), not distinct, [c.max_chars for c in columns])
-    scope.ctes[name.lower()] = cte
-    steps = []
+    row, new_row = CurrentRow(name, len(columns)), CurrentRow(name, len(columns))
+    scope.ctes[name.lower()], cte.bound = cte, row
+    steps, bound_steps = [], []
     for part in parts:
         step = selects.query(part.expression, scope)
         if len(step.columns) != len(columns):
             raise mysql_error(1222)
+        bound_steps.append(_bind_step(step, columns, cte))
         steps.append(_limit_lengths(selects, cast_columns(step, columns, selects.builder.alias("u")), cte))
     del scope.ctes[name.lower()]
     keyword = "UNION" if distinct else "UNION ALL"
     tail = steps[0] if len(steps) == 1 else " UNION ALL ".join(f"({s})" for s in steps)
-    return Query(f"({start}) {keyword} ({tail})", columns)
+    row_keys, max_depth = (
+        make_row_keys(new_row, columns) if distinct else (),
+        selects.builder.plan_ctx.settings.cte_max_recursion_depth,
+    )
+    bound = Recursion(bind_cast(first, columns), tuple(bound_steps), row, new_row, row_keys, max_depth)
+    return Query(f"({start}) {keyword} ({tail})", columns, bound=bound)
+
+
+def _select_all(query: tree.Query, columns: list[OutputColumn]) -> Select:
+    source = DerivedSource("", query, len(columns))
+    number = tree.ColumnRef(types.INT, source=source, position=tree.ROW_NUMBER)
+    items = tuple(tree.ColumnRef(column.type, source=source, position=at) for at, column in enumerate(columns))
+    return Select(sources=source, input_order=(tree.OrderTerm(number, number),), items=items)
+
+
+def _bind_step(step: Query, columns: list[OutputColumn], cte: Cte) -> tree.Query:
+    """Return the bound tree of a recursive part. DuckDB takes over if a string may be too long for its column."""
+    select = _select_all(bind_cast(step, columns), columns)
+    items = [
+        call(item.type, {"string": "limit_length"}, item, constant(chars())) if chars() < UNBOUNDED_CHARS else item
+        for item, chars in zip(select.items, cte.max_chars, strict=True)
+    ]
+    return replace(select, items=tuple(items))
 
 
 def _select_result(selects: QueryTranslator, body: exp.Expression, rows_name: str, columns: list[OutputColumn]) -> str:

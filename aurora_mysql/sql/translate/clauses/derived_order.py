@@ -9,28 +9,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.sql.expressions.scope import Scope
-
-_DIRECTION_SUFFIXES = (" NULLS FIRST", " NULLS LAST", " ASC", " DESC")
+from aurora_mysql.sql.expressions.order_terms import split_term
 
 
 def export_order(terms: Sequence[str]) -> tuple[str, list[str]]:
     """Return the text to append to a select list, and the ORDER BY `terms` rewritten over the query's output."""
     items, exported = [], []
     for number, term in enumerate(terms, 1):
-        key = term
-        for suffix in _DIRECTION_SUFFIXES:
-            key = key.removesuffix(suffix)
+        key, direction = split_term(term)
         if key.isdigit():
             name = f"c{key}"
         else:
             name = f"sort_key{number}"
             items.append(f", {key} AS {name}")
-        exported.append(name + term[len(key) :])
+        exported.append(name + direction)
     return "".join(items), exported
-
-
-def inherited_order(scope: Scope) -> list[str]:
-    """Return the ORDER BY terms of the first table in FROM, not counting tables of one row; none if it is unordered."""
-    first = next((relation for relation in scope.relations if not relation.is_single_row), None)
-    return [] if first is None else [f"{first.sql_alias}.{term}" for term in first.order]

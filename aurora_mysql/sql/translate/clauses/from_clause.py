@@ -13,6 +13,8 @@ from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Column, Table, View
 from aurora_mysql.catalog.values.wide_decimal import is_wide
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.sql.bind.comparisons import compare
+from aurora_mysql.sql.bind.nodes import NoRowFormError
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import get_security_context, is_target, read_privilege
 from aurora_mysql.sql.context.services import SystemTable
@@ -20,12 +22,16 @@ from aurora_mysql.sql.expressions import operators, types
 from aurora_mysql.sql.expressions.builder import SystemTableUse
 from aurora_mysql.sql.expressions.comparison_keys import is_implicit_collation
 from aurora_mysql.sql.expressions.expression import TypedSql
+from aurora_mysql.sql.expressions.query_tree import CurrentRow, DerivedSource, Join, Select, SuppliedSource
 from aurora_mysql.sql.expressions.scope import JoinCondition, Relation, RelationColumn, Scope, record_column_read
+from aurora_mysql.sql.expressions.tree import Expr, Source, TableSource, Unsupported
 from aurora_mysql.sql.syntax.parser import parse_one_mysql
 from aurora_mysql.sql.translate.clauses.json_table import json_table
 from aurora_mysql.sql.translate.column_names import ColumnNames
+from aurora_mysql.sql.translate.index_hints import list_ignored_indexes
 from aurora_mysql.sql.translate.output import check_column_names
 from aurora_mysql.sql.translate.protocols import QueryTranslator
+from aurora_mysql.sql.translate.system_table_filters import make_loader
 from aurora_mysql.util.memoize import identity_cache
 
 #: Views nested deeper than this are treated as a cycle.
@@ -44,6 +50,7 @@ class JoinTree:
     relations: list[Relation]
     star: list[RelationColumn]
     merged: dict[str, RelationColumn] = field(default_factory=dict)
+    bound: Join | Source = field(kw_only=True)
 
 
 def resolve_table(node: exp.Table, plan_ctx: PlanContext) -> Table:
@@ -169,7 +176,7 @@ class FromClause:
         scope = self.scope
         for relation in tree.relations:
             scope.add(self.builder.plan_ctx.track_temporary(relation))
-        scope.star, scope.merged = tree.star, tree.merged
+        scope.star, scope.merged, scope.sources = tree.star, tree.merged, tree.bound
         return tree.sql
 
     # --- factors ---------------------------------------------------------------------------------------------
@@ -222,6 +229,11 @@ class FromClause:
                     column.max_chars = chars
                 relation = Relation(alias, "", sql_alias, columns, materialized=cte.materialized, order=cte.order)
                 relation.determined_outputs = cte.determined_outputs
+                if isinstance(cte.bound, CurrentRow):
+                    relation.source = cte.bound
+                else:
+                    relation.source = DerivedSource(alias, cte.bound, len(columns), cte.readers)
+                    cte.readers.append(relation.source)
                 if cte.has_level:
                     relation.level_sql = f"{sql_alias}.lvl"
                 return _leaf(f"{cte.sql_name} AS {sql_alias}", relation)
@@ -238,14 +250,14 @@ class FromClause:
                 with plan_ctx.needs.use_context(actor.enter_view(source)):
                     tree = self.view(source, alias, sql_alias)
             else:
-                tree = self.base_table(source, alias, sql_alias)
+                tree = self.base_table(source, alias, sql_alias, list_ignored_indexes(source, node))
         if node.args.get("partition") is not None:
             self.restrict_to_partitions(tree, node)
         if not isinstance(source, Table) or not source.temporary:
             tree.relations[0].column_privilege = (actor, (read_privilege(node), *grant_name(plan_ctx, database, name)))
         return tree
 
-    def base_table(self, table: Table, alias: str, sql_alias: str) -> JoinTree:
+    def base_table(self, table: Table, alias: str, sql_alias: str, ignored: frozenset[str] = frozenset()) -> JoinTree:
         self.builder.use(table)
         engine, is_optimistic = self.builder.plan_ctx.engine, self.builder.optimistic
         columns = [
@@ -266,7 +278,7 @@ class FromClause:
         if irregular := engine.irregular_values.get(table.id):
             for column in columns:
                 column.type = _allow_irregular(column.type, irregular)
-        relation = Relation(alias, table.database, sql_alias, columns, table)
+        relation = Relation(alias, table.database, sql_alias, columns, table, source=TableSource(alias, table, ignored))
         return _leaf(f"{table.physical_name} AS {sql_alias}", relation)
 
     def restrict_to_partitions(self, tree: JoinTree, node: exp.Table) -> None:
@@ -274,14 +286,23 @@ class FromClause:
         table, name = relation.table, relation.sql_alias
         condition = partition_condition(table, node.args["partition"])
         assert table is not None, "only a base table has partitions"
-        rows = self.selects.translator.condition(condition, Scope(database=table.database, relations=[relation]))
+        rows, bound = self.selects.translator.bind_condition(
+            condition, Scope(database=table.database, relations=[relation])
+        )
+        # A join with a single empty row carries the condition.
+        tree.bound = Join(DerivedSource("", Select(), 0), tree.bound, (bound,))
         tree.sql = f"(SELECT * FROM {table.physical_name} AS {name} WHERE {rows}) AS {name}"
 
     def system_table(self, source: SystemTable, database: str, alias: str, sql_alias: str) -> JoinTree:
         name = self.builder.alias("virtual")
-        self.builder.relations.append(SystemTableUse(name, source, sql_alias if source.filtered_rows else ""))
+        use = SystemTableUse(name, source, sql_alias if source.filtered_rows else "")
+        self.builder.relations.append(use)
         columns = [RelationColumn(n, f"{sql_alias}.{quote(n)}", types.from_column_type(t)) for n, t in source.columns]
-        return _leaf(f"{name} AS {sql_alias}", Relation(alias, database, sql_alias, columns))
+        relation, services = Relation(alias, database, sql_alias, columns), self.builder.plan_ctx.services
+        # The other tables describe running statements, among which a statement must see itself.
+        if any(source is other for other in services.system_tables.catalog_tables.values()):
+            relation.source = SuppliedSource(alias, make_loader(use, services), len(columns))
+        return _leaf(f"{name} AS {sql_alias}", relation)
 
     def view(self, view: View, alias: str, sql_alias: str) -> JoinTree:
         selects = self.selects
@@ -354,7 +375,7 @@ class FromClause:
             raise mysql_error(1064, "", 1)
         optional = right.relations if side == "LEFT" else left.relations if side == "RIGHT" else []
         for relation in optional:
-            relation.nullable = True
+            relation.nullable = self.builder.has_null_rows = True
         both = Scope(
             parent=self.scope.parent,
             ctes=self.scope.ctes,
@@ -364,14 +385,19 @@ class FromClause:
         )
         for relation in left.relations + right.relations:
             both.add(relation)
-        out = JoinTree("", left.relations + right.relations, both.star, both.merged)
-        conditions: list[str] = []
+        out = JoinTree("", left.relations + right.relations, both.star, both.merged, bound=left.bound)
+        tests: list[tuple[str, Expr]] = []
         names: list[str] = []
         if natural or using:
             names = [i.name for i in using] if using else _common_names(left, right)
-            conditions = self._merge(out, left, right, names, side, node)
+            tests = self._merge(out, left, right, names, side, node)
         elif on is not None:
-            conditions = [self.selects.translator.condition(on, both)]
+            tests = [self.selects.translator.bind_condition(on, both)]
+        conditions, sides = (
+            [sql for sql, _ in tests],
+            (right.bound, left.bound) if side == "RIGHT" else (left.bound, right.bound),
+        )
+        out.bound = Join(*sides, tuple(test for _, test in tests), is_outer=bool(side), is_straight="STRAIGHT" in kind)
         pairs = [(_find_column(left, name), _find_column(right, name)) for name in names]
         self.scope.joins.append(JoinCondition(both, on, pairs, optional))
         keyword = f"{side} JOIN" if side else "JOIN"
@@ -393,7 +419,7 @@ class FromClause:
 
     def _merge(
         self, out: JoinTree, left: JoinTree, right: JoinTree, names: list[str], side: str, node: exp.Join
-    ) -> list[str]:
+    ) -> list[tuple[str, Expr]]:
         """Merge the common columns of USING or NATURAL, and return the join conditions.
 
         They appear once, before the others, in the order of the left table (the right one for a RIGHT JOIN).
@@ -402,7 +428,7 @@ class FromClause:
         merged = {k: v for k, v in out.merged.items()}
         for name in names:
             a, c = _find_column(left, name), _find_column(right, name)
-            conditions.append(operators.compare(self.builder, "=", self._column_sql(a), self._column_sql(c)).sql)
+            conditions.append(self._equate(self._column_sql(a), self._column_sql(c)))
             record_column_read(self.builder.plan_ctx, a.relation, a.name)
             record_column_read(self.builder.plan_ctx, c.relation, c.name)
             if self.builder.found_names is not None:
@@ -418,14 +444,23 @@ class FromClause:
         out.merged = merged
         return conditions
 
+    def _equate(self, a: TypedSql, c: TypedSql) -> tuple[str, Expr]:
+        sql = operators.compare(self.builder, "=", a, c).sql
+        try:
+            return sql, compare(self.builder, "=", a, c)
+        except NoRowFormError:
+            return sql, Unsupported(types.BOOL)
+
     def _column_sql(self, column: RelationColumn) -> TypedSql:
         return self.selects.translator.column_sql(column)
 
 
 def _leaf(sql: str, relation: Relation) -> JoinTree:
-    for column in relation.columns:
-        column.relation = relation
-    return JoinTree(sql, [relation], [c for c in relation.columns if not c.invisible])
+    if type(relation.source) is Source:
+        relation.source = Source(relation.alias)
+    for position, column in enumerate(relation.columns):
+        column.relation, column.position = relation, position
+    return JoinTree(sql, [relation], [c for c in relation.columns if not c.invisible], bound=relation.source)
 
 
 def _find_column(tree: JoinTree, name: str) -> RelationColumn:

@@ -8,12 +8,21 @@ from functools import cache, partial
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.conversions import to_displayed
+from aurora_mysql.sql.bind.nodes import get_bound
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.expressions import types
-from aurora_mysql.sql.expressions.comparison_keys import bytewise, collated_sql, group_key, is_ci, needs_group_key
+from aurora_mysql.sql.expressions import tree, types
+from aurora_mysql.sql.expressions.comparison_keys import (
+    bytewise,
+    collated_sql,
+    group_key,
+    is_ci,
+    is_local_timestamp,
+    needs_group_key,
+)
 from aurora_mysql.sql.expressions.expression import TypedSql, round_to_display_scale
 from aurora_mysql.sql.expressions.scope import Grouping, Scope, display_name, normalize_names
-from aurora_mysql.sql.functions.aggregates import contains_aggregate, position_of
+from aurora_mysql.sql.functions.aggregates import aggregate_order, contains_aggregate, position_of
 from aurora_mysql.sql.syntax.sql_mode import SqlMode
 from aurora_mysql.sql.translate.clauses.functional_dependencies import Dependences
 from aurora_mysql.sql.translate.protocols import ScalarTranslator
@@ -57,7 +66,10 @@ def group_by(
             translator.builder.pinning -= 1
         translator.builder.pin_literals(target)
         original_sql = e.sql
+        value = to_displayed(get_bound(e))
         e = round_to_display_scale(e)
+        e.bound = value
+        out.values.append(e)
         key = group_key(e)
         if e.type.kind == "null":
             key = "CAST(NULL AS VARCHAR)"
@@ -71,9 +83,14 @@ def group_by(
         grouped = TypedSql(
             key, e.type, collated=e.collated or key != e.sql, name=e.name, origin=e.origin, one_case=one_case
         )
+        if is_local_timestamp(grouped):
+            grouped.sql = f"({key})"  # a group has no instant to be sorted by
         key_sqls.append(key)
         output = (
             TypedSql(first_of_group(e, key, out.rollup), e.type) if needs_group_key(e) else restore_collation(grouped)
+        )
+        output.bound = grouped.bound = (
+            tree.RollupKey(e.type, block=scope.block, number=len(out.nodes)) if out.rollup else value
         )
         out.nodes.append((normalize_names(target, scope), output))
         out.columns[original_sql] = grouped
@@ -207,10 +224,16 @@ def _column_or_literal(translator: ScalarTranslator, node: exp.Expression, scope
 
 
 def check_grouping(e: TypedSql, owner: Scope, node: exp.Column) -> TypedSql:
-    """Apply ONLY_FULL_GROUP_BY to a column of `owner`, and return the SQL of its value in a group."""
+    """Apply ONLY_FULL_GROUP_BY to a column of `owner`, and return its value in a group."""
     group = owner.group
     if group is None or owner.aggregate_depth:
         return e
+    value = _read_in_group(e, owner, group, node)
+    value.bound = group.columns.get(e.sql, e).bound
+    return value
+
+
+def _read_in_group(e: TypedSql, owner: Scope, group: Grouping, node: exp.Column) -> TypedSql:
     grouped = group.columns.get(e.sql)
     if grouped is not None:
         if needs_group_key(e):
@@ -236,7 +259,8 @@ def check_grouping(e: TypedSql, owner: Scope, node: exp.Column) -> TypedSql:
     is_accepted = e.sql in group.determined or not group.strict
     if is_accepted or (e.origin is not None and e.origin.sql in group.dependent_columns()):
         # DuckDB's any_value() skips NULLs, and so would combine the columns of different rows.
-        return TypedSql(f"first({e.sql})", e.type, name=e.name, collated=False)
+        order = "" if group.strict or e.sql in group.determined else aggregate_order(owner)
+        return TypedSql(f"first({e.sql}{order})", e.type, name=e.name, collated=False)
     full_name = e.name
     if e.origin is not None and e.origin.relation is not None:
         relation = e.origin.relation

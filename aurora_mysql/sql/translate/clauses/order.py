@@ -4,39 +4,20 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.duckdb_schema import quote
-from aurora_mysql.catalog.model import HIDDEN_KEY
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.bind.conversions import make_order_term
+from aurora_mysql.sql.bind.nodes import get_bound
 from aurora_mysql.sql.expressions.comparison_keys import sort_key
 from aurora_mysql.sql.expressions.expression import TypedSql
 from aurora_mysql.sql.expressions.scope import Relation, RelationColumn, Scope
+from aurora_mysql.sql.expressions.tree import OrderTerm
 from aurora_mysql.sql.functions.aggregates import call_name, position_of
 from aurora_mysql.sql.translate.clauses.grouping import only_full_group_by
+from aurora_mysql.sql.translate.clauses.row_order import Order
 from aurora_mysql.sql.translate.protocols import ScalarTranslator
 
 #: DuckDB's time to plan a sort is quadratic in its columns: about 0.1 s for this many.
 MAX_SORTED_COLUMNS = 1_000
-
-
-def key_order(translator: ScalarTranslator, scope: Scope) -> list[str]:
-    """Return the sort keys for a single table's primary key order, in which InnoDB would return its rows.
-
-    The sort adds about a third to the cost of the scan, and with a LIMIT DuckDB keeps only the top rows.
-    """
-    relations = [r for r in scope.relations if not r.is_single_row]
-    if len(relations) != 1 or relations[0].table is None:
-        return []
-    relation = relations[0]
-    table = relation.table
-    assert table is not None
-    if table.key_index is None:
-        return [f"{relation.sql_alias}.{quote(HIDDEN_KEY)}"]
-    terms = []
-    for part in table.key_index.parts:
-        column = relation.find(part.column)
-        assert column is not None, "a key has columns of its table"
-        terms.append(f"{sort_key(translator.column_sql(column))}{' DESC' if part.descending else ''}")
-    return terms
 
 
 def order_terms(
@@ -45,11 +26,14 @@ def order_terms(
     scope: Scope,
     items: list[tuple[TypedSql, str]],
     hidden: list[str] | None = None,
-) -> list[str]:
+) -> Order:
     """Return the sort keys of ORDER BY. For DISTINCT, keys that must be selected in addition go to `hidden`."""
     terms: list[str] = []
+    bound: list[OrderTerm] = []
     for ordered in order.expressions:
         node = ordered.this if isinstance(ordered, exp.Ordered) else ordered
+        if isinstance(node, exp.Paren) and isinstance(node.unnest(), exp.Column):
+            node = node.unnest()
         position = position_of(translator, node, len(items), "order clause")
         if position is None and isinstance(node, exp.Column) and not node.table:
             matches = [i for i, (_, n) in enumerate(items) if n.lower() == node.name.lower()]
@@ -67,9 +51,10 @@ def order_terms(
         if e.is_literal:
             continue
         key = sort_key(e)
+        bound.append(make_order_term(get_bound(e), descends=bool(ordered.args.get("desc"))))
         if hidden is not None:
             if position is None:
-                key = _distinct_key(translator, node, scope, items, len(terms) + 1) or _add_hidden_key(key, hidden)
+                key = _distinct_key(translator, node, scope, items, len(terms) + 1) or add_hidden_key(key, hidden)
                 terms.append(f"{key} {'DESC NULLS LAST' if ordered.args.get('desc') else 'ASC NULLS FIRST'}")
                 continue
             inner = TypedSql(f"distinct_rows.c{position + 1}", e.type, collated=e.collated)
@@ -77,7 +62,7 @@ def order_terms(
         elif position is not None and key == e.sql:
             key = str(position + 1)
         terms.append(f"{key} {'DESC NULLS LAST' if ordered.args.get('desc') else 'ASC NULLS FIRST'}")
-    return terms
+    return Order(tuple(bound), tuple(terms))
 
 
 def try_sort_before_projection(
@@ -137,7 +122,7 @@ def _distinct_key(
         return ""
 
 
-def _add_hidden_key(key: str, hidden: list[str]) -> str:
+def add_hidden_key(key: str, hidden: list[str]) -> str:
     """Add `key` as a hidden select item of a DISTINCT query, and return its name."""
     hidden.append(f"{key} AS o{len(hidden) + 1}")
     return f"distinct_rows.o{len(hidden)}"

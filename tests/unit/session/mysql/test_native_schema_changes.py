@@ -3,7 +3,7 @@
 import pymysql
 import pytest
 
-from tests.support.local_server import query, run_local_server
+from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.native_server import count_native, use_core_at_once
 
 READ = "SELECT * FROM items WHERE id = 1"
@@ -16,7 +16,7 @@ def server(tmp_path, monkeypatch):
         for name in ("items", "others"):
             query(session, f"CREATE TABLE {name} (id INT AUTO_INCREMENT PRIMARY KEY, n INT)")
             query(session, f"INSERT INTO {name} VALUES (1, 5), (100, 0)")
-        query(session, "SELECT STDDEV(n) FROM items")  # the applier's statistics are part of a plan's key
+        query(session, in_duckdb("SELECT STDDEV(n) FROM items"))  # the applier's statistics are part of a plan's key
         yield running
 
 

@@ -16,7 +16,7 @@ from aurora_mysql.session.mysql import native_session
 from aurora_mysql.session.mysql.protocol.wire import frame
 from aurora_mysql.sql.execution import native_statements
 from tests.support.cluster import wait_for
-from tests.support.local_server import query, run_local_server
+from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.transfers import run_transfers
 
 READ = "SELECT n FROM t WHERE id = 1"
@@ -33,7 +33,7 @@ def server(request, tmp_path, monkeypatch):
         with running.connect() as session:
             query(session, "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT, s VARCHAR(4000))")
             query(session, "INSERT INTO t VALUES (1, 0, REPEAT('x', 4000)), (2, 0, 'x')")
-            query(session, "SELECT STDDEV(n) FROM t")  # the applier's statistics are part of a plan's key
+            query(session, in_duckdb("SELECT STDDEV(n) FROM t"))  # the applier's statistics are part of a plan's key
             for sql in ("BEGIN", READ, UPDATE, INSERT, "ROLLBACK", "COMMIT") * 3:
                 query(session, sql)
         yield running
@@ -88,7 +88,7 @@ def test_transaction_keeps_its_view_and_rows_in_python(server, connect):
     query(connect(), UPDATE)
     assert run_natively(server, session, READ) == [(0,)]
     assert query(session, "SELECT LAST_INSERT_ID(), ROW_COUNT(), FOUND_ROWS()") == [(inserted, -1, 1)]
-    assert query(session, "SELECT SUM(n), STDDEV(n) > 0 FROM t") == [(5, 1)]
+    assert query(session, in_duckdb("SELECT SUM(n), STDDEV(n) > 0 FROM t")) == [(5, 1)]
     query(session, "COMMIT")
     assert query(connect(), "SELECT SUM(n) FROM t") == [(6,)]
 
@@ -97,8 +97,8 @@ def test_view_survives_the_applier(server, connect):
     session, other = connect(), connect()
     run_natively(server, session, "BEGIN", READ)
     query(other, UPDATE)
-    assert query(other, "SELECT STDDEV(n) FROM t") == [(0.5,)]
-    assert query(session, "SELECT STDDEV(n) FROM t") == [(0,)]
+    assert query(other, in_duckdb("SELECT STDDEV(n) FROM t")) == [(0.5,)]
+    assert query(session, in_duckdb("SELECT STDDEV(n) FROM t")) == [(0,)]
 
 
 @pytest.mark.parametrize(

@@ -12,11 +12,11 @@ from pymysql.constants.SERVER_STATUS import SERVER_STATUS_IN_TRANS
 
 from aurora_mysql.engine import read_views
 from tests.support.cluster import wait_for
-from tests.support.local_server import query, run_local_server
+from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.native_server import THREADS, count_native, list_waiters, use_core_at_once, wait_until_applied
 
 SERVER_STATUS_IN_TRANS_READONLY = 0x2000
-DUCKDB_QUERY = "SELECT SUM(n), STDDEV(n) >= 0 FROM t"
+DUCKDB_QUERY = in_duckdb("SELECT SUM(n), STDDEV(n) >= 0 FROM t")
 OTHER_TRANSACTIONS = "information_schema.innodb_trx WHERE trx_mysql_thread_id <> CONNECTION_ID()"
 
 
@@ -41,7 +41,8 @@ def delete(id_):
 
 
 def in_python(sql):
-    return f"{sql} /* the core doesn't run a text with a comment */"
+    """Return the statement as a command that is too large for the core."""
+    return f"{sql} /* {'x' * 4096} */"
 
 
 @pytest.fixture(scope="module")
@@ -300,7 +301,7 @@ def test_killed_query_keeps_the_snapshot(server, connect, run_natively, pool):
     expected = query(session, DUCKDB_QUERY)
     query(other, append_digit(1))
     wait_until_applied(server)
-    endless = "SELECT STDDEV(a.n + b.n + c.n + d.n) FROM t a, t b, t c, t d"
+    endless = in_duckdb("SELECT STDDEV(a.n + b.n + c.n + d.n) FROM t a, t b, t c, t d")
     pending = pool.submit(fail, session, endless)
     wait_for(lambda: endless in [row[7] for row in query(other, "SHOW PROCESSLIST")], 10, "the query")
     query(other, f"KILL QUERY {session.thread_id()}")

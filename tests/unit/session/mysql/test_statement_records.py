@@ -13,7 +13,7 @@ import pytest
 from pymysql.constants import CLIENT
 
 from aurora_mysql.sql.context.statement_record import DUCKDB, ROW_STORE, StatementRecord
-from tests.support.local_server import LocalServer, query, run_local_server
+from tests.support.local_server import LocalServer, in_duckdb, query, run_local_server
 
 
 @pytest.fixture(scope="module")
@@ -28,13 +28,14 @@ def local(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalServer]:
 class Client:
     """A connection, and the records that the server produces while the test runs."""
 
-    def __init__(self, connection: pymysql.Connection) -> None:
-        self.connection = connection
+    def __init__(self, local: LocalServer, connection: pymysql.Connection) -> None:
+        self._local, self.connection = local, connection
         self.records: queue.Queue[StatementRecord] = queue.Queue()
 
     def take(self) -> list[StatementRecord]:
         """Return the new records. The server answers the ping after it has ended the statements before it."""
         self.connection.ping(reconnect=False)
+        self._local.call(self._local.services.statements.flush)
         return [self.records.get() for _ in range(self.records.qsize())]
 
     def run(self, sql: str) -> list[StatementRecord]:
@@ -58,7 +59,7 @@ class Client:
 @pytest.fixture
 def client(local: LocalServer) -> Iterator[Client]:
     with local.connect(client_flag=CLIENT.MULTI_STATEMENTS, local_infile=True) as connection:
-        client = Client(connection)
+        client = Client(local, connection)
         local.services.statements.subscribe(client.records.put)
         yield client
         local.services.statements.unsubscribe(client.records.put)
@@ -74,7 +75,7 @@ def test_general_cached_and_fast_paths_agree(client: Client) -> None:
         assert (write.text, write.rows_affected, write.tables_written) == (sql, 1, (("d", "t"),))
         assert write.query_id == read.query_id + 1 and 0 < write.latency_s < 20
     assert read.engine == write.engine == ROW_STORE
-    assert client.run("SELECT v, RANK() OVER (ORDER BY v) FROM t")[0].engine == DUCKDB
+    assert client.run(in_duckdb("SELECT v FROM t"))[0].engine == DUCKDB
 
 
 @pytest.mark.parametrize("use_cursor", [False, True])

@@ -154,7 +154,7 @@ def test_bulk_insert_select_matches_row_path(tmp_path: Path, monkeypatch: pytest
     async def work(session: SchemaSession) -> Any:
         session.services.variables = SystemVariables(session.services.cluster, session.engine, {})
         executor = Executor(session.services)
-        for sql in SETUP:
+        for sql in (*SETUP, "SET aurora_memory_plans = OFF"):
             await executor.execute(session.ctx, sql).__anext__()
         took_columns.clear()
         return await outcome(executor, session, STATEMENTS[name])

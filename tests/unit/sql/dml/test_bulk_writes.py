@@ -15,9 +15,9 @@ import pytest
 from aurora_mysql.engine.columnstore.table_sizes import TableSizes
 from aurora_mysql.engine.transaction import bulk_rows
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.dml import delete, update
 from aurora_mysql.sql.dml.bulk import constraints, insert
 from aurora_mysql.sql.dml.rows import locked_rows
 from aurora_mysql.sql.execution import executor
@@ -155,8 +155,7 @@ def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
         monkeypatch.setattr(locked_rows, "COLUMNAR_THRESHOLD", 1)
         monkeypatch.setattr(insert, "BULK_ROW_THRESHOLDS", (1, 1))
         monkeypatch.setattr(executor, "BULK_INSERT_THRESHOLD", 40)
-        for module in (update, delete):
-            monkeypatch.setattr(module, "written_rows_access", lambda *_: None)
+        monkeypatch.setattr(PlanContext, "uses_row_store", False)
         return used
 
     return switch

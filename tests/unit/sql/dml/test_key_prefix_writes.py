@@ -16,7 +16,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.execution.executor import Executor
-from aurora_mysql.sql.query.memory import join, key_access
+from aurora_mysql.sql.query import row_runner
 from aurora_mysql.sql.result import Ok
 from tests.support.outcomes import Outcome, outcomes_of
 from tests.support.schema_session import SchemaSession, with_session
@@ -75,7 +75,7 @@ def test_row_store_writes_match_duckdb(seed: int, tmp_path: Path, monkeypatch: p
         found.append(await open_table(*arguments, **options))
         return found[-1]
 
-    for module in (join, key_access, queries):
+    for module in (row_runner, queries):
         monkeypatch.setattr(module, "open_table", noting)
     from_memory = outcomes(tmp_path / "memory", seed)
     assert len(found) - found.count(None) > 10
@@ -83,7 +83,7 @@ def test_row_store_writes_match_duckdb(seed: int, tmp_path: Path, monkeypatch: p
     async def nothing(*_: Any, **__: Any) -> None:
         return None
 
-    for module in (join, key_access, queries):
+    for module in (row_runner, queries):
         monkeypatch.setattr(module, "open_table", nothing)
     monkeypatch.setattr(fast_path, "writable_now", lambda *_: None)
     assert from_memory == outcomes(tmp_path / "duckdb", seed)

@@ -14,9 +14,8 @@ from aurora_mysql.errors import MySQLError, StalePlanError
 from aurora_mysql.session.mysql.protocol.text_encoding import column_encoder
 from aurora_mysql.sql.evaluator.column_resolver import ColumnResolver
 from aurora_mysql.sql.evaluator.compiler import RowCompiler
-from aurora_mysql.sql.query.memory.base import through_duckdb
-from aurora_mysql.sql.query.memory.select import MemorySelect
 from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.query.row_query import RowQuery
 from aurora_mysql.sql.result import ResultColumn
 from tests.support.query_session import QuerySession, parse
 from tests.support.schema_session import SchemaSession, with_session
@@ -173,21 +172,26 @@ def encode_rows(rows: list[Any], columns: list[ResultColumn]) -> list[list[bytes
     return [[encode(value) for encode, value in zip(encoders, row, strict=True)] for row in rows]
 
 
+async def encode_outcome(pending: Any) -> Any:
+    try:
+        result = await pending
+    except MySQLError as error:
+        return error.errno
+    return result and encode_rows(result.rows, result.columns)
+
+
 async def run_both_paths(q: QuerySession, sql: str) -> tuple[list[list[bytes]] | None, list[list[bytes]]]:
     """Return the results of the row evaluator (None if it falls back) and of DuckDB."""
     while True:
         plan = plan_select(parse(sql), q.context(sql))
-        if not isinstance(plan, MemorySelect):
+        if not isinstance(plan, RowQuery):
             return None, []
         assert plan.columns is not None
         tx = q.engine.begin(q.ctx, autocommit=True)
         try:
-            mine: Any = await plan._from_memory(q.ctx, tx, ())
-            try:
-                theirs: Any = encode_rows((await through_duckdb(plan).run(q.ctx, tx, ())).rows, plan.columns)  # type: ignore[union-attr,arg-type]
-            except MySQLError as error:
-                theirs = [[str(error).encode()]]
-            return (None if mine is None else encode_rows(mine.rows, plan.columns)), theirs
+            return await encode_outcome(plan._try_run(q.ctx, tx, ())), await encode_outcome(
+                plan.general.run(q.ctx, tx, ())
+            )
         except StalePlanError:  # the table's letter case was not known yet
             continue
         finally:
@@ -246,26 +250,5 @@ def test_aggregates_match_duckdb(tail: str, tmp_path: Path) -> None:
             mine, theirs = await run_both_paths(q, f"SELECT {items} FROM t WHERE id BETWEEN 1 AND 6 GROUP BY g{tail}")
             assert mine is not None
             assert (mine if "ORDER" in tail else sorted(mine)) == (theirs if "ORDER" in tail else sorted(theirs)), items
-
-    with_session(tmp_path, main)
-
-
-def test_errors_are_left_to_duckdb(tmp_path: Path) -> None:
-    """The row evaluator falls back for irregular values."""
-
-    async def main(schema: SchemaSession) -> None:
-        await schema.run(CREATE)
-        await schema.rows("t", ROWS)
-        q = QuerySession(schema)
-        for sql in (
-            "SELECT big * 4 FROM t WHERE id = 1",
-            "SELECT d + INTERVAL 1 DAY FROM t WHERE id = 6",
-            "SELECT n / 0 FROM t WHERE id = 1",
-        ):
-            plan = plan_select(parse(sql), q.context(sql))
-            assert isinstance(plan, MemorySelect), sql
-            tx = q.engine.begin(q.ctx, autocommit=True)
-            assert await plan._from_memory(q.ctx, tx, ()) is None, sql
-            await tx.rollback()
 
     with_session(tmp_path, main)

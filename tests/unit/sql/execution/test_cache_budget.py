@@ -32,11 +32,11 @@ def test_unique_statements_stay_within_budget_and_keep_hot_plans() -> None:
     plans, known = PlanCache(memory), KnownStatements(memory)
     hot, warm = plan(), plan()
     plans.put(("hot",), (), set(), hot)
-    known.learn(("warm",), 1, KnownStatement(warm, "SELECT", "Com_select", shape=SHAPE))
+    known.learn(("warm",), 1, KnownStatement(warm, "SELECT", "Com_select", shape=SHAPE), ())
     for number in range(1000):
         new = plan()
         plans.put((f"SELECT {number}",), (), set(), new)
-        known.learn((f"SELECT {number}",), 1, KnownStatement(new, "SELECT", "Com_select", shape=SHAPE))
+        known.learn((f"SELECT {number}",), 1, KnownStatement(new, "SELECT", "Com_select", shape=SHAPE), ())
         assert plans.get(("hot",), ()) is hot
         found = known.get(("warm",), 1)
         assert found is not None and found.found is warm
@@ -70,7 +70,10 @@ def test_schema_change_evicts_affected_plans() -> None:
     for number, (table, found) in enumerate((("Mine", mine), ("others", others))):
         plans.put((f"SELECT * FROM {table}",), (), set(), found)
         known.learn(
-            (f"SELECT * FROM {table} WHERE id = ", "i", ""), number, KnownStatement(found, "SELECT", "x", shape=SHAPE)
+            (f"SELECT * FROM {table} WHERE id = ", "i", ""),
+            number,
+            KnownStatement(found, "SELECT", "x", shape=SHAPE),
+            (),
         )
     memory.evict(["mine"])
     assert plans.get(("SELECT * FROM others",), ()) is others

@@ -15,11 +15,12 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.execution import planning, prepared_plans
 from aurora_mysql.sql.execution.executor import Executor
-from aurora_mysql.sql.syntax import lexer, list_rewrite, long_tokens, parser, statement
+from aurora_mysql.sql.syntax import bound_values, lexer, list_rewrite, long_tokens, parser, statement
 from aurora_mysql.sql.syntax.fingerprint import parameterize
 from aurora_mysql.sql.syntax.parser import parse_fingerprint
 from aurora_mysql.sql.syntax.statement import split
 from tests.support.fast_path_session import Session, in_session
+from tests.support.local_server import in_duckdb
 from tests.support.query_session import rows_in
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -153,7 +154,7 @@ def test_large_parameters_are_bound_off_the_event_loop(tmp_path: Path, monkeypat
 
     def bind(*args: Any) -> Any:
         threads.append(threading.get_ident())
-        return statement.bind(*args)
+        return bound_values.bind(*args)
 
     monkeypatch.setattr(planning, "bind", bind)
     monkeypatch.setattr(prepared_plans, "bind", bind)
@@ -192,8 +193,8 @@ def test_long_views_and_literals_are_processed_off_the_event_loop(
             (f"CREATE VIEW wide AS SELECT id, {', '.join(f'id + {n} AS c{n}' for n in range(400))} FROM t", None),
             ("CREATE VIEW Over_it AS SELECT c7 FROM wide", None),
             ("SELECT * FROM `Over_it`", [(8,)]),
-            (f"SELECT id FROM t WHERE s IN ('a', '{'é' * 40_000}')", [(1,)]),
-            (f"SELECT id FROM t WHERE s <> '{'é' * 40_000}'", [(1,)]),
+            (in_duckdb(f"SELECT id FROM t WHERE s IN ('a', '{'é' * 40_000}')"), [(1,)]),
+            (in_duckdb(f"SELECT id FROM t WHERE s <> '{'é' * 40_000}'"), [(1,)]),
         ):
             long_ones.clear()
             assert await (session.answer(sql) if answer is None else session.rows(sql)) == (answer or 0)

@@ -27,6 +27,8 @@ from tests.support.schema_session import SchemaSession, with_session
 CACHE_KEY_ATTRIBUTES = {"settings", "database", "temporary", "programs", "catalog_over", "connection_id"}
 #: These decide whether a SELECT takes shared locks, which is also part of the environment.
 CACHE_KEY_ATTRIBUTES |= {"autocommit", "transaction", "next_isolation", "transaction_isolation", "locks_program_reads"}
+#: The planner only checks that it has added none.
+CACHE_KEY_ATTRIBUTES |= {"warnings"}
 
 
 class RecordingVariables(Mapping[str, Any]):

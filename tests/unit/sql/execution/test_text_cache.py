@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import random
-import re
 from decimal import Decimal
 
 import pytest
 
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.execution.text_cache import KnownStatement, cut, nulls_of
+from aurora_mysql.sql.syntax.bound_values import bind
 from aurora_mysql.sql.syntax.fingerprint import parameterize
 from aurora_mysql.sql.syntax.parser import parse_fingerprint
-from aurora_mysql.sql.syntax.statement import bind, split
-from aurora_mysql.sql.syntax.text_patterns import KINDS, TEXT, cut_as_written, trustworthy
+from aurora_mysql.sql.syntax.statement import split
+from aurora_mysql.sql.syntax.text_patterns import has_same_literals
 
 
 @pytest.mark.parametrize(
@@ -29,7 +30,7 @@ from aurora_mysql.sql.syntax.text_patterns import KINDS, TEXT, cut_as_written, t
 def test_extracted_literals_match_tokenizer(sql: str, other: str) -> None:
     made = cut(sql)
     lifted = parameterize(split(sql)[0]).params
-    assert made is not None and trustworthy(*made, lifted)
+    assert made is not None and has_same_literals(made, lifted)
     known = KnownStatement(None, "", "", None, nulls_of(lifted), shape=StatementShape(""))
     again = cut(other)
     assert again is not None and again[0] == made[0]
@@ -71,18 +72,18 @@ def test_bound_decimal_without_fraction_stays_decimal() -> None:
         ("'a'", ["a"]),
         ("a1 = 1", [1]),
         ("1a = $2 + @3 + `4` + t.5", []),
-        ("x'41' AND n'b'", []),
+        ("x'41' AND a = x'42'", ["42"]),
         ("(7,'',1.50)", [7, "", Decimal("1.50")]),
         ("-8", [8]),
-        ("1234567890123456789", []),
+        ("9223372036854775808", []),
         ("123456789012345678", [123456789012345678]),
         ("1.12345678901", []),
         ("1.5.2", []),
-        ("1e5", []),
-        ("'it''s'", []),
+        ("1e5", [1e5]),
+        ("'it''s'", ["it's"]),
         ("'a\\'b' = 3", ["a'b", 3]),
         (r"'\r\n\t\0\Z\b\\\"' = 3", ['\r\n\t\0\x1a\b\\"', 3]),
-        (r"'a\%b'", []),
+        (r"'a\%b'", [r"a\%b"]),
         ("'two\nlines'", ["two\nlines"]),
         ("é9", []),
     ],
@@ -131,19 +132,27 @@ _LITERALS += (
 )
 
 
-_LITERAL = re.compile(rf"(?<![\w$.@`'])(\d{{1,18}}(?:\.\d{{1,10}})?(?![\w$.])|'{TEXT}'(?!'))")
+_LITERALS += ('"a ""b"', "x'41'", "0x4", "2E-3", "/* 3 */", "/*! 4 */", "# 5\n", ";", "_binary ", "N", "DATE ")
 
 
-def test_native_literal_scan_matches_a_regular_expression() -> None:
-    chance = random.Random(5)
-    for _ in range(20_000):
-        pieces = [chance.choice(chance.choice((_PARTS, _LITERALS, "'\\.09é`@ \0"))) for _ in range(chance.randrange(9))]
-        sql = "".join(pieces)
-        parts, found = _LITERAL.split(sql), cut_as_written(sql)
-        if any(re.match(r"0\d", text) for text in parts[1::2]):
-            assert found is None, sql
+def test_texts_with_one_key_are_the_same_statement_to_the_tokenizer() -> None:
+    """The cache checks the first text of a key against the tokenizer, and trusts the others."""
+    chance, forms, trusted = random.Random(5), {}, 0
+    for _ in range(60_000):
+        pieces = [chance.choice(chance.choice((_PARTS, _LITERALS))) for _ in range(chance.randrange(4))]
+        sql = chance.choice(_PARTS[:2]) + "".join(pieces)
+        if (found := cut(sql)) is None:
             continue
-        assert found is not None and list(found[0][::2]) == parts[::2], sql
-        for text, mark, value in zip(parts[1::2], found[0][1::2], found[1], strict=True):
-            pattern, convert = KINDS[mark]
-            assert repr(value) == repr(convert(re.fullmatch(pattern, text)[1])), sql
+        try:
+            (statement,) = split(sql)
+        except MySQLError:
+            assert found.key not in forms, sql
+            continue
+        lifted = parameterize(statement)
+        is_same = has_same_literals(found, lifted.params)
+        if found.key in forms:
+            assert is_same and lifted.key == forms[found.key], sql
+            trusted += 1
+        elif is_same:
+            forms[found.key] = lifted.key
+    assert trusted > 10_000

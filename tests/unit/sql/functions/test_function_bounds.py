@@ -11,13 +11,13 @@ import pytest
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.expressions import size_guard
 from aurora_mysql.sql.udf import size_guard as udf_size_guard
-from tests.support.query_session import QuerySession
+from tests.support.query_session import DuckDbSession
 from tests.support.schema_session import SchemaSession, with_session
 
 
 def test_invalid_arguments_raise_mysql_errors(tmp_path: Path) -> None:
     async def work(schema: SchemaSession) -> None:
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         for sql, errno in {
             "SELECT UUID_TO_BIN('x')": 1411,
             "SELECT BIN_TO_UUID('x')": 1411,
@@ -33,7 +33,7 @@ def test_invalid_arguments_raise_mysql_errors(tmp_path: Path) -> None:
 
 def test_unknown_time_zone_gives_null(tmp_path: Path) -> None:
     async def work(schema: SchemaSession) -> None:
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         for name in ("America", "a" * 10_000, "../x"):
             assert await q.select(f"SELECT CONVERT_TZ('2024-01-01', '{name}', '+00:00')") == [(None,)]
 
@@ -46,7 +46,7 @@ def test_growing_string_is_limited_to_packet_size(tmp_path: Path, monkeypatch: p
     monkeypatch.setattr(size_guard, "ORDINARY_TEXT", 100)
 
     async def work(schema: SchemaSession) -> None:
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         for form in (
             "HEX({})",
             "TO_BASE64({})",
@@ -65,7 +65,7 @@ def test_replace_with_size_guard_gives_correct_results(tmp_path: Path, monkeypat
     monkeypatch.setattr(size_guard, "ORDINARY_TEXT", 1)
 
     async def work(schema: SchemaSession) -> None:
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         sql = (
             "SELECT REPLACE('abab', 'b', 'cc'), REPLACE('ab', '', 'x'), REPLACE('ab', 'b', ''), REPLACE(NULL, 'a', 'b')"
         )
@@ -76,14 +76,14 @@ def test_replace_with_size_guard_gives_correct_results(tmp_path: Path, monkeypat
 
 def test_quote_escapes_special_characters(tmp_path: Path) -> None:
     async def work(schema: SchemaSession) -> None:
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         assert await q.select("SELECT QUOTE('it''s \\\\'), QUOTE(NULL)") == [("'it\\'s \\\\'", "NULL")]
         assert await q.select("SELECT QUOTE('a\\0\\Z')") == [("'a\\0\\Z'",)]
 
 
 def test_json_quote_escapes_special_characters(tmp_path: Path) -> None:
     async def work(schema: SchemaSession) -> None:
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         letters = '/"\\\n\x7fé😀'
         for text in (letters, letters + "\x1f\x01"):
             written = text.encode().hex()
@@ -99,7 +99,7 @@ def test_doubling_strings_are_limited_to_packet_size(tmp_path: Path, monkeypatch
     monkeypatch.setattr(size_guard, "ORDINARY_TEXT", 100)
 
     async def work(schema: SchemaSession) -> None:
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         for levels, length in ((9, 512), (10, None)):
             source = "(SELECT 'a' AS x) d"
             for _ in range(levels):
@@ -130,7 +130,7 @@ def test_nested_string_results_count_toward_size_limit(
     sql = f"SELECT {'REVERSE(' * 18}{innermost}{')' * 18} = s FROM (SELECT REPEAT('ab', {{}}) s UNION SELECT NULL) d"
 
     async def work(schema: SchemaSession) -> None:
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         assert set(await q.select(sql.format(5000))) == {(1,), (None,)}
         monkeypatch.setattr(udf_size_guard, "available_bytes", lambda: 100_000)
         assert set(await q.select(sql.format(50))) == {(1,), (None,)}
@@ -143,7 +143,7 @@ def test_nested_string_results_count_toward_size_limit(
 
 def test_many_long_strings_are_concatenated(tmp_path: Path) -> None:
     async def work(schema: SchemaSession) -> None:
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         parts = ", ".join(["REPEAT('a', 10000)"] * 1_500)
         assert await q.select(f"SELECT LENGTH(CONCAT({parts}))") == [(15_000_000,)]
 

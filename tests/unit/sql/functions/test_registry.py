@@ -22,8 +22,8 @@ from aurora_mysql.sql.evaluator.compiler import RowCompiler
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.functions.compiled import FallbackToDuckDB
 from aurora_mysql.sql.functions.registry import Function, Volatility
-from aurora_mysql.sql.query.memory.base import through_duckdb
 from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.query.row_query import through_duckdb
 from tests.support.query_session import QuerySession, parse, rows_in
 from tests.support.schema_session import SchemaSession, with_session
 

@@ -11,8 +11,7 @@ from itertools import product
 import pymysql
 import pytest
 
-from aurora_mysql.sql.functions.builtins import FUNCTIONS
-from tests.support.local_server import query
+from tests.support.local_server import in_duckdb, query
 from tests.support.native_twins import Literal, Twins
 from tests.support.native_workload import COLLATIONS
 
@@ -111,20 +110,17 @@ def test_each_opcode_agrees_with_its_function(twins: Twins) -> None:
     twins.set_up("CREATE TABLE f (id INT PRIMARY KEY, s TEXT, i BIGINT, n DECIMAL(5,2), x DOUBLE)")
     for number, (text, count) in enumerate(product(texts, counts)):
         twins.compare("INSERT INTO f VALUES (?, ?, ?, ?, ?)", [number, text, count, *[Decimal("1.25") - number] * 2])
-    arguments = {
-        "abs": ("i", "n", "x"),
-        "coalesce": ("i, n", "i, x"),
-        "concat": ("s, s",),
-        "concat_ws": ("s, s, s", "'-', s, s"),
-        "left": ("s, i",),
-        "right": ("s, i",),
-        "substring": ("s, i", "s, i, id", "s, i, i"),
-    }
-    for name, function in FUNCTIONS.items():
-        if function.opcode is not None and function.opcode != "now":
-            for listed in arguments.get(function.opcode, ("s",)):
-                sql = f"SELECT {name}({listed}) AS v FROM f WHERE id = ?"
-                assert sum(twins.compare(sql, [number]) for number in range(len(texts) * len(counts))) > 10, sql
+    calls = (
+        "ABS(i), ABS(n), ABS(x), COALESCE(i, n), COALESCE(i, x), CONCAT(s, s), CONCAT_WS(s, s, s), LEFT(s, i)",
+        "RIGHT(s, i), SUBSTRING(s, i), SUBSTRING(s, i, id), LENGTH(s), CHAR_LENGTH(s), REVERSE(s), TRIM(s), HEX(s)",
+        "SUBSTRING_INDEX(s, ' ', i), REPLACE(s, 'b', s), SIGN(n), ROUND(n, 1), FLOOR(x), CEIL(n), NULLIF(i, 1)",
+    )
+    for listed in calls:
+        sql = f"SELECT {listed} FROM f WHERE id = ?"
+        assert sum(twins.compare(sql, [number]) for number in range(len(texts) * len(counts))) > 10, sql
+    everything = f"SELECT {', '.join(calls)}, LOWER(s), UPPER(s), LOCATE('B', s) FROM f"
+    with twins.server.connect() as connection:
+        assert query(connection, everything) == query(connection, in_duckdb(everything))
 
 
 def test_collation_keys_and_order(twins: Twins) -> None:
@@ -172,11 +168,10 @@ def test_current_timestamp(twins: Twins) -> None:
 def test_unusual_statements_are_left_to_python(twins: Twins) -> None:
     twins.set_up(*_SCHEMA, "SET sql_mode = ''", "UPDATE p SET w = '2019-00-15' WHERE id = 9")
     for sql in (
-        "SELECT id FROM p WHERE w < '2019-06-01'",
+        "SELECT w + INTERVAL 1 DAY FROM p WHERE id = 9",
         "SELECT COUNT(*) FROM p a, p b, p c",
         "SELECT k DIV (k - k) FROM p WHERE id = 1",
         "SELECT (SELECT id FROM p) FROM c",
-        f"SELECT {'ABS(' * 44}k{')' * 44} FROM p WHERE id = 1",
         "UPDATE p SET c = 'much too long' WHERE id = 1",
         "UPDATE p SET c = 'a' WHERE k = 1",
         "INSERT INTO c VALUES (7, 7, 999)",

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from aurora_mysql.sql.query.memory.base import through_duckdb
 from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.query.row_query import through_duckdb
 from tests.support.query_session import QuerySession, parse
 from tests.support.schema_session import SchemaSession, with_session
 

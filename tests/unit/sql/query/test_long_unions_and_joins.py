@@ -10,18 +10,18 @@ import pytest
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.select_plan import SelectPlan
-from tests.support.query_session import QuerySession, parse
+from tests.support.query_session import DuckDbSession, parse
 from tests.support.schema_session import SchemaSession, with_session
 
 #: The number of branches in a UNION.
 BRANCH_COUNT = 150
 
 
-def run(path: Path, work: Callable[[QuerySession], Awaitable[None]]) -> None:
+def run(path: Path, work: Callable[[DuckDbSession], Awaitable[None]]) -> None:
     async def main(schema: SchemaSession) -> None:
         await schema.run("CREATE TABLE t (id INT PRIMARY KEY, a VARCHAR(20))")
         await schema.rows("t", [(number, f"text {number % 10}") for number in range(BRANCH_COUNT)])
-        await work(QuerySession(schema))
+        await work(DuckDbSession(schema))
 
     with_session(path, main)
 
@@ -53,14 +53,14 @@ def nesting_depth(sql: str) -> int:
 def test_long_union_is_translated_flat(branches: tuple[str, ...], tmp_path: Path) -> None:
     """Branch order is preserved without a tree, for which DuckDB needs quadratic time."""
 
-    async def work(q: QuerySession) -> None:
+    async def work(q: DuckDbSession) -> None:
         numbers = [(number,) for number in range(BRANCH_COUNT)]
         assert await q.select(union("ALL", *branches)) == numbers
         assert sorted(await q.select(union("", *branches, *branches))) == numbers
         assert await q.select(f"SELECT COUNT(*), SUM(n) FROM ({union('ALL', *branches)}) u") == [
             (BRANCH_COUNT, sum(range(BRANCH_COUNT)))
         ]
-        plan = plan_select(parse(union("ALL", *branches)), q.context(""))
+        plan = q.plan(union("ALL", *branches))
         assert isinstance(plan, SelectPlan)
         assert nesting_depth(plan.select.sql) < 10
 
@@ -68,7 +68,7 @@ def test_long_union_is_translated_flat(branches: tuple[str, ...], tmp_path: Path
 
 
 def test_long_union_removes_duplicates(tmp_path: Path) -> None:
-    async def work(q: QuerySession) -> None:
+    async def work(q: DuckDbSession) -> None:
         rows = await q.select(union("", "SELECT 1", "SELECT 'a'", "SELECT 'A'", "SELECT NULL"))
         assert len(rows) == 3
         assert {str(value).lower() for (value,) in rows} == {"1", "a", "none"}
@@ -78,7 +78,7 @@ def test_long_union_removes_duplicates(tmp_path: Path) -> None:
 
 
 def test_join_table_limit_matches_mysql(tmp_path: Path) -> None:
-    async def work(q: QuerySession) -> None:
+    async def work(q: DuckDbSession) -> None:
         def joined(count: int) -> str:
             return "SELECT COUNT(*) FROM t t0 " + " ".join(
                 [f"JOIN t t{number} ON t{number}.id = t0.id" for number in range(1, count)]

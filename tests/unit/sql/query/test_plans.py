@@ -18,9 +18,8 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.evaluator.compiler import compile_row_expression
 from aurora_mysql.sql.expressions.parameters import bind_sources
 from aurora_mysql.sql.query.explain.plan import plan_explain
-from aurora_mysql.sql.query.memory.base import through_duckdb
-from aurora_mysql.sql.query.memory.point import PointSelect
 from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.query.row_query import RowQuery, through_duckdb
 from aurora_mysql.sql.query.select_plan import ENCODING_THRESHOLD_ROWS, SelectPlan
 from aurora_mysql.sql.result import EncodedResult, EncodedRows
 from aurora_mysql.sql.translate.target_rows import translate_rows_query
@@ -41,6 +40,11 @@ def run(path: Path, work: Callable[[QuerySession], Awaitable[None]]) -> None:
     with_session(path, main)
 
 
+def is_key_lookup(q: QuerySession, sql: str) -> bool:
+    plan = plan_select(parse(sql), q.context(sql))
+    return isinstance(plan, RowQuery) and plan.program.key is not None
+
+
 def test_key_lookup_bypasses_duckdb(tmp_path: Path) -> None:
     async def work(q: QuerySession) -> None:
         for sql, rows in (
@@ -49,15 +53,14 @@ def test_key_lookup_bypasses_duckdb(tmp_path: Path) -> None:
             ("SELECT n FROM u WHERE n = 1 AND a = 'X'", [(1,)]),
             ("SELECT a AS label FROM t WHERE id = 9", []),
         ):
-            assert isinstance(plan_select(parse(sql), q.context(sql)), PointSelect)
+            assert is_key_lookup(q, sql)
             assert await q.select(sql) == rows
         assert [c.name for c in q.columns] == ["label"]
         for sql in (
-            "SELECT * FROM t WHERE id = '2'",
+            "SELECT * FROM t WHERE id > 2",
             "SELECT n FROM u WHERE n = 1",
-            "SELECT id + 1 FROM t WHERE id = 1",
         ):
-            assert not isinstance(plan_select(parse(sql), q.context(sql)), PointSelect)
+            assert not is_key_lookup(q, sql)
 
     run(tmp_path, work)
 
@@ -191,7 +194,7 @@ def test_explain_reports_access_type(tmp_path: Path) -> None:
             result: Any = await plan.run(q.ctx, tx, [])
             await tx.rollback()
             assert (result.rows[0][4], len(result.columns)) == (access, 12)
-        sql = "EXPLAIN FORMAT=JSON SELECT a FROM t"
+        sql = "EXPLAIN FORMAT=JSON SELECT a FROM t, JSON_TABLE('[1]', '$[*]' COLUMNS (n FOR ORDINALITY)) j"
         tx = q.engine.begin(q.ctx, autocommit=True)
         result = await plan_explain(parse(sql), q.context(sql)).run(q.ctx, tx, [])
         await tx.rollback()

@@ -108,7 +108,7 @@ def test_digests_beyond_the_limit_share_a_row(local: LocalServer, admin: pymysql
     local.services.statements.subscribe(summary.add)
     local.services.statements.unsubscribe_batched(local.services.digests.add)
     for name in "abcda":
-        query(admin, f"SELECT 1 AS {name} /* not cached */")
+        query(admin, f"SELECT 1 AS {name} /* {'too long for the core ' * 200} */")
     admin.ping(reconnect=False)
     local.services.statements.unsubscribe(summary.add)
     local.services.statements.subscribe_batched(local.services.digests.add)

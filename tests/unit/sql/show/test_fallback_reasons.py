@@ -6,7 +6,6 @@ import json
 import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from decimal import Decimal
 
 import pymysql
 import pytest
@@ -17,7 +16,7 @@ from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.execution.native_statements import COMPILE_AFTER
 from tests.support.cluster import ROOT, wait_for
-from tests.support.local_server import query, run_local_server
+from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.native_twins import PacketClient
 
 DIGESTS = "performance_schema.events_statements_summary_by_digest"
@@ -31,8 +30,8 @@ def server(tmp_path_factory):
         for sql in (
             "CREATE TABLE t (id INT PRIMARY KEY, n INT, k INT, s VARCHAR(9), f FLOAT, KEY (k), KEY (s))",
             "INSERT INTO t VALUES " + ",".join(f"({n}, 0, {n // 6000}, 's{n}', 1)" for n in range(1, 12_000)),
-            "CREATE VIEW v AS SELECT id FROM t",
-            "SELECT STDDEV(n) FROM t",  # the applier's statistics are part of a plan's key
+            "CREATE TABLE large AS SELECT id FROM t",
+            in_duckdb("SELECT STDDEV(n) FROM t"),  # the applier's statistics are part of a plan's key
         ):
             query(session, sql)
         table = running.services.engine.row_store.table(running.services.engine.catalog.tables["d", "t"].id)
@@ -68,11 +67,11 @@ def warm(admin, session, *statements):
     query(admin, f"TRUNCATE {DIGESTS}")
 
 
-def test_first_executions_warm_up(server, admin, session):
+def test_first_executions_of_a_write_warm_up(server, admin, session):
     def read_status():
         return int(query(admin, "SHOW GLOBAL STATUS LIKE 'Aurora_python_reason_warm_up'")[0][1])
 
-    sql, before = "SELECT k, n FROM t WHERE id = 5", read_status()
+    sql, before = "UPDATE t SET k = 0, n = 0 WHERE id = 5", read_status()
     for _ in range(COMPILE_AFTER + 30):
         query(session, sql)
     assert read_status() == before + COMPILE_AFTER
@@ -83,26 +82,31 @@ def test_first_executions_warm_up(server, admin, session):
     assert shown == [(30, f'{{"warm_up": {COMPILE_AFTER}}}')]
 
 
+def test_query_enters_the_core_at_once(admin, session):
+    for number in range(5):
+        query(session, f"SELECT k, n FROM t WHERE id = {number}")
+    assert read_digest(admin, "SELECT k, n FROM t WHERE id = 1")[0] >= 3
+
+
 @pytest.mark.parametrize(
     ("sql", "python", "duckdb"),
     [
-        ("SELECT /* c */ n FROM t WHERE id = 1", "text", None),
-        ("SELECT n FROM t WHERE id = 1;", "text", None),
-        ("SELECT n FROM t WHERE id = 1 AND s = x'7331'", "text", ...),
+        ("SELECT n FROM t WHERE id = 01", "text", None),
         (f"{READ} AND s <> '{'x' * 5000}'", "too_large", ...),
         ("SET @a = 1", "statement_type", None),
-        ("SELECT ROUND(f, 2) FROM t WHERE id = 1", "not_cached", ...),
-        ("SELECT SQL_CALC_FOUND_ROWS n FROM t WHERE id = 1", "error_or_warning", ...),
+        ("SELECT n / 0 FROM t WHERE id = 1", "value", None),
         ("SELECT CRC32(s) FROM t WHERE id = 1", "function", None),
-        ("SELECT SUM(f) FROM t WHERE id = 1", "data_type", ...),
-        ("SELECT n FROM t USE INDEX (PRIMARY) WHERE id = 1", "clause", ...),
-        ("SELECT id FROM v WHERE id = 1", "table", ...),
-        ("SELECT id FROM t ORDER BY s LIMIT 1", "index", None),
+        ("UPDATE t SET f = f + 1 WHERE id = 1", "data_type", ...),
+        ("UPDATE IGNORE t SET n = 0 WHERE id = 1", "clause", None),
         ("UPDATE t SET n = 1 WHERE id BETWEEN 7 AND 8", "gap_lock", ...),
-        ("SELECT COUNT(n) FROM t WHERE k = 1", "many_rows", "many_rows"),
-        ("SELECT id FROM t WHERE n = 77", "many_rows", "full_scan"),
-        ("SELECT RANK() OVER (ORDER BY n) FROM t WHERE id = 1", "function", "query_form"),
-        ("UPDATE t JOIN v USING (id) SET n = 0 WHERE id = 9", ..., "write_form"),
+        ("SELECT COUNT(*) FROM t a JOIN t b USING (k) WHERE a.id < 900", "many_rows", "many_rows"),
+        ("SELECT COUNT(*) FROM large", ..., "full_scan"),
+        ("SELECT * FROM JSON_TABLE('[1]', '$[*]' COLUMNS (n FOR ORDINALITY)) j", ..., "query_form"),
+        (
+            "UPDATE t JOIN JSON_TABLE('[1]', '$[*]' COLUMNS (id FOR ORDINALITY)) j USING (id) SET n = 0",
+            ...,
+            "write_form",
+        ),
         ("SELECT COUNT(*) FROM information_schema.engines", ..., "system_table"),
         ("SELECT id + 0 FROM t WHERE id = '1x'", "value", ...),
     ],
@@ -162,14 +166,13 @@ def test_lock_wait(server, admin, session):
     assert read_digest(admin, UPDATE)[1] == {"lock_wait": 1}
 
 
-@pytest.mark.parametrize("value", [None, -1, Decimal("1.5")])
-def test_parameters(server, admin, value):
+def test_parameter_that_the_core_does_not_take(server, admin):
     sql = "SELECT s FROM t WHERE id = ?"
     with closing(PacketClient(server.port)) as client:
         for _ in range(COMPILE_AFTER + 2):
             client.run(sql, [1], is_binary=True)
         query(admin, f"TRUNCATE {DIGESTS}")
-        for parameter in (1, value):
+        for parameter in (1, 2**64 - 1):
             client.run(sql, [parameter], is_binary=True)
     assert read_digest(admin, sql.replace("?", "1"))[:2] == (1, {"parameter": 1})
 

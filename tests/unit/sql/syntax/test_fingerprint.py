@@ -9,9 +9,10 @@ import pytest
 from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.syntax.bound_values import bind
 from aurora_mysql.sql.syntax.fingerprint import parameterize
 from aurora_mysql.sql.syntax.parser import parse_fingerprint
-from aurora_mysql.sql.syntax.statement import bind, split
+from aurora_mysql.sql.syntax.statement import split
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from aurora_mysql.sql.syntax import list_rewrite
+from aurora_mysql.sql.syntax.bound_values import bind
 from aurora_mysql.sql.syntax.fingerprint import parameterize
-from aurora_mysql.sql.syntax.statement import bind, split
+from aurora_mysql.sql.syntax.statement import split
 from aurora_mysql.sql.translate import in_lists
 from tests.support.fast_path_session import Session, in_session
 

@@ -17,7 +17,7 @@ from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.translate import common_subexpressions, subqueries
 from aurora_mysql.sql.translate.select import translate_select
 from tests.support.grown.kinds.nesting import filled, templates
-from tests.support.query_session import QuerySession, parse
+from tests.support.query_session import DuckDbSession, parse
 from tests.support.schema_session import SchemaSession, with_session
 
 #: Each form repeats its argument, `{0}`, in the translated SQL.
@@ -68,7 +68,7 @@ def nested(form: str, depth: int, innermost: str = "s") -> str:
 def test_translated_sql_grows_linearly(tmp_path: Path) -> None:
     async def work(schema: SchemaSession) -> None:
         await schema.run("CREATE TABLE t (i INT, s VARCHAR(20), d DATETIME)")
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         for form in FORMS:
             few, more, most = (
                 len(translate_select(parse(sql), q.context(sql)).sql)
@@ -82,7 +82,7 @@ def test_translated_sql_grows_linearly(tmp_path: Path) -> None:
 def test_no_function_doubles_sql_per_nesting_level(tmp_path: Path, deep_calls: None) -> None:
     async def work(schema: SchemaSession) -> None:
         await schema.run("CREATE TABLE t (i INT, s VARCHAR(20), d DATETIME)")
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         grown, tried = [], 0
         for form in all_forms():
             lengths = []
@@ -109,7 +109,7 @@ def test_rows_in_lists_and_queries_are_translated_once(tmp_path: Path, deep_call
     async def work(schema: SchemaSession) -> None:
         await schema.run("CREATE TABLE t (i INT PRIMARY KEY, s VARCHAR(20), d DATETIME)")
         await schema.rows("t", [(1, "1", None), (2, "b", None)])
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         for form in ("({0}, 2) IN ((1, 2), (0, 3))", "({0}, 2) IN (SELECT i, i + 1 FROM t)"):
             assert await q.select(f"SELECT {nested(form, 25, 'i')} FROM t ORDER BY i") == [(1,), (0,)], form
 
@@ -123,7 +123,7 @@ def test_row_in_subquery_works_in_all_forms(tmp_path: Path, monkeypatch: pytest.
         day = dt.datetime(2024, 1, 2)
         await schema.rows("a", [(1, "a", "a", day), (2, "B", "b", day), (3, None, None, None), (None, "a", "a", day)])
         await schema.rows("b", [(1, "A", "a", day.date()), (2, "b ", "B", day.date()), (4, None, "x", None)])
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         conditions = [
             "(i, s) IN (SELECT n, s FROM b)", "(i, s) NOT IN (SELECT n, s FROM b)", "(s, c) IN (SELECT s, c FROM b)",
             "(i, s) IN (SELECT n, s FROM b WHERE n > 9)", "(i, d) IN (SELECT n, d FROM b)",
@@ -143,7 +143,7 @@ def test_naming_a_subexpression_keeps_its_value(tmp_path: Path) -> None:
         await schema.run("CREATE TABLE t (i INT PRIMARY KEY, s VARCHAR(20), d DATETIME)")
         moments = dt.datetime(2024, 1, 31), dt.datetime(1999, 12, 31, 23, 59, 59)
         await schema.rows("t", [(1, "3", moments[0]), (2, "Ab", moments[1]), (3, None, None)])
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         queries = [f"SELECT i, {nested(form, 1)} FROM t ORDER BY i" for form in FORMS]
         queries += [
             "SELECT MAX(i) + 1, NULLIF(SUM(i), (SELECT MAX(i) * 2 FROM t)) FROM t GROUP BY i > 1 ORDER BY 1",
@@ -169,7 +169,7 @@ def test_excessive_nesting_is_rejected_early(tmp_path: Path, monkeypatch: pytest
     async def work(schema: SchemaSession) -> None:
         await schema.run("CREATE TABLE t (s VARCHAR(20))")
         await schema.rows("t", [("abc", 1)])
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         assert await q.select("SELECT " + nested("REPLACE({0}, 'a', 'b')", 25) + " FROM t") == [("bbc",)]
         with pytest.raises(MySQLError) as caught:
             await q.select("SELECT " + nested("NULLIF({0}, 'nothing')", 25) + " FROM t")

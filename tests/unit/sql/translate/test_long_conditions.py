@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from aurora_mysql.sql.translate import long_conditions
-from tests.support.query_session import QuerySession
+from tests.support.query_session import DuckDbSession
 from tests.support.schema_session import SchemaSession, with_session
 
 _CONDITIONS = (
@@ -20,7 +20,7 @@ def test_grouping_terms_by_table_keeps_results(tmp_path: Path, monkeypatch: pyte
     async def work(schema: SchemaSession) -> None:
         await schema.run("CREATE TABLE t (id INT PRIMARY KEY, v INT)")
         await schema.rows("t", [(1, 5), (2, None), (3, 3), (4, 9)])
-        q = QuerySession(schema)
+        q = DuckDbSession(schema)
         queries = [f"SELECT a.id, b.id FROM t a, t b WHERE {condition} ORDER BY 1, 2" for condition in _CONDITIONS]
         expected = [await q.select(query) for query in queries]
         assert all(expected)

@@ -13,8 +13,8 @@ from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.query import select_plan
-from aurora_mysql.sql.query.memory.base import through_duckdb
 from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.query.row_query import through_duckdb
 from aurora_mysql.sql.query.select_plan import SelectPlan
 from tests.support import query_session
 from tests.support.query_session import QuerySession, parse

@@ -3,11 +3,13 @@
 use bumpalo::Bump;
 use bumpalo::collections::Vec as ArenaVec;
 
-use super::plan::{Expr, Index, Search, Source};
-use super::query::Sink;
-use super::{BYTES_PER_WORK, Execution, MAX_WORK, ROW_WORK, Row, SEARCH_WORK};
-use crate::context::{Attempt, Declined, TableSnapshot};
+use super::machine::{Cursor, Execution};
+use super::plan::{CursorId, Index, Search};
+use super::ranges::{encode_key, make_prefix_range};
+use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, SEARCH_WORK};
+use crate::context::{Attempt, Declined, TableSnapshot, require};
 use crate::key;
+use crate::store::record::MAX_SORT_KEY_BYTES;
 use crate::store::scan::{KeyRange, Scan};
 use crate::value::{Value, Values};
 
@@ -16,7 +18,9 @@ const LIMIT_GROWTH: usize = 8;
 const OWN_ROWS_PER_STEP: usize = 256;
 const SKIPPED_ENTRY_WORK: usize = 2;
 /// This allows a statement 20 ms of page reads. Python would have to read the same pages.
-const READ_WORK_PER_US: usize = 10;
+const READ_WORK_PER_US: usize = 20;
+/// The sort key of a shorter text is stored whole.
+const MIN_TRUNCATED_BYTES: usize = 32;
 
 /// An encoded primary key and row.
 #[derive(Clone, Copy, PartialEq)]
@@ -29,137 +33,116 @@ fn copy_row<'a>(arena: &'a Bump, key: &[u8], data: &[u8]) -> StoredRow<'a> {
     StoredRow { key: arena.alloc_slice_copy(key), data: arena.alloc_slice_copy(data) }
 }
 
-/// Encodes normalized values of the first columns of an index.
-pub fn encode_key(index: &Index, values: &[Value]) -> Attempt<Vec<u8>> {
-    let mut encoded = Vec::with_capacity(32);
-    for (part, &value) in index.parts.iter().zip(values) {
-        key::append(&mut encoded, part.kind, value).map_err(|_| Declined::Value)?;
-    }
-    Ok(encoded)
+/// The position in a search.
+#[derive(Default)]
+pub struct TableCursor<'a> {
+    /// The rows that were read from the last of `ranges` or an earlier one, and how many of them were returned.
+    rows: &'a [StoredRow<'a>],
+    returned: usize,
+    /// The remaining ranges, the current one last.
+    ranges: Vec<KeyRange>,
+    source: Option<(&'a Search, TableSnapshot)>,
+    /// The limit with which `rows` were read, if they may be only the start of the current range.
+    partial_limit: Option<usize>,
+    wanted: usize,
 }
 
-/// Returns the entries that start with `prefix`, and whose next value is within the inclusive bounds.
-fn make_range(index: &Index, prefix: &[Value], low: Option<Value>, high: Option<Value>) -> Attempt<KeyRange> {
-    if index.is_whole_key && prefix.len() == index.parts.len() {
-        return Ok(KeyRange::Point(encode_key(index, prefix)?));
+impl<'a> TableCursor<'a> {
+    pub fn of_rows(rows: &'a [StoredRow<'a>]) -> Self {
+        Self { rows, ..Self::default() }
     }
-    let (mut start, mut end) = (encode_key(index, prefix)?, encode_key(index, prefix)?);
-    for (encoded, bound) in [(&mut start, low), (&mut end, high)] {
-        if let Some(bound) = bound {
-            key::append(encoded, index.parts[prefix.len()].kind, bound).map_err(|_| Declined::Value)?;
-        }
+
+    pub fn of_data(rows: &[&'a [u8]], arena: &'a Bump) -> Self {
+        Self::of_rows(arena.alloc_slice_fill_iter(rows.iter().map(|data| StoredRow { key: &[], data })))
     }
-    if low.is_none() && high.is_some() {
-        start.push(key::AFTER_NULL);
-    }
-    end.push(key::END);
-    Ok(KeyRange::Between(start, end))
 }
 
-impl<'a> Execution<'a> {
-    pub fn visit_search(
-        &mut self,
-        source: &'a Source,
-        search: &'a Search,
-        wanted: usize,
-        sink: Sink<'_, 'a>,
-    ) -> Attempt<bool> {
-        let index = &search.index;
-        let (_, snapshot) = self.snapshots.iter().find(|(table, _)| *table == index.table).ok_or(Declined::Value)?;
-        let (low, high) = (self.evaluate_bound(&search.low)?, self.evaluate_bound(&search.high)?);
-        if low == Some(Value::Null) || high == Some(Value::Null) {
-            return Ok(true);
-        }
-        let mut unsorted = ArenaVec::new_in(self.arena);
-        for prefix in self.list_prefixes(search)? {
-            let range = make_range(index, prefix, low, high)?;
-            if search.sorts_rows {
-                unsorted.extend_from_slice(self.fetch(snapshot, index, &range, usize::MAX, false)?);
-                continue;
-            }
-            let (mut visited, mut limit) = (&[][..], wanted.max(1));
-            loop {
-                let rows = self.fetch(snapshot, index, &range, limit, search.backwards)?;
-                // Own rows can reorder the ties of an index that has further columns.
-                if !self.visit_stored(source, rows.strip_prefix(visited).ok_or(Declined::Value)?, sink)? {
-                    return Ok(false);
+impl<'a> Execution<'a, '_> {
+    /// Starts a search. Returns `None` if its table is not in the row store.
+    pub fn open_search(&mut self, search: &'a Search) -> Attempt<Option<TableCursor<'a>>> {
+        let (state, table) = (&mut *self.state, search.scans[0].index.table);
+        let number = state.program.code.tables.iter().position(|&other| other == table).ok_or(Declined::Value)?;
+        let Some(snapshot) = state.snapshots[number].clone() else { return Ok(None) };
+        let [scan] = &search.scans[..] else {
+            let mut rows = Vec::new();
+            for scan in &search.scans {
+                for range in self.state.list_ranges(scan)? {
+                    rows.extend_from_slice(self.fetch(&snapshot, &scan.index, &range, usize::MAX, false)?);
                 }
-                if rows.len() < limit || matches!(range, KeyRange::Point(_)) {
-                    break;
-                }
-                (visited, limit) = (rows, limit * LIMIT_GROWTH);
             }
+            rows.sort_by_key(|row| row.key);
+            rows.dedup_by_key(|row| row.key);
+            return Ok(Some(TableCursor::of_rows(self.state.arena.alloc_slice_copy(&rows))));
+        };
+        let mut ranges = state.list_ranges(scan)?;
+        if !search.backwards {
+            ranges.reverse();
         }
-        self.sort_rows(source, search, &mut unsorted)?;
-        self.visit_stored(source, &unsorted, sink)
+        let wanted = match search.wanted.map(|register| state.registers[register]) {
+            Some(Value::Int(count)) => usize::try_from(count.max(1)).unwrap_or(usize::MAX),
+            _ => usize::MAX,
+        };
+        Ok(Some(TableCursor { ranges, source: Some((search, snapshot)), wanted, ..TableCursor::default() }))
     }
 
-    pub fn visit_stored(&mut self, source: &Source, rows: &[StoredRow<'a>], sink: Sink<'_, 'a>) -> Attempt<bool> {
-        for row in rows {
-            self.load(source, row);
-            if !sink(self)? {
-                return Ok(false);
+    pub fn next_row(&mut self, at: CursorId) -> Attempt<Option<StoredRow<'a>>> {
+        loop {
+            let Cursor::Table(cursor) = &mut self.state.cursors[at] else { return Err(Declined::Value) };
+            if let Some(row) = cursor.rows.get(cursor.returned) {
+                cursor.returned += 1;
+                return Ok(Some(*row));
             }
+            if cursor.ranges.is_empty() {
+                return Ok(None);
+            }
+            let mut cursor = std::mem::take(cursor);
+            self.refill(&mut cursor)?;
+            self.state.cursors[at] = Cursor::Table(cursor);
         }
-        Ok(true)
     }
 
-    /// Decodes the columns that the statement uses into the source's slots.
-    pub fn load(&mut self, source: &Source, row: &StoredRow<'a>) {
-        let slots = &mut self.slots[source.first_slot..][..source.width];
-        slots.iter_mut().zip(Values(row.data)).for_each(|(slot, value)| *slot = value);
+    fn refill(&mut self, cursor: &mut TableCursor<'a>) -> Attempt<()> {
+        let ((search, snapshot), range) = cursor.source.as_ref().zip(cursor.ranges.last()).ok_or(Declined::Value)?;
+        let index = &search.scans[0].index;
+        let limit = cursor.partial_limit.map_or(cursor.wanted, |limit| limit.saturating_mul(LIMIT_GROWTH));
+        let rows = self.fetch(snapshot, index, range, limit, search.backwards)?;
+        if cursor.partial_limit.is_none() {
+            cursor.returned = 0;
+        }
+        let is_complete = rows.len() < limit || matches!(range, KeyRange::Point(_));
+        (cursor.rows, cursor.partial_limit) = (rows, (!is_complete).then_some(limit));
+        if is_complete {
+            cursor.ranges.pop();
+        }
+        self.check_order(index, rows, is_complete)
     }
 
-    pub fn decode(&self, data: &'a [u8]) -> Row<'a> {
-        ArenaVec::from_iter_in(Values(data), self.arena).into_bump_slice()
-    }
-
-    pub fn sort_rows(&mut self, source: &Source, search: &'a Search, rows: &mut [StoredRow<'a>]) -> Attempt<()> {
-        rows.sort_by_key(|row| row.key);
-        if rows.len() > 1 && !search.sort_keys.is_empty() {
-            let keyed = self.arena.alloc_slice_try_fill_iter(rows.iter().map(|row| {
-                self.load(source, row);
-                Ok((self.evaluate_keys(&search.sort_keys)?, *row))
-            }))?;
-            keyed.sort_by_key(|(keys, _)| *keys);
-            rows.iter_mut().zip(keyed).for_each(|(row, (_, sorted))| *row = *sorted);
+    /// Declines if rows may be out of order, because the index has only the common start of their long texts.
+    fn check_order(&mut self, index: &Index, rows: &[StoredRow<'a>], is_complete: bool) -> Attempt<()> {
+        for part in index.parts.iter().filter(|part| part.is_sorted && (rows.len() > 1 || !is_complete)) {
+            let mut truncated = None;
+            for row in rows {
+                let text = Values(row.data).nth(part.position).unwrap_or(Value::Null);
+                let is_long = text.count_bytes() >= MIN_TRUNCATED_BYTES;
+                let key = if is_long { self.state.normalize(part, text)? } else { Value::Null };
+                require(truncated.is_none_or(|(other_key, other)| other_key != key || other == text), Declined::Value)?;
+                truncated = (key.count_bytes() >= MAX_SORT_KEY_BYTES).then_some((key, text));
+            }
+            require(is_complete || truncated.is_none(), Declined::Value)?;
         }
         Ok(())
     }
 
-    fn evaluate_bound(&mut self, bound: &'a Option<Expr>) -> Attempt<Option<Value<'a>>> {
-        bound.as_ref().map(|bound| self.evaluate(bound)).transpose()
-    }
-
-    /// Returns the distinct combinations of the searched values, in index order and without NULLs.
-    pub fn list_prefixes(&mut self, search: &'a Search) -> Attempt<&'a [Row<'a>]> {
-        let arena = self.arena;
-        let mut prefixes = bumpalo::vec![in arena; Row::default()];
-        for choices in &search.prefix {
-            let values = self.evaluate_choices(choices)?;
-            self.charge(prefixes.len() * values.len() * ROW_WORK)?;
-            for prefix in std::mem::replace(&mut prefixes, ArenaVec::new_in(arena)) {
-                for value in values.iter().filter(|value| !value.is_null()) {
-                    prefixes.push(arena.alloc_slice_fill_with(prefix.len() + 1, |at| *prefix.get(at).unwrap_or(value)));
-                }
-            }
-        }
-        prefixes.iter().copied().flatten().try_for_each(|&value| self.charge_for(value))?;
-        // A value that can't be encoded declines when its range is built.
-        prefixes.sort_by_cached_key(|prefix| encode_key(&search.index, prefix).ok());
-        prefixes.dedup();
-        Ok(prefixes.into_bump_slice())
-    }
-
     /// Returns the normalized values that `row` has in an index.
-    pub fn extract_key(&self, index: &Index, row: &[Value<'a>]) -> Attempt<Row<'a>> {
-        let values = index.parts.iter().map(|part| self.normalize(part.collation, row[part.position]));
-        Ok(self.arena.alloc_slice_try_fill_iter(values)?)
+    pub fn extract_key(&mut self, index: &Index, row: &[Value<'a>]) -> Attempt<Row<'a>> {
+        let arena = self.state.arena;
+        Ok(arena
+            .alloc_slice_try_fill_iter(index.parts.iter().map(|part| self.state.normalize(part, row[part.position])))?)
     }
 
     /// Returns the first row that has the normalized `values` in an index.
     pub fn find(&mut self, snapshot: &TableSnapshot, index: &Index, values: Row) -> Attempt<Option<StoredRow<'a>>> {
-        Ok(self.fetch(snapshot, index, &make_range(index, values, None, None)?, 1, false)?.first().copied())
+        Ok(self.fetch(snapshot, index, &make_prefix_range(index, values)?, 1, false)?.first().copied())
     }
 
     /// Returns the first `limit` rows of a range, as the transaction sees them.
@@ -171,12 +154,12 @@ impl<'a> Execution<'a> {
         limit: usize,
         backwards: bool,
     ) -> Attempt<&'a [StoredRow<'a>]> {
-        self.charge(SEARCH_WORK)?;
+        self.state.charge(SEARCH_WORK)?;
         let own_index = self.update_own_index(index)?;
         let (arena, writes, mut work) =
-            (self.arena, self.context.writes(index.table).map(|writes| &*writes), self.work);
+            (self.state.arena, self.context.writes(index.table).map(|writes| &*writes), self.state.work);
         let row_work = if index.number == 0 { ROW_WORK } else { SEARCH_WORK };
-        let mut rows = ArenaVec::new_in(self.arena);
+        let mut rows = ArenaVec::new_in(self.state.arena);
         let ranges = std::slice::from_ref(range);
         let scan = Scan { index: index.number, ranges, lsn: snapshot.lsn, limit, backwards, ..Scan::default() };
         let cost = snapshot.store.visit(&snapshot.table, &scan, |key, data| {
@@ -186,8 +169,12 @@ impl<'a> Execution<'a> {
             }
             rows.len() < limit && work <= MAX_WORK
         });
-        // After a storage error, Python repeats the read and replaces the store.
-        let Ok(Some(cost)) = cost else { return Err(Declined::NotInRowStore) };
+        // After a storage error, the event loop repeats the read and replaces the store.
+        let cost = cost.unwrap_or_else(|error| {
+            self.state.failure = Some(error);
+            None
+        });
+        let cost = cost.ok_or(Declined::NotInRowStore)?;
         work +=
             (cost.entries - rows.len()) * SKIPPED_ENTRY_WORK + cost.read_time.as_micros() as usize * READ_WORK_PER_US;
         let committed = rows.len();
@@ -205,16 +192,17 @@ impl<'a> Execution<'a> {
                 rows.extend(change.after().map(|data| copy_row(arena, key, data)));
             }
         }
+        self.state.charge(work - self.state.work)?;
         if rows.len() > committed.max(1) {
             self.restore_order(index, &mut rows, backwards)?;
             rows.truncate(limit);
         }
-        self.charge(work - self.work)?;
         Ok(rows.into_bump_slice())
     }
 
-    fn encode_entry(&self, index: &Index, row: &[u8]) -> Attempt<Vec<u8>> {
-        encode_key(index, self.extract_key(index, self.decode(self.arena.alloc_slice_copy(row)))?)
+    fn encode_entry(&mut self, index: &Index, row: &[u8]) -> Attempt<Vec<u8>> {
+        let row = self.state.decode(self.state.arena.alloc_slice_copy(row));
+        encode_key(index, self.extract_key(index, row)?)
     }
 
     /// Indexes the transaction's own rows for a search of a secondary index, and returns the name of that index.
@@ -236,12 +224,12 @@ impl<'a> Execution<'a> {
                 Some(writes) if !keys.is_empty() => writes.add_to_index(&name, keys),
                 _ => return Ok(Some(name)),
             }
-            self.charge(work)?;
+            self.state.charge(work)?;
         }
         Ok(None)
     }
 
-    fn restore_order(&self, index: &Index, rows: &mut [StoredRow<'a>], backwards: bool) -> Attempt<()> {
+    fn restore_order(&mut self, index: &Index, rows: &mut [StoredRow<'a>], backwards: bool) -> Attempt<()> {
         rows.sort_by_key(|row| row.key);
         if index.number > 0 {
             let entries = rows.iter().map(|row| Ok((self.encode_entry(index, row.data)?, *row)));

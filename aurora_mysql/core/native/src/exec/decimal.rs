@@ -1,10 +1,22 @@
-//! Exact arithmetic on decimals of up to 38 digits. An operation that would overflow or round returns `None`.
+//! Exact arithmetic on decimals of up to 38 digits. An operation that would overflow returns `None`.
 
 use bumpalo::Bump;
 
 use crate::value::Value;
 
 pub const MAX_SCALE: u32 = 30;
+
+const MAX_DIGITS: u32 = 38;
+
+#[derive(Clone, Copy, PartialEq, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Rounding {
+    /// Half away from zero.
+    Nearest,
+    Truncate,
+    Floor,
+    Ceiling,
+}
 
 /// The number `units / 10^scale`.
 #[derive(Clone, Copy)]
@@ -23,17 +35,27 @@ impl Decimal {
         }
     }
 
+    /// Also converts a double, by the shortest digits that identify it.
+    pub fn from_number(value: Value) -> Option<Self> {
+        if let Value::Float(number) = value {
+            Self::parse(number.to_string().as_bytes())
+        } else {
+            Self::from_value(value)
+        }
+    }
+
     fn parse(text: &[u8]) -> Option<Self> {
         let (sign, digits) = text.strip_prefix(b"-").map_or((1, text), |digits| (-1, digits));
         let mut parts = digits.splitn(2, |&byte| byte == b'.');
         let (whole, fraction) = (parts.next()?, parts.next().unwrap_or_default());
-        if whole.is_empty() || fraction.len() > MAX_SCALE as usize || whole.len() + fraction.len() > 38 {
+        if whole.is_empty() || whole.len() + fraction.len() > MAX_DIGITS as usize {
             return None;
         }
         let append = |units: i128, digit: &u8| digit.is_ascii_digit().then(|| units * 10 + i128::from(digit - b'0'));
         Some(Self { units: sign * whole.iter().chain(fraction).try_fold(0, append)?, scale: fraction.len() as u32 })
     }
 
+    /// Changes the scale, or returns `None` if that would round.
     pub fn rescale(self, scale: u32) -> Option<Self> {
         if scale == self.scale {
             return Some(self);
@@ -43,6 +65,23 @@ impl Decimal {
             return Some(Self { units: self.units.checked_mul(factor)?, scale });
         }
         (self.units % factor == 0).then(|| Self { units: self.units / factor, scale })
+    }
+
+    pub fn round(self, scale: u32, rounding: Rounding) -> Option<Self> {
+        if scale >= self.scale {
+            return self.rescale(scale);
+        }
+        Some(Self { units: divide_units(self.units, 10i128.checked_pow(self.scale - scale)?, rounding)?, scale })
+    }
+
+    pub fn divide(self, other: Self, scale: u32, rounding: Rounding) -> Option<Self> {
+        let dividend = self.units.checked_mul(10i128.checked_pow((scale + other.scale).checked_sub(self.scale)?)?)?;
+        Some(Self { units: divide_units(dividend, other.units, rounding)?, scale })
+    }
+
+    pub fn remainder(self, other: Self) -> Option<Self> {
+        let scale = self.scale.max(other.scale);
+        Some(Self { units: self.rescale(scale)?.units.checked_rem(other.rescale(scale)?.units)?, scale })
     }
 
     pub fn add(self, other: Self) -> Option<Self> {
@@ -72,18 +111,34 @@ impl Decimal {
         text
     }
 
-    pub fn to_value(self, arena: &Bump) -> Value<'_> {
-        Value::Decimal(arena.alloc_slice_copy(&self.format()))
+    pub fn to_value(self, arena: &Bump) -> Option<Value<'_>> {
+        let fits = self.units.unsigned_abs() < 10u128.pow(MAX_DIGITS);
+        fits.then(|| Value::Decimal(arena.alloc_slice_copy(&self.format())))
     }
 }
 
-/// Returns the nearest double.
+pub fn divide_units(dividend: i128, divisor: i128, rounding: Rounding) -> Option<i128> {
+    let (quotient, rest) = (dividend.checked_div(divisor)?, dividend.checked_rem(divisor)?.unsigned_abs());
+    let is_negative = (dividend < 0) != (divisor < 0);
+    let grows = match rounding {
+        Rounding::Nearest => rest >= divisor.unsigned_abs() - rest,
+        Rounding::Truncate => false,
+        Rounding::Floor => is_negative && rest > 0,
+        Rounding::Ceiling => !is_negative && rest > 0,
+    };
+    quotient.checked_add(i128::from(grows) * if is_negative { -1 } else { 1 })
+}
+
+/// Returns the nearest double. A text must be just a number.
 pub fn to_double(value: Value) -> Option<f64> {
     match value {
         Value::Float(number) => Some(number),
         Value::Int(number) => Some(number as f64),
-        // The text '-0' keeps its sign in some conversions.
-        Value::Text([b'-', ..]) if Decimal::from_value(value)?.units == 0 => None,
-        _ => str::from_utf8(&Decimal::from_value(value)?.format()).ok()?.parse().ok(),
+        Value::Decimal(text) | Value::Text(text) => {
+            let number: f64 = str::from_utf8(text).ok()?.parse().ok()?;
+            // The text '-0' keeps its sign only in some conversions.
+            (number.is_finite() && (number != 0.0 || number.is_sign_positive())).then_some(number)
+        }
+        _ => None,
     }
 }

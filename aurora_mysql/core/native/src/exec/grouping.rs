@@ -1,101 +1,150 @@
 //! Computes groups and their aggregates. Groups keep the order of their first rows.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::Execution;
+use bumpalo::Bump;
+
+use super::buffer::KEY_WORK;
+use super::compare::{ascending, compare, encode_key};
 use super::decimal::Decimal;
-use super::ordinal::Ordinal;
-use super::plan::{Aggregate, AggregateFunction, Grouping, Slot, Source};
-use super::query::Sink;
-use crate::context::{Attempt, Declined, require};
+use super::machine::State;
+use super::plan::{Aggregate, AggregateFunction, BufferId, Register};
+use super::{BYTES_PER_WORK, MAX_WORK};
+use crate::context::{Attempt, Declined};
 use crate::value::Value;
 
 #[derive(Clone, Default)]
-struct Accumulator<'a> {
-    count: i128,
-    exact_sum: Option<Decimal>,
-    double_sum: Option<f64>,
-    extreme: Option<(Ordinal<'a>, Value<'a>)>,
-    seen: BTreeSet<Ordinal<'a>>,
+enum Total<'a> {
+    #[default]
+    Empty,
+    Exact(Decimal),
+    Double(f64),
+    Bits(u64),
+    /// The mean, and the sum of the squared distances from it.
+    Moments(f64, f64),
+    /// The value that sorts first, and the value by which it sorts.
+    First(Value<'a>, Value<'a>),
+    /// Each text with its sort key.
+    Texts(Vec<(Vec<u8>, &'a [u8])>),
 }
 
-struct Group<'a> {
-    first_row: Vec<Value<'a>>,
-    accumulators: Vec<Accumulator<'a>>,
+#[derive(Clone, Default)]
+pub struct Accumulator<'a> {
+    count: u64,
+    total: Total<'a>,
+    seen: BTreeSet<Vec<u8>>,
 }
 
-fn list_slots(sources: &[Source]) -> impl Iterator<Item = Slot> {
-    sources.iter().flat_map(|source| source.first_slot..source.first_slot + source.width)
-}
-
-impl<'a> Execution<'a> {
-    /// Calls `sink` with the first row and the aggregates of each group in the slots.
-    pub fn visit_groups(&mut self, sources: &'a [Source], grouping: &'a Grouping, sink: Sink<'_, 'a>) -> Attempt<bool> {
-        for group in self.collect_groups(sources, grouping)? {
-            list_slots(sources).zip(group.first_row).for_each(|(slot, value)| self.slots[slot] = value);
-            for (aggregate, state) in grouping.aggregates.iter().zip(group.accumulators) {
-                let result = match aggregate.function {
-                    AggregateFunction::Count => Some(Value::Int(state.count)),
-                    AggregateFunction::Sum => {
-                        state.exact_sum.map(|sum| sum.to_value(self.arena)).or(state.double_sum.map(Value::Float))
-                    }
-                    AggregateFunction::Min | AggregateFunction::Max => state.extreme.map(|(_, value)| value),
-                };
-                self.slots[aggregate.slot] = result.unwrap_or(Value::Null);
-            }
-            if !sink(self)? {
-                return Ok(false);
+impl<'a> Accumulator<'a> {
+    /// Adds the aggregate's value in `row`, and returns the work that this took, or `None` after an overflow.
+    pub fn add(&mut self, aggregate: &Aggregate, row: &[Value<'a>]) -> Option<usize> {
+        use AggregateFunction::*;
+        let (value, mut work) = (row[aggregate.value], 2);
+        if value.is_null() || aggregate.distinct.iter().any(|&at| row[at].is_null()) {
+            return Some(work);
+        }
+        if !aggregate.distinct.is_empty() {
+            let key = encode_key(row, ascending(&aggregate.distinct));
+            work += KEY_WORK + key.len() / BYTES_PER_WORK;
+            if !self.seen.insert(key) {
+                return Some(work);
             }
         }
-        Ok(true)
+        self.count += 1;
+        self.total = match (&aggregate.function, std::mem::take(&mut self.total), value) {
+            (Count, ..) => Total::Empty,
+            (Sum, Total::Double(sum), Value::Float(number)) => Total::Double(sum + number),
+            (Sum, _, Value::Float(number)) => Total::Double(0.0 + number),
+            (Sum, Total::Exact(sum), _) => Total::Exact(sum.add(Decimal::from_value(value)?)?),
+            (Sum, ..) => Total::Exact(Decimal::from_value(value)?),
+            (First, total, _) => {
+                let &(at, descends) = aggregate.order.first()?;
+                let wins = |other| compare(row[at], other).map(|by| if descends { by.is_gt() } else { by.is_lt() });
+                match total {
+                    Total::First(_, key) if !wins(key)? => total,
+                    _ => Total::First(value, row[at]),
+                }
+            }
+            (Join(_), total, Value::Text(text) | Value::Bytes(text)) => {
+                let mut texts = if let Total::Texts(texts) = total { texts } else { Vec::new() };
+                let key = encode_key(row, aggregate.order.iter().copied());
+                work += KEY_WORK + (key.len() + text.len()) / BYTES_PER_WORK;
+                texts.push((key, text));
+                Total::Texts(texts)
+            }
+            (BitAnd, Total::Bits(bits), Value::Int(number)) => Total::Bits(bits & number as u64),
+            (BitOr, Total::Bits(bits), Value::Int(number)) => Total::Bits(bits | number as u64),
+            (BitXor, Total::Bits(bits), Value::Int(number)) => Total::Bits(bits ^ number as u64),
+            (BitAnd | BitOr | BitXor, _, Value::Int(number)) => Total::Bits(number as u64),
+            (VarPop | VarSamp, Total::Moments(mean, squares), Value::Float(number)) => {
+                let next_mean = mean + (number - mean) / self.count as f64;
+                Total::Moments(next_mean, squares + (number - mean) * (number - next_mean))
+            }
+            (VarPop | VarSamp, _, Value::Float(number)) => Total::Moments(number, 0.0),
+            _ => return None,
+        };
+        Some(work)
     }
 
-    fn collect_groups(&mut self, sources: &'a [Source], grouping: &'a Grouping) -> Attempt<Vec<Group<'a>>> {
-        let start_group =
-            |first_row| Group { first_row, accumulators: vec![Accumulator::default(); grouping.aggregates.len()] };
-        let (mut groups, mut numbers) = (Vec::new(), BTreeMap::new());
-        self.join(sources, if grouping.needs_one_row { 1 } else { usize::MAX }, &mut |this| {
-            let number = match &grouping.keys[..] {
-                [] => 0,
-                keys => *numbers.entry(this.evaluate_keys(keys)?).or_insert(groups.len()),
-            };
-            if number == groups.len() {
-                groups.push(start_group(list_slots(sources).map(|slot| this.slots[slot]).collect()));
-                this.charge(groups[number].first_row.len())?;
+    pub fn finish(&self, function: &AggregateFunction, arena: &'a Bump) -> Option<Value<'a>> {
+        use AggregateFunction::*;
+        let finite = |number: f64| number.is_finite().then_some(Value::Float(number));
+        Some(match (function, &self.total) {
+            (Count, _) => Value::Int(self.count.into()),
+            (_, Total::Exact(sum)) => sum.to_value(arena)?,
+            (_, Total::Double(sum)) => finite(*sum)?,
+            (_, Total::Bits(bits)) => Value::Int((*bits).into()),
+            (_, Total::First(value, _)) => *value,
+            (BitAnd, _) => Value::Int(u64::MAX.into()),
+            (BitOr | BitXor, _) => Value::Int(0),
+            (VarPop, Total::Moments(_, squares)) => finite(squares / self.count as f64)?,
+            (VarSamp, Total::Moments(_, squares)) if self.count > 1 => finite(squares / (self.count - 1) as f64)?,
+            (Join(separator), Total::Texts(texts)) => {
+                if separator.len().saturating_mul(texts.len()) > MAX_WORK * BYTES_PER_WORK {
+                    return None;
+                }
+                let mut sorted: Vec<_> = texts.iter().collect();
+                sorted.sort_by_key(|(key, _)| key);
+                let texts: Vec<_> = sorted.iter().map(|(_, text)| *text).collect();
+                Value::Text(arena.alloc_slice_copy(&texts.join(separator.as_bytes())))
             }
-            for (aggregate, state) in grouping.aggregates.iter().zip(&mut groups[number].accumulators) {
-                this.accumulate(aggregate, state)?;
-            }
-            Ok(!grouping.needs_one_row)
-        })?;
-        if groups.is_empty() && grouping.keys.is_empty() {
-            groups.push(start_group(list_slots(sources).map(|_| Value::Null).collect()));
+            _ => Value::Null,
+        })
+    }
+}
+
+impl State<'_> {
+    pub fn select_group(&mut self, at: BufferId, key: &[Register], saved: &[Register], count: usize) -> Attempt<()> {
+        let groups = self.buffers[at].rows.len();
+        let number = if key.is_empty() {
+            0
+        } else {
+            let key = self.encode_registers(key)?;
+            *self.buffers[at].keys.entry(key).or_insert(groups)
+        };
+        if number == groups {
+            self.charge(saved.len() + 4 * count)?;
+            let (row, buffer) = (self.collect(saved), &mut self.buffers[at]);
+            buffer.rows.push(row);
+            buffer.accumulators.resize_with((groups + 1) * count, Accumulator::default);
         }
-        Ok(groups)
+        self.buffers[at].selected = number * count;
+        Ok(())
     }
 
-    fn accumulate(&mut self, aggregate: &'a Aggregate, state: &mut Accumulator<'a>) -> Attempt<()> {
-        use AggregateFunction::{Count, Max, Min, Sum};
-        self.charge(1)?;
-        let value = self.evaluate(&aggregate.argument)?;
-        let key = aggregate.key.as_ref().map(|key| self.evaluate_key(key)).transpose()?;
-        match (aggregate.function, value, key) {
-            (_, Value::Null, _) => {}
-            (Min, _, Some(key)) if state.extreme.is_some_and(|(least, _)| key >= least) => {}
-            (Max, _, Some(key)) if state.extreme.is_some_and(|(greatest, _)| key <= greatest) => {}
-            (Min | Max, ..) => state.extreme = Some((key.ok_or(Declined::Value)?, value)),
-            (_, _, Some(key)) if !state.seen.insert(key) => {}
-            (Count, ..) => state.count += 1,
-            (Sum, Value::Float(number), _) => {
-                let sum = state.double_sum.get_or_insert(0.0);
-                *sum += number;
-                require(sum.is_finite(), Declined::Value)?;
-            }
-            (Sum, ..) => {
-                let number = Decimal::from_value(value).ok_or(Declined::Value)?;
-                state.exact_sum =
-                    Some(state.exact_sum.map_or(Some(number), |sum| sum.add(number)).ok_or(Declined::Value)?);
-            }
+    pub fn accumulate(&mut self, at: BufferId, number: usize, aggregate: &Aggregate) -> Attempt<()> {
+        let buffer = &mut self.buffers[at];
+        let work = buffer.accumulators[buffer.selected + number].add(aggregate, self.registers);
+        self.charge(work.ok_or(Declined::Value)?)
+    }
+
+    pub fn finish_groups(&mut self, at: BufferId, functions: &[AggregateFunction]) -> Attempt<()> {
+        let accumulators = std::mem::take(&mut self.buffers[at].accumulators);
+        for (number, group) in accumulators.chunks(functions.len().max(1)).enumerate() {
+            let results = group.iter().zip(functions).map(|(one, function)| one.finish(function, self.arena));
+            let results = results.collect::<Option<Vec<_>>>().ok_or(Declined::Value)?;
+            results.iter().try_for_each(|&value| self.charge_for(value))?;
+            self.buffers[at].rows[number] = self.extend_row(self.buffers[at].rows[number], &results);
         }
         Ok(())
     }

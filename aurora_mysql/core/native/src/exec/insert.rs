@@ -2,9 +2,12 @@
 
 use bumpalo::collections::Vec as ArenaVec;
 
-use super::access::{StoredRow, encode_key};
-use super::plan::{Expr, Insert, Target};
-use super::{Execution, Row};
+use super::Row;
+use super::access::StoredRow;
+use super::command::{Insert, Target};
+use super::machine::Execution;
+use super::plan::Expr;
+use super::ranges::encode_key;
 use crate::context::{Attempt, Declined, Written, require};
 use crate::locks::mode::Mode::Exclusive;
 use crate::transaction::write_set::RowChange;
@@ -18,9 +21,9 @@ fn read_id(value: Value) -> Attempt<u64> {
     id.try_into().map_err(|_| Declined::Value)
 }
 
-impl<'a> Execution<'a> {
+impl<'a> Execution<'a, '_> {
     pub fn insert(&mut self, target: &'a Target, insert: &'a Insert) -> Attempt<Written> {
-        let (arena, table) = (self.arena, target.primary_key.table);
+        let (arena, table) = (self.state.arena, target.primary_key.table);
         let rows =
             arena.alloc_slice_try_fill_iter(insert.rows.iter().map(|row| self.build_row(target, insert, row)))?;
         let find_missing_id = |row: &[Value]| insert.auto_position.filter(|&at| row[at].is_null());
@@ -59,7 +62,7 @@ impl<'a> Execution<'a> {
 
     /// Returns the stored values of a row, with NULL for an id that must be generated.
     fn build_row(&mut self, target: &'a Target, insert: &Insert, exprs: &'a [Expr]) -> Attempt<&'a mut [Value<'a>]> {
-        let row = self.arena.alloc_slice_try_fill_with(exprs.len(), |at| {
+        let row = self.state.arena.alloc_slice_try_fill_with(exprs.len(), |at| {
             let value = self.evaluate(&exprs[at])?;
             let is_missing = value.is_null() || (insert.zero_generates_id && value == Value::Int(0));
             if is_missing && insert.auto_position == Some(at) {
@@ -123,15 +126,15 @@ impl<'a> Execution<'a> {
         existing: StoredRow<'a>,
         proposed: &[Value<'a>],
     ) -> Attempt<Written> {
-        let (first_slot, assignments) = insert.on_duplicate.as_ref().ok_or(Declined::Constraint)?;
+        let (first_register, assignments) = insert.on_duplicate.as_ref().ok_or(Declined::Constraint)?;
         self.lock_found_row(&target.primary_key, existing, Exclusive, true)?;
-        self.set_slots(*first_slot, proposed);
+        self.state.set_registers(*first_register, proposed);
         let has_changed = self.update_row(target, existing, assignments)?;
         let affected_rows = if has_changed { 2 } else { self.context.flags().counts_found_rows.into() };
         let mut written = Written { affected_rows, ..Written::default() };
         if let Some(position) = insert.auto_position {
             if has_changed {
-                written.insert_id = read_id(self.slots[target.first_slot + position])?;
+                written.insert_id = read_id(self.state.registers[target.first_register + position])?;
             }
             if proposed[position].is_null() {
                 // As in InnoDB, the proposed row uses up an id.

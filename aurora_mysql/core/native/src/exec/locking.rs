@@ -3,51 +3,58 @@
 //! For a key without a matching row, Python decides which gap to lock. The plan therefore declines, unless the lock
 //! would end with the statement.
 
-use bumpalo::collections::Vec as ArenaVec;
-
+use super::Row;
 use super::access::StoredRow;
-use super::plan::{Access, Index, Source};
-use super::{Execution, Row};
+use super::machine::{Execution, passes};
+use super::plan::{Index, LockedSearch, Test};
+use super::ranges::encode_key;
 use crate::context::{Attempt, Declined, LockRequest, require};
 use crate::locks::mode::Mode;
+use crate::value::Value;
 
-impl<'a> Execution<'a> {
-    /// Locks and returns the newest versions of a source's rows. Declines if it names more than `max_rows` keys.
+impl<'a> Execution<'a, '_> {
+    /// Locks the newest versions of the rows, and returns them in the order of their stored keys.
     ///
     /// An UPDATE that `keeps_keys` changes no unique value, and so needs a weaker lock.
-    pub fn lock_rows(&mut self, source: &'a Source, max_rows: usize, keeps_keys: bool) -> Attempt<&'a [StoredRow<'a>]> {
-        let Access::Lock(search, locking) = &source.access else { return Err(Declined::Value) };
-        let mode = match (locking.is_exclusive, keeps_keys) {
+    pub fn lock_rows(&mut self, search: &LockedSearch, keeps_keys: bool) -> Attempt<&'a [StoredRow<'a>]> {
+        let mode = match (search.is_exclusive, keeps_keys) {
             (true, true) => Mode::Update,
             (true, false) => Mode::Exclusive,
             (false, _) => Mode::Shared,
         };
-        let keys = self.list_prefixes(search)?;
-        require((1..=max_rows).contains(&keys.len()), Declined::Value)?;
-        if let ([key], [], true) = (keys, &source.filters[..], search.index.is_whole_key) {
-            let row = self.lock_key(&search.index, key, mode, locking.may_wait)?;
+        let mut keys = self.state.list_prefixes(&search.index, &search.keys)?;
+        keys.sort_by_cached_key(|key| encode_key(&search.index, key).ok());
+        keys.dedup();
+        // LIMIT decides which rows Python locks, so a locking read must not name more.
+        let limit = search.limit.map(|register| self.state.registers[register]);
+        let is_cut = matches!(limit, Some(Value::Int(limit)) if limit < keys.len() as i128);
+        require(!keys.is_empty() && !is_cut, Declined::Value)?;
+        if let ([key], [], true) = (&keys[..], &search.filters[..], search.index.is_whole_key) {
+            let row = self.lock_key(&search.index, key, mode, search.may_wait)?;
             require(row.is_some() || self.context.is_autocommit(), Declined::GapLock)?;
-            return Ok(self.arena.alloc_slice_fill_iter(row));
+            return Ok(self.state.arena.alloc_slice_fill_iter(row));
         }
         // Python doesn't lock rows that fail the condition, so all rows are tested before any is locked.
         let latest = self.context.read_latest(search.index.table, mode)?;
-        let mut rows = ArenaVec::new_in(self.arena);
+        let mut rows = bumpalo::collections::Vec::new_in(self.state.arena);
         for key in keys {
             let row = self.find(&latest, &search.index, key)?.ok_or(Declined::GapLock)?;
-            self.load(source, &row);
-            require(self.passes(&source.filters)?, Declined::GapLock)?;
+            self.load(search.first_register, search.width, row.data);
+            for filter in &search.filters {
+                require(passes(Test::True, self.evaluate(filter)?)?, Declined::GapLock)?;
+            }
             rows.push(row);
         }
-        self.sort_rows(source, search, &mut rows)?;
+        rows.sort_by_key(|row| row.key);
         for &row in &rows {
-            self.lock_found_row(&locking.primary_key, row, mode, locking.may_wait)?;
+            self.lock_found_row(&search.primary_key, row, mode, search.may_wait)?;
         }
         Ok(rows.into_bump_slice())
     }
 
     /// Locks a row that was read without a lock, and declines if it has changed since.
     pub fn lock_found_row(&mut self, primary: &Index, row: StoredRow<'a>, mode: Mode, may_wait: bool) -> Attempt<()> {
-        let key = self.extract_key(primary, self.decode(row.data))?;
+        let key = self.extract_key(primary, self.state.decode(row.data))?;
         require(self.lock_key(primary, key, mode, may_wait)? == Some(row), Declined::LockWait)
     }
 

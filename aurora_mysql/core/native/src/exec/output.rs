@@ -4,11 +4,12 @@ use serde::Deserialize;
 
 use super::Row;
 use super::decimal::Decimal;
-use super::temporal::to_calendar;
+use super::functions::conversions::{format_double, format_float};
+use super::temporal::{SECOND_US, format_datetime, format_time, to_calendar};
 use crate::collation::has_only_bytes_up_to;
 use crate::context::{Attempt, Declined, MAX_RESPONSE_BYTES, require};
 use crate::packet::{Format, RowPacket};
-use crate::value::Value;
+use crate::value::{DAY_US, Value};
 
 #[derive(Deserialize)]
 pub struct Output {
@@ -29,7 +30,11 @@ enum ResultType {
     Json,
     Date,
     /// A datetime with this many fractional digits.
-    DateTime(usize),
+    DateTime(u32),
+    Time(u32),
+    Year,
+    /// Bits in this many bytes.
+    Bit(usize),
     /// Only NULL can be sent.
     Other,
 }
@@ -67,23 +72,23 @@ impl Output {
             (Type::Float, Value::Float(number)) if self.is_binary => packet.data.extend((number as f32).to_le_bytes()),
             (Type::Double, Value::Float(number)) if self.is_binary => packet.data.extend(number.to_le_bytes()),
             (Type::Float, Value::Float(number)) => {
-                packet.append_string(place_point(&format!("{number:.5e}"))?.as_bytes());
+                packet.append_string(format_float(number)?.as_bytes());
             }
             (Type::Double, Value::Float(number)) => packet.append_string(format_double(number)?.as_bytes()),
             (Type::Date | Type::DateTime(_), _) if self.is_binary => append_binary_datetime(&mut packet.data, value)?,
-            (Type::Date, _) => packet.append_string(&format_datetime(value)?[..10]),
-            (Type::DateTime(0), _) => packet.append_string(&format_datetime(value)?[..19]),
-            (Type::DateTime(digits), _) => packet.append_string(format_datetime(value)?.get(..20 + digits)?),
+            (Type::Date, _) => packet.append_string(&format_datetime(value, 0)?.as_bytes()[..10]),
+            (Type::DateTime(digits), _) => packet.append_string(format_datetime(value, digits)?.as_bytes()),
+            (Type::Time(_), Value::Time(time_us)) if self.is_binary => append_binary_time(&mut packet.data, time_us),
+            (Type::Time(digits), Value::Time(time_us)) => packet.append_string(format_time(time_us, digits).as_bytes()),
+            (Type::Year, Value::Int(year)) if !self.is_binary => packet.append_string(format!("{year:04}").as_bytes()),
+            (Type::Year, _) => append_as(Format::Unsigned(2))?,
+            (Type::Bit(size), Value::Int(bits)) => {
+                packet.append_string(bits.to_be_bytes().rchunks(size.max(1)).next()?)
+            }
             _ => return None,
         }
         Some(())
     }
-}
-
-fn format_datetime(value: Value) -> Option<Vec<u8>> {
-    let time = to_calendar(value)?;
-    let ((year, month, day), (hour, minute, second, fraction)) = (time.to_calendar_date(), time.as_hms_micro());
-    Some(format!("{year:04}-{:02}-{day:02} {hour:02}:{minute:02}:{second:02}.{fraction:06}", month as u8).into())
 }
 
 fn append_binary_datetime(out: &mut Vec<u8>, value: Value) -> Option<()> {
@@ -100,28 +105,18 @@ fn append_binary_datetime(out: &mut Vec<u8>, value: Value) -> Option<()> {
     Some(())
 }
 
-fn format_double(number: f64) -> Option<String> {
-    // Of two equally close shortest forms, MySQL prints the even one. Rust does so only for a given precision.
-    let shortest = format!("{number:e}");
-    let precision = shortest.split_once('e')?.0.split_once('.').map_or(0, |(_, fraction)| fraction.len());
-    let even = format!("{number:.precision$e}");
-    place_point(if even.parse() == Ok(number) { &even } else { &shortest })
-}
-
-/// Rewrites scientific notation by MySQL's rules, which keep the exponent only for very large and small numbers.
-fn place_point(scientific: &str) -> Option<String> {
-    let (sign, magnitude) = scientific.split_at(scientific.starts_with('-').into());
-    let (mantissa, exponent) = magnitude.split_once('e')?;
-    let mantissa = mantissa.trim_end_matches('0').trim_end_matches('.');
-    let (digits, point) = (mantissa.replace('.', ""), exponent.parse::<isize>().ok()? + 1);
-    let places = point.unsigned_abs();
-    Some(if point < -14 || point >= digits.len().max(16) as isize {
-        format!("{sign}{mantissa}e{exponent}")
-    } else if point <= 0 {
-        format!("{sign}0.{}{digits}", "0".repeat(places))
-    } else if places >= digits.len() {
-        format!("{sign}{digits:0<places$}")
+fn append_binary_time(out: &mut Vec<u8>, time_us: i64) {
+    let (days, clock_us) = (time_us.unsigned_abs() / DAY_US as u64, time_us.unsigned_abs() % DAY_US as u64);
+    let (seconds, fraction) = (clock_us / SECOND_US as u64, (clock_us % SECOND_US as u64) as u32);
+    let length = if time_us == 0 {
+        0
+    } else if fraction == 0 {
+        8
     } else {
-        format!("{sign}{}.{}", &digits[..places], &digits[places..])
-    })
+        12
+    };
+    let clock = [seconds / 3600, seconds / 60 % 60, seconds % 60].map(|field| field as u8);
+    let fields = [u8::from(time_us < 0)].into_iter().chain((days as u32).to_le_bytes()).chain(clock);
+    out.push(length);
+    out.extend(fields.chain(fraction.to_le_bytes()).take(length.into()));
 }

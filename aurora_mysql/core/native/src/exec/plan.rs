@@ -1,131 +1,124 @@
-//! The plan format, which `sql/native/` writes as JSON. Plans are never stored, so the format may change freely.
+//! The format of a row program, which `sql/rows/` writes as JSON. Programs are never stored, so it may change freely.
 //!
-//! An execution has one array of values, called slots. It starts with the literals, and also holds the constants, the
-//! current row of each source and the aggregates of the current group. A correlated subquery just reads outer slots.
+//! A program is a flat list of instructions over registers, cursors and row buffers. These are all the state of an
+//! execution, so it can pause at any instruction, and it never recurses. The first registers hold the parameters.
 
 use serde::Deserialize;
 
-use super::functions::Opcode;
-use super::output::Output;
-use super::storage::Storage;
+use super::functions::Function;
 use crate::ids::TableId;
 use crate::value::Kind;
 
-pub type Slot = usize;
-/// An index into the plan's list of collations.
+pub type Register = usize;
+/// An index into `Code::labels`.
+pub type Label = usize;
+pub type CursorId = usize;
+pub type BufferId = usize;
+/// An index into the program's list of collations.
 pub type CollationId = usize;
+/// Identifies a Python function in a request.
+pub type CallId = usize;
+
+/// The buffer that has a query's result when the program halts.
+pub const RESULT: BufferId = 0;
 
 #[derive(Deserialize)]
-pub struct Plan {
-    /// The kind of each literal, or `None` for NULL.
-    pub literals: Vec<Option<Kind>>,
-    /// A literal or a result with a larger byte is outside the session's character set.
-    pub max_byte: u8,
-    pub slot_count: usize,
-    /// These are evaluated first, so that an invalid literal declines even if no row is compared with it.
-    pub constants: Vec<(Slot, Expr)>,
+pub struct Code {
+    pub instructions: Vec<Instruction>,
+    /// The position of each label in `instructions`. A program starts at label 0.
+    pub labels: Vec<usize>,
+    pub register_count: usize,
+    pub cursor_count: usize,
+    pub buffer_count: usize,
+    /// The registers of the program's constants.
+    pub constants: Vec<Register>,
     /// The tables of plain reads.
     pub tables: Vec<TableId>,
-    pub statement: Statement,
+    /// Has the value of FOUND_ROWS() in the end, unless that is the number of result rows.
+    pub found_rows: Option<Register>,
 }
 
+/// The first register of an instruction receives its result.
 #[derive(Deserialize)]
-pub enum Statement {
-    Select(Query, Output),
-    Insert(Target, Insert),
-    Update(Target, Source, Assignments),
-    /// The lookups find rows that reference a deleted row.
-    Delete(Source, Vec<Lookup>),
-}
+pub enum Instruction {
+    Copy(Register, Register),
+    Increment(Register, i64),
+    /// If the function has no result for these arguments, the Python function is requested. That is how all warnings
+    /// and errors arise. Without one, the execution is declined.
+    Call(Register, Function, Vec<Register>, Option<CallId>),
+    Compare(Register, Comparison, Register, Register),
+    /// Replaces text with its equality key or its sort key.
+    EqualityKey(Register, Register, CollationId),
+    SortKey(Register, Register, CollationId),
+    /// The statement's start time in UTC, with this many fractional digits. The call reads a time that SET has fixed.
+    Now(Register, u32, CallId),
+    Random(Register),
+    Request(Register, CallId, Vec<Register>),
 
-#[derive(Deserialize)]
-pub enum Expr {
-    Slot(Slot),
-    Null,
-    Int(i128),
-    Text(String),
-    /// The statement's start time in UTC, with this many fractional digits.
-    Now(u32),
-    Call(Opcode, Vec<Expr>),
-    And(Vec<Expr>),
-    Or(Vec<Expr>),
-    Case(Vec<(Expr, Expr)>, Box<Expr>),
-    Key(CollationId, Box<Expr>),
-    SortKey(CollationId, Box<Expr>),
-    In(Box<Expr>, Choices),
-    Exists(Box<Query>),
-    Scalar(Box<Query>),
-}
+    Jump(Label),
+    JumpIf(Test, Register, Label),
+    /// Jumps unless this is the first time, which the register records.
+    Once(Register, Label),
+    Halt,
 
-#[derive(Deserialize)]
-pub enum Choices {
-    List(Vec<Expr>),
-    Query(Box<Query>),
-}
+    /// Opens a cursor on a search. `NextRow` decodes the first columns of its next row, or jumps after the last row.
+    Seek(CursorId, Box<Search>),
+    Lock(CursorId, Box<LockedSearch>),
+    NextRow(CursorId, Register, usize, Label),
 
-#[derive(Deserialize)]
-pub struct Query {
-    /// The nested loops, outermost first.
-    pub sources: Vec<Source>,
-    pub grouping: Option<Grouping>,
-    pub having: Vec<Expr>,
-    pub items: Vec<Expr>,
-    /// The values that rows are compared by. The first `distinct_keys` of them identify duplicates.
-    pub keys: Vec<Expr>,
-    pub distinct_keys: usize,
-    /// An index into `keys`, and whether the order is descending.
-    pub order: Vec<(usize, bool)>,
-    pub limit: Option<Expr>,
-    pub offset: Option<Expr>,
-    /// Identifies an uncorrelated subquery, which runs only once.
-    pub cache_id: Option<usize>,
-}
+    Clear(BufferId),
+    Append(BufferId, Vec<Register>),
+    /// Fills a buffer with the rows that a Python function returns.
+    Load(BufferId, CallId),
+    /// Sorts stably by columns, each of which may be descending.
+    Sort(BufferId, Vec<(usize, bool)>),
+    /// Opens a cursor on a buffer. The cursor also sees rows that are appended later.
+    Scan(CursorId, BufferId),
+    NextBuffered(CursorId, Vec<Register>, Label),
+    /// Reads how often the buffer has counted a key, and then adds to that number, which stays at least 0.
+    CountKey(Register, BufferId, Vec<Register>, i64),
 
-#[derive(Deserialize)]
-pub struct Grouping {
-    pub keys: Vec<Expr>,
-    pub aggregates: Vec<Aggregate>,
-    /// The only aggregate is MIN or MAX, and the first row has its value.
-    pub needs_one_row: bool,
-}
-
-#[derive(Deserialize)]
-pub struct Aggregate {
-    pub function: AggregateFunction,
-    pub argument: Expr,
-    /// The value that MIN, MAX and DISTINCT compare.
-    pub key: Option<Expr>,
-    pub slot: Slot,
+    /// Selects the group of a key. A new group gets a row with the second list, and this many aggregates.
+    Group(BufferId, Vec<Register>, Vec<Register>, usize),
+    /// Adds to the selected group's aggregate with this number.
+    Accumulate(BufferId, usize, Box<Aggregate>),
+    /// Appends the results of the aggregates to the row of each group.
+    FinishGroups(BufferId, Vec<AggregateFunction>),
+    /// Sorts a buffer for a window, and appends the function's result to each row.
+    Window(BufferId, Box<Window>),
 }
 
 #[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum AggregateFunction {
-    Count,
-    Sum,
-    Min,
-    Max,
+pub enum Comparison {
+    #[serde(rename = "=")]
+    Equal,
+    #[serde(rename = "<>")]
+    NotEqual,
+    #[serde(rename = "<")]
+    Less,
+    #[serde(rename = "<=")]
+    LessOrEqual,
+    #[serde(rename = ">")]
+    Greater,
+    #[serde(rename = ">=")]
+    GreaterOrEqual,
+    #[serde(rename = "<=>")]
+    NullSafeEqual,
 }
 
-#[derive(Deserialize)]
-pub struct Source {
-    pub access: Access,
-    pub first_slot: Slot,
-    /// The number of leading columns that the statement uses.
-    pub width: usize,
-    pub filters: Vec<Expr>,
-    /// A LEFT JOIN: if no row passes `filters`, the source has one row of NULLs.
-    pub is_optional: bool,
-    /// The conditions that also apply to that row.
-    pub late_filters: Vec<Expr>,
+/// A condition is an integer or NULL.
+#[derive(Clone, Copy, Deserialize)]
+pub enum Test {
+    True,
+    NotTrue,
+    False,
+    Null,
+    NotNull,
 }
 
+/// An expression of a write: the instructions from a label to the next `Halt`, if it needs any, and their result.
 #[derive(Deserialize)]
-pub enum Access {
-    Read(Search),
-    Lock(Search, Locking),
-    Derived(Box<Query>),
-}
+pub struct Expr(pub Option<Label>, pub Register);
 
 /// The leading columns of an index of the row store. Index 0 is the primary key.
 #[derive(Deserialize)]
@@ -141,70 +134,123 @@ pub struct KeyPart {
     pub position: usize,
     pub kind: Kind,
     pub collation: Option<CollationId>,
+    /// The index has the start of a text's sort key, instead of its equality key.
+    pub is_sorted: bool,
 }
 
+/// Reads ranges of one index in its order, or the union of ranges of several indexes in the order of the stored key.
 #[derive(Deserialize)]
 pub struct Search {
-    pub index: Index,
-    /// The normalized values of the first columns, and inclusive bounds for the next one.
-    pub prefix: Vec<Choices>,
-    pub low: Option<Expr>,
-    pub high: Option<Expr>,
+    pub scans: Vec<IndexScan>,
     pub backwards: bool,
-    /// Return the rows in the order of their stored primary keys, or else of `sort_keys` if there are any.
-    pub sorts_rows: bool,
-    pub sort_keys: Vec<Expr>,
+    /// The query probably stops after this many rows.
+    pub wanted: Option<Register>,
+    /// Finds the rows by a whole primary key if the table is not in the row store.
+    pub fetch: Option<(CallId, Vec<Register>)>,
 }
 
 #[derive(Deserialize)]
-pub struct Locking {
+pub struct IndexScan {
+    pub index: Index,
+    pub ranges: Vec<Range>,
+}
+
+/// Gives the values of the first columns, and limits the next one.
+#[derive(Deserialize)]
+pub struct Range {
+    pub prefix: Vec<Choices>,
+    /// A value, and whether it is included.
+    pub low: Option<(Register, bool)>,
+    pub high: Option<(Register, bool)>,
+    pub starts_with: Option<Register>,
+}
+
+#[derive(Deserialize)]
+pub enum Choices {
+    /// NULL matches no row.
+    Values(Vec<Register>),
+    NullSafe(Register),
+    /// The first column of a buffer.
+    Buffer(BufferId),
+}
+
+/// Locks the rows that whole primary or unique keys name. Declines if one of them fails `filters`.
+#[derive(Deserialize)]
+pub struct LockedSearch {
+    pub index: Index,
+    pub keys: Vec<Choices>,
     pub primary_key: Index,
+    /// Where `filters` read the row.
+    pub first_register: Register,
+    pub width: usize,
+    pub filters: Vec<Expr>,
     pub is_exclusive: bool,
     pub may_wait: bool,
+    pub limit: Option<Register>,
 }
 
-/// Searches `index` for the values that another row has at `positions`.
+/// Its numbers are registers, or in a window the columns of a row.
 #[derive(Deserialize)]
-pub struct Lookup {
-    pub index: Index,
-    pub positions: Vec<usize>,
-}
-
-/// The table that a statement writes, and its constraints.
-#[derive(Deserialize)]
-pub struct Target {
-    /// Where assignments and checks read the row.
-    pub first_slot: Slot,
-    pub columns: Vec<Column>,
-    pub primary_key: Index,
-    pub unique_keys: Vec<(String, Index)>,
-    pub parents: Vec<Lookup>,
-    pub checks: Vec<Expr>,
+pub struct Aggregate {
+    pub function: AggregateFunction,
+    pub value: usize,
+    /// The values that identify duplicates, for DISTINCT.
+    pub distinct: Vec<usize>,
+    /// The values by which MIN and MAX choose, and GROUP_CONCAT sorts.
+    pub order: Vec<(usize, bool)>,
 }
 
 #[derive(Deserialize)]
-pub struct Column {
-    pub storage: Storage,
-    pub is_nullable: bool,
-    pub is_indexed: bool,
-    /// A change would move the row, advance a counter or affect child rows, so Python must make it.
-    pub is_fixed: bool,
+#[serde(rename_all = "snake_case")]
+pub enum AggregateFunction {
+    Count,
+    Sum,
+    /// The value that sorts first.
+    First,
+    /// Joins texts with a separator.
+    Join(String),
+    BitAnd,
+    BitOr,
+    BitXor,
+    VarPop,
+    VarSamp,
+}
+
+/// Its numbers are columns of the buffer.
+#[derive(Deserialize)]
+pub struct Window {
+    pub partition: Vec<usize>,
+    pub order: Vec<(usize, bool)>,
+    pub start: FrameBound,
+    pub end: FrameBound,
+    pub function: WindowFunction,
 }
 
 #[derive(Deserialize)]
-pub struct Assignments {
-    pub explicit: Vec<(usize, Expr)>,
-    /// ON UPDATE CURRENT_TIMESTAMP, which applies only if the row changed.
-    pub automatic: Vec<(usize, Expr)>,
+pub enum FrameBound {
+    Unbounded,
+    /// The first or last of the rows that sort like the current one.
+    Peers,
+    /// A distance from the current row, which is negative for preceding rows.
+    Rows(i64),
+    /// The first or last row whose sort value is within the one in this column.
+    Value(usize),
 }
 
 #[derive(Deserialize)]
-pub struct Insert {
-    /// Each row has a value for every column.
-    pub rows: Vec<Vec<Expr>>,
-    /// The position of the AUTO_INCREMENT column, which is the whole primary key.
-    pub auto_position: Option<usize>,
-    pub zero_generates_id: bool,
-    /// ON DUPLICATE KEY UPDATE of a single row: where the assignments read the proposed row, and the assignments.
-    pub on_duplicate: Option<(Slot, Assignments)>,
+#[serde(rename_all = "snake_case")]
+pub enum WindowFunction {
+    RowNumber,
+    Rank,
+    DenseRank,
+    PercentRank,
+    CumeDist,
+    Ntile(usize),
+    /// The value, the distance and the default.
+    Lag(usize, usize, usize),
+    Lead(usize, usize, usize),
+    /// The value, and its position in the frame.
+    NthValue(usize, usize),
+    LastValue(usize),
+    Aggregate(Aggregate),
 }

@@ -4,7 +4,7 @@ use bumpalo::Bump;
 use serde::Deserialize;
 
 use super::decimal::{Decimal, to_double};
-use super::functions::count_chars;
+use super::functions::strings::count_chars;
 use super::temporal::{SECOND_US, to_date, to_microseconds, truncate};
 use crate::collation::{has_only_bytes_up_to, trim_spaces};
 use crate::value::Value;
@@ -53,7 +53,7 @@ impl Storage {
             (&Self::Decimal { precision, scale, is_unsigned }, _) => {
                 let number = Decimal::from_value(value)?.rescale(scale)?;
                 let fits = number.units.unsigned_abs() < 10u128.checked_pow(precision)?;
-                (fits && !(is_unsigned && number.units < 0)).then(|| number.to_value(arena))
+                number.to_value(arena).filter(|_| fits && !(is_unsigned && number.units < 0))
             }
             (Self::Double, _) => to_double(value).map(Value::Float),
             (Self::Text { .. }, Value::Int(number)) => {

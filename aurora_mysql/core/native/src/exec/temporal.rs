@@ -1,4 +1,4 @@
-//! Parses and splits dates. Zero dates and unusual spellings give `None`.
+//! Parses, splits and prints dates and times. Zero dates and unusual spellings give `None`.
 
 use time::{Date, Month, UtcDateTime};
 
@@ -30,6 +30,34 @@ pub fn to_calendar(value: Value) -> Option<UtcDateTime> {
 /// Keeps `digits` fractional digits.
 pub fn truncate(time_us: i64, digits: u32) -> i64 {
     time_us - time_us.rem_euclid(10i64.pow(6u32.saturating_sub(digits)))
+}
+
+pub fn format_datetime(value: Value, digits: u32) -> Option<String> {
+    let time = to_calendar(value)?;
+    let ((year, month, day), (hour, minute, second, fraction)) = (time.to_calendar_date(), time.as_hms_micro());
+    let whole = format!("{year:04}-{:02}-{day:02} {hour:02}:{minute:02}:{second:02}", month as u8);
+    Some(whole + &format_fraction(fraction.into(), digits))
+}
+
+pub fn format_time(time_us: i64, digits: u32) -> String {
+    let (sign, magnitude_us) = (if time_us < 0 { "-" } else { "" }, time_us.unsigned_abs());
+    let (seconds, fraction) = (magnitude_us / SECOND_US as u64, magnitude_us % SECOND_US as u64);
+    format!(
+        "{sign}{:02}:{:02}:{:02}{}",
+        seconds / 3600,
+        seconds / 60 % 60,
+        seconds % 60,
+        format_fraction(fraction, digits)
+    )
+}
+
+fn format_fraction(fraction_us: u64, digits: u32) -> String {
+    if digits == 0 { String::new() } else { format!(".{fraction_us:06}")[..=digits.min(6) as usize].to_owned() }
+}
+
+/// Returns the microseconds of a time of day in the standard format.
+pub fn parse_time(text: &[u8]) -> Option<i64> {
+    parse(&[b"1970-01-01 ", text.get(..text.len().min(PATTERN.len()))?].concat())
 }
 
 fn parse(text: &[u8]) -> Option<i64> {

@@ -1,20 +1,27 @@
 //! Runs UPDATE and DELETE, and checks the constraints of written rows.
 
+use super::Row;
 use super::access::StoredRow;
-use super::plan::{Access, Assignments, Column, Expr, Lookup, Source, Target};
-use super::{Execution, Row};
+use super::command::{Assignments, Column, Lookup, Target};
+use super::machine::{Execution, passes};
+use super::plan::{Expr, LockedSearch, Test};
 use crate::context::{Attempt, Declined, Written, require};
 use crate::locks::mode::Mode;
 use crate::store::record::Bytes;
 use crate::transaction::write_set::RowChange;
 use crate::value::{MAX_ROW_BYTES, Value};
 
-impl<'a> Execution<'a> {
-    pub fn update(&mut self, target: &'a Target, source: &'a Source, assignments: &'a Assignments) -> Attempt<Written> {
+impl<'a> Execution<'a, '_> {
+    pub fn update(
+        &mut self,
+        target: &'a Target,
+        search: &LockedSearch,
+        assignments: &'a Assignments,
+    ) -> Attempt<Written> {
         let mut keys = target.unique_keys.iter().map(|(_, index)| index).chain([&target.primary_key]);
         let assigned = || assignments.explicit.iter().chain(&assignments.automatic).map(|(position, _)| *position);
         let changes_keys = keys.any(|index| index.parts.iter().any(|part| assigned().any(|at| at == part.position)));
-        let rows = self.lock_rows(source, usize::MAX, !changes_keys)?;
+        let rows = self.lock_rows(search, !changes_keys)?;
         let (matched, mut changed) = (rows.len() as u64, 0);
         for &row in rows {
             changed += u64::from(self.update_row(target, row, assignments)?);
@@ -26,14 +33,13 @@ impl<'a> Execution<'a> {
         })
     }
 
-    pub fn delete(&mut self, source: &'a Source, children: &[Lookup]) -> Attempt<Written> {
-        let Access::Lock(search, _) = &source.access else { return Err(Declined::Value) };
+    pub fn delete(&mut self, search: &LockedSearch, children: &[Lookup]) -> Attempt<Written> {
         let children = if self.context.flags().checks_foreign_keys { children } else { &[] };
-        let rows = self.lock_rows(source, usize::MAX, false)?;
+        let rows = self.lock_rows(search, false)?;
         for row in rows {
             // No child can appear meanwhile, because its writer would have to lock this row.
             for child in children {
-                if let Some(key) = self.extract_reference(child, self.decode(row.data))? {
+                if let Some(key) = self.extract_reference(child, self.state.decode(row.data))? {
                     let latest = self.context.read_latest(child.index.table, Mode::Shared)?;
                     require(self.find(&latest, &child.index, key)?.is_none(), Declined::Constraint)?;
                 }
@@ -52,12 +58,12 @@ impl<'a> Execution<'a> {
         row: StoredRow<'a>,
         assignments: &'a Assignments,
     ) -> Attempt<bool> {
-        let (table, old) = (target.primary_key.table, self.decode(row.data));
-        self.set_slots(target.first_slot, old);
+        let (table, old) = (target.primary_key.table, self.state.decode(row.data));
+        self.state.set_registers(target.first_register, old);
         if self.assign(target, &assignments.explicit)?.iter().zip(old).all(|(new, old)| new.is_identical(old)) {
             return Ok(false);
         }
-        let new = &*self.arena.alloc_slice_copy(self.assign(target, &assignments.automatic)?);
+        let new = &*self.state.arena.alloc_slice_copy(self.assign(target, &assignments.automatic)?);
         let has_changed = |position: usize| !old[position].is_identical(&new[position]);
         let changes_any =
             |test: fn(&Column) -> bool| (0..old.len()).any(|at| test(&target.columns[at]) && has_changed(at));
@@ -82,26 +88,26 @@ impl<'a> Execution<'a> {
         Ok(true)
     }
 
-    /// Changes the row in the target's slots, so that each assignment sees the earlier ones, and returns it.
+    /// Changes the row in the target's registers, so that each assignment sees the earlier ones, and returns it.
     fn assign(&mut self, target: &Target, assignments: &'a [(usize, Expr)]) -> Attempt<&[Value<'a>]> {
         for (position, expr) in assignments {
             let value = self.evaluate(expr)?;
-            self.slots[target.first_slot + position] = self.convert(&target.columns[*position], value)?;
+            self.state.registers[target.first_register + position] = self.convert(&target.columns[*position], value)?;
         }
-        Ok(&self.slots[target.first_slot..][..target.columns.len()])
+        Ok(&self.state.registers[target.first_register..][..target.columns.len()])
     }
 
     pub fn convert(&self, column: &Column, value: Value<'a>) -> Attempt<Value<'a>> {
         match value {
             Value::Null => require(column.is_nullable, Declined::Constraint).map(|()| value),
-            _ => column.storage.convert(value, self.arena).ok_or(Declined::Value),
+            _ => column.storage.convert(value, self.state.arena).ok_or(Declined::Value),
         }
     }
 
     pub fn encode_row(&mut self, row: &[Value]) -> Attempt<Bytes> {
         let mut data = Vec::with_capacity(256);
         for &value in row {
-            self.charge_for(value)?;
+            self.state.charge_for(value)?;
             value.write(&mut data);
         }
         require(data.len() <= MAX_ROW_BYTES, Declined::Value)?;
@@ -110,8 +116,11 @@ impl<'a> Execution<'a> {
 
     /// Declines if a CHECK constraint is false.
     pub fn check_row(&mut self, target: &'a Target, row: &[Value<'a>]) -> Attempt<()> {
-        self.set_slots(target.first_slot, row);
-        target.checks.iter().try_for_each(|check| require(self.test(check)? != Some(false), Declined::Constraint))
+        self.state.set_registers(target.first_register, row);
+        target
+            .checks
+            .iter()
+            .try_for_each(|check| require(!passes(Test::False, self.evaluate(check)?)?, Declined::Constraint))
     }
 
     pub fn lock_parent(&mut self, parent: &Lookup, row: &[Value<'a>]) -> Attempt<()> {
@@ -124,10 +133,9 @@ impl<'a> Execution<'a> {
     }
 
     /// Returns the normalized values of a foreign key, or `None` if one is NULL.
-    fn extract_reference(&self, lookup: &Lookup, row: &[Value<'a>]) -> Attempt<Option<Row<'a>>> {
-        let parts = lookup.index.parts.iter().zip(&lookup.positions);
-        let key =
-            self.arena.alloc_slice_try_fill_iter(parts.map(|(part, &at)| self.normalize(part.collation, row[at])))?;
+    fn extract_reference(&mut self, lookup: &Lookup, row: &[Value<'a>]) -> Attempt<Option<Row<'a>>> {
+        let (arena, parts) = (self.state.arena, lookup.index.parts.iter().zip(&lookup.positions));
+        let key = arena.alloc_slice_try_fill_iter(parts.map(|(part, &at)| self.state.normalize(part, row[at])))?;
         Ok((!key.contains(&Value::Null)).then_some(key))
     }
 }

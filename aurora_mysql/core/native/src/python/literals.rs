@@ -1,36 +1,24 @@
 //! Splits a statement into its plan cache key and its literals.
 
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyString, PyTuple};
 
 use super::convert::to_object;
-use crate::literals::{Literal, find_literals};
-use crate::value::Value;
+use crate::literals::{KIND_MARK, Query};
 
-type Split<'py> = (Bound<'py, PyTuple>, Vec<Bound<'py, PyAny>>);
+type Split<'py> = (Bound<'py, PyTuple>, Vec<Bound<'py, PyAny>>, bool);
 
 #[pyfunction]
-pub fn split_literals<'py>(sql: &Bound<'py, PyString>, short_decimal_digits: usize) -> PyResult<Option<Split<'py>>> {
+pub fn split_literals<'py>(sql: &Bound<'py, PyString>) -> PyResult<Option<Split<'py>>> {
     let py = sql.py();
     // A string with surrogates holds binary data, which the full tokenizer handles.
-    let Ok(sql) = sql.to_str() else { return Ok(None) };
-    let Some(literals) = find_literals(sql.as_bytes()) else { return Ok(None) };
-    let (mut key, mut values, mut end) = (Vec::with_capacity(2 * literals.len() + 1), Vec::new(), 0);
-    for (literal, span) in literals {
-        let text = &sql.as_bytes()[span.clone()];
-        let (mark, value) = match literal {
-            Literal::Integer(number) => (intern!(py, "i"), Value::Int(number.into())),
-            Literal::String => (intern!(py, "s"), Value::Text(&text[1..text.len() - 1])),
-            Literal::Decimal { integer_digits } if integer_digits <= short_decimal_digits => {
-                (intern!(py, "d"), Value::Decimal(text))
-            }
-            Literal::Decimal { .. } => (intern!(py, "D"), Value::Decimal(text)),
-        };
-        key.extend([PyString::new(py, &sql[end..span.start]), mark.clone()]);
-        values.push(to_object(py, value)?);
-        end = span.end;
+    let Some(query) = sql.to_str().ok().and_then(|sql| Query::parse(sql.as_bytes())) else { return Ok(None) };
+    let mut key = Vec::new();
+    for (number, part) in query.key.split(|&byte| byte == KIND_MARK).enumerate() {
+        let (kind, text) = part.split_at(number.min(1));
+        key.extend((number > 0).then(|| PyString::from_bytes(py, kind)).transpose()?);
+        key.push(PyString::from_bytes(py, text)?);
     }
-    key.push(PyString::new(py, &sql[end..]));
-    Ok(Some((PyTuple::new(py, key)?, values)))
+    let values = query.values().into_iter().map(|value| to_object(py, value)).collect::<PyResult<_>>()?;
+    Ok(Some((PyTuple::new(py, key)?, values, query.has_unusual_spelling)))
 }

@@ -5,6 +5,7 @@ mod convert;
 mod core;
 mod counters;
 mod encoder;
+mod execution;
 mod journal;
 mod literals;
 mod locks;
@@ -45,13 +46,14 @@ mod _native {
         core::Core,
         counters::Counters,
         encoder::{RowEncoder, join_packets},
+        execution::Execution,
         journal::{CopyFiles, JournalCompletions, JournalThread},
         literals::split_literals,
         locks::Locks,
-        plan::Plan,
+        plan::{Plan, Program},
         rows::Rows,
         session::Session,
-        statement::{Statement, StatementCache},
+        statement::{PreparedText, Statement, StatementCache},
         store::{Filler, LoadedRows, SavedTable, Store, Table},
         tls::{TlsConfig, TlsError, TlsSession},
         transaction::Transaction,

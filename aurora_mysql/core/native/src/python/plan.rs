@@ -1,13 +1,47 @@
-//! Builds executable plans from the planner's data.
+//! Builds programs and commands from the planners' data.
 
 use std::sync::Arc;
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
+use pyo3::types::{PyBytes, PyTuple};
 
 use super::collation::Collation;
+use super::convert::encode_row;
 use crate::context::Executable;
-use crate::exec::Program;
+use crate::exec::command::Command;
+use crate::exec::functions::Zone;
+use crate::exec::machine;
+
+pub fn to_value_error(error: impl ToString) -> PyErr {
+    PyValueError::new_err(error.to_string())
+}
+
+#[pyclass(frozen)]
+pub struct Program(pub Arc<machine::Program>);
+
+#[pymethods]
+impl Program {
+    #[new]
+    fn new(
+        json: &str,
+        constants: &Bound<PyTuple>,
+        collations: Vec<Bound<Collation>>,
+        zone: &Bound<PyAny>,
+    ) -> PyResult<Self> {
+        let zone = match zone.cast::<PyBytes>() {
+            Ok(data) => Zone::Named(tz::TimeZone::from_tz_data(data.as_bytes()).map_err(to_value_error)?),
+            Err(_) => Zone::Fixed { offset_s: zone.extract()? },
+        };
+        let code = serde_json::from_str(json).map_err(to_value_error)?;
+        let collations = collations.iter().map(|collation| collation.get().0.clone()).collect();
+        Ok(Self(Arc::new(machine::Program::new(code, encode_row(constants)?, collations, zone))))
+    }
+
+    fn should_skip(&self) -> bool {
+        self.0.should_skip()
+    }
+}
 
 #[pyclass(frozen)]
 pub struct Plan(pub Arc<dyn Executable>);
@@ -15,9 +49,8 @@ pub struct Plan(pub Arc<dyn Executable>);
 #[pymethods]
 impl Plan {
     #[new]
-    fn new(json: &str, collations: Vec<Bound<Collation>>) -> PyResult<Self> {
-        let plan = serde_json::from_str(json).map_err(|error| PyValueError::new_err(error.to_string()))?;
-        let collations = collations.iter().map(|collation| collation.get().0.clone()).collect();
-        Ok(Self(Arc::new(Program::new(plan, collations))))
+    fn new(program: &Program, json: &str) -> PyResult<Self> {
+        let description = serde_json::from_str(json).map_err(to_value_error)?;
+        Ok(Self(Arc::new(Command { program: program.0.clone(), description })))
     }
 }

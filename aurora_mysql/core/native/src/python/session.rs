@@ -6,14 +6,15 @@ use std::time::Duration;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 
-use super::convert::duplicate_descriptor;
+use super::convert::{duplicate_descriptor, untag};
 use super::core::Core;
-use super::statement::{Statement, StatementCache, convert_record};
+use super::statement::{PreparedText, StatementCache, convert_record};
 use super::tls::TlsSession;
 use super::transaction::{Transaction, parse_isolation};
 use crate::context::{Declined, SessionFlags};
 use crate::ids::{OwnerId, SessionId};
 use crate::session::connection::{Connection, Departure, Socket};
+use crate::session::prepared::Change;
 use crate::session::runner::{Effects, Settings, Wait};
 
 /// The fields of `SessionOptions` in `core/types.py`.
@@ -31,6 +32,8 @@ struct Options {
     isolation: String,
     is_read_only: bool,
     lock_timeout_s: Option<f64>,
+    tracks_autocommit: bool,
+    tracks_transactions: bool,
 }
 
 impl TryFrom<Options> for Settings {
@@ -41,7 +44,13 @@ impl TryFrom<Options> for Settings {
         Ok(Self {
             cache: options.cache.get().0.clone(),
             client: Arc::new(options.client),
-            flags: SessionFlags { counts_found_rows, checks_foreign_keys, uses_real_time, has_old_catalog: false },
+            flags: SessionFlags {
+                counts_found_rows,
+                checks_foreign_keys,
+                uses_real_time,
+                max_string_bytes: options.max_command_bytes,
+                ..Default::default()
+            },
             isolation: parse_isolation(&options.isolation)?,
             is_read_only: options.is_read_only,
             lock_timeout: options.lock_timeout_s.and_then(|timeout_s| Duration::try_from_secs_f64(timeout_s).ok()),
@@ -49,6 +58,8 @@ impl TryFrom<Options> for Settings {
             deprecates_eof: options.deprecates_eof,
             max_command_bytes: options.max_command_bytes,
             record_above_s: options.record_above_s,
+            tracks_autocommit: options.tracks_autocommit,
+            tracks_transactions: options.tracks_transactions,
         })
     }
 }
@@ -70,7 +81,7 @@ impl Session {
 impl Drop for Session {
     fn drop(&mut self) {
         let mut sessions = self.core.sessions.write().unwrap();
-        // A session gets a new object when its settings change.
+        // A session gets a new object when its statement cache changes.
         if sessions.get(&self.id).is_some_and(|current| Arc::ptr_eq(current, &self.connection)) {
             sessions.remove(&self.id);
         }
@@ -87,16 +98,36 @@ impl Session {
         Ok(Self { id, core: core.0.clone(), connection })
     }
 
-    fn enter(&self, transaction: &Transaction) {
-        self.lock().runner.transaction = Some(transaction.handle.clone());
+    fn configure(&self, options: Options) -> PyResult<()> {
+        let replaced = std::mem::replace(&mut self.lock().runner.settings, options.try_into()?);
+        drop(replaced); // Outside the lock, because this can run Python code.
+        Ok(())
     }
 
-    fn bind_prepared(&self, id: u32, statement: &Statement, types: &[u8]) {
-        self.lock().runner.prepared.insert(id, (statement.0.clone(), types.to_vec()));
+    fn enter(&self, transaction: Option<&Transaction>, last_statement_id: u32, statement_room: usize) {
+        let runner = &mut self.lock().runner;
+        runner.transaction = transaction.map(|transaction| transaction.handle.clone());
+        (runner.prepared.last_id, runner.prepared.room) = (last_statement_id, statement_room);
+    }
+
+    fn bind_prepared(&self, id: u32, text: &PreparedText, types: &[u8]) {
+        self.lock().runner.prepared.bind(id, text.0.clone(), types);
     }
 
     fn unbind_prepared(&self, id: u32) {
-        self.lock().runner.prepared.remove(&id);
+        self.lock().runner.prepared.unbind(id);
+    }
+
+    fn take_prepared_changes<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyTuple>> {
+        let (last_id, changes) = {
+            let prepared = &mut self.lock().runner.prepared;
+            (prepared.last_id, prepared.take_changes())
+        };
+        let convert = |(id, change): &Change| {
+            let tag = change.as_ref().and_then(|(tag, _)| tag.as_ref()).map(|tag| untag(py, tag));
+            (*id, tag, change.as_ref().map(|(_, types)| types.clone()))
+        };
+        (last_id, changes.iter().map(convert).collect::<Vec<_>>()).into_pyobject(py)
     }
 
     fn execute<'py>(&self, py: Python<'py>, command: &[u8]) -> Option<Bound<'py, PyBytes>> {
@@ -135,7 +166,7 @@ impl Session {
     fn leave<'py>(&self, py: Python<'py>, is_killed: bool) -> PyResult<Bound<'py, PyTuple>> {
         let Departure { effects, transaction, commit, failed, unread, unsent, is_broken, declined } =
             self.lock().leave(&self.core, is_killed);
-        let Effects { statements, row_count, found_rows, last_insert_id, commit_lsn } = effects;
+        let Effects { statements, row_count, found_rows, last_insert_id, commit_lsn, warned, settings } = effects;
         let transaction = transaction.map(|handle| {
             let mut open = handle.lock().unwrap();
             if !open.is_registered() {
@@ -147,12 +178,9 @@ impl Session {
         let commit = commit.transpose()?;
         let failed = failed.map(|(error, record)| convert_record(py, record).map(|record| (error as u16, record)));
         let failed = failed.transpose()?;
+        let warned = warned.as_ref().map(|tag| untag(py, tag));
         (
-            statements,
-            row_count,
-            found_rows,
-            last_insert_id,
-            commit_lsn,
+            (statements, row_count, found_rows, last_insert_id, commit_lsn, warned, settings),
             transaction,
             commit,
             failed,

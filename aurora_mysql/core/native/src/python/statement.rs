@@ -6,12 +6,40 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyString, PyTuple};
 
-use super::convert::{encode_tuple, to_tuple, untag};
+use super::convert::{encode_row, to_tuple, untag};
 use super::plan::Plan;
-use crate::session::protocol::Query;
-use crate::session::statement::{self, Action, Template};
+use super::transaction::parse_isolation;
+use crate::literals::Query;
+use crate::session::statement::{self, Action, Preparation, Setting, add_variant};
 use crate::session::statistics::{Measurement, Record, Source, Totals};
+use crate::session::template::Template;
 use crate::value::Values;
+
+/// The fields of `Template` in `core/types.py`.
+#[derive(FromPyObject)]
+struct TemplateFields<'py> {
+    params: Bound<'py, PyTuple>,
+    given: Vec<usize>,
+    pinned: Vec<usize>,
+    sized: Vec<usize>,
+    kinds: Vec<String>,
+    numeric: Vec<usize>,
+    has_cells: bool,
+    names_columns: bool,
+}
+
+fn parse_action(action: &Bound<PyAny>) -> PyResult<Action> {
+    let Ok(name) = action.extract::<&str>() else { return Ok(Action::Run(action.cast::<Plan>()?.get().0.clone())) };
+    Ok(match name {
+        "BEGIN" | "BEGIN READ ONLY" => Action::Begin(name != "BEGIN"),
+        "COMMIT" => Action::Commit,
+        "ROLLBACK" => Action::Rollback,
+        "AUTOCOMMIT" => Action::Set(Setting::Autocommit(None)),
+        "AUTOCOMMIT ON" | "AUTOCOMMIT OFF" => Action::Set(Setting::Autocommit(Some(name == "AUTOCOMMIT ON"))),
+        "READ ONLY" | "READ WRITE" => Action::Set(Setting::ReadOnly(name == "READ ONLY")),
+        level => Action::Set(Setting::Isolation(parse_isolation(level)?)),
+    })
+}
 
 #[pyclass(frozen)]
 pub struct Statement(pub Arc<statement::Statement>);
@@ -22,24 +50,36 @@ impl Statement {
     fn new(
         action: &Bound<PyAny>,
         tag: Py<PyAny>,
-        params: &Bound<PyTuple>,
-        given: Vec<usize>,
-        pinned: Vec<usize>,
+        template: TemplateFields,
         header: Option<(Vec<u8>, u8)>,
+        warning_count: u16,
     ) -> PyResult<Self> {
-        let action = match action.extract() {
-            Ok("BEGIN") => Action::Begin,
-            Ok("COMMIT") => Action::Commit,
-            Ok("ROLLBACK") => Action::Rollback,
-            _ => Action::Run(action.cast::<Plan>()?.get().0.clone()),
-        };
+        let TemplateFields { params, given, pinned, sized, kinds, numeric, has_cells, names_columns } = template;
         if given.iter().any(|&position| position >= params.len()) {
             return Err(PyValueError::new_err("no such parameter"));
         }
-        let mut template = Template { sample: Vec::new(), count: params.len(), given, pinned };
-        encode_tuple(params, &mut template.sample)?;
-        let totals = Default::default();
-        Ok(Self(Arc::new(statement::Statement { action, template, header, tag: Arc::new(tag), totals })))
+        let (sample, count) = (encode_row(&params)?, params.len());
+        let template = Template { sample, count, given, pinned, sized, kinds, numeric, has_cells, names_columns };
+        let (action, tag, totals) = (parse_action(action)?, Arc::new(tag), Default::default());
+        Ok(Self(Arc::new(statement::Statement { action, template, header, warning_count, tag, totals })))
+    }
+}
+
+#[pyclass(frozen)]
+pub struct PreparedText(pub Arc<statement::PreparedText>);
+
+#[pymethods]
+impl PreparedText {
+    #[new]
+    fn new() -> Self {
+        Self(Arc::default())
+    }
+
+    fn add(&self, statement: &Statement) {
+        let mut variants = self.0.variants.write().unwrap();
+        let added = add_variant(&variants, &statement.0);
+        let replaced = std::mem::replace(&mut *variants, added);
+        drop((variants, replaced)); // The lock first, because this can run Python code.
     }
 }
 
@@ -49,20 +89,30 @@ pub struct StatementCache(pub Arc<statement::StatementCache>);
 #[pymethods]
 impl StatementCache {
     #[new]
-    fn new(short_decimal_digits: usize) -> Self {
-        Self(Arc::new(statement::StatementCache { by_key: Default::default(), short_decimal_digits }))
+    fn new() -> Self {
+        Self(Arc::default())
     }
 
     fn add(&self, sql: &str, statement: &Statement) -> PyResult<()> {
-        let query = Query::parse(sql.as_bytes(), self.0.short_decimal_digits);
-        let key = query.ok_or_else(|| PyValueError::new_err("the text can't be cached"))?.key;
-        self.0.by_key.write().unwrap().insert(key, statement.0.clone());
+        let key = Query::parse(sql.as_bytes()).ok_or_else(|| PyValueError::new_err("the text can't be cached"))?.key;
+        let mut by_key = self.0.by_key.write().unwrap();
+        let variants = by_key.entry(key).or_default();
+        let replaced = std::mem::replace(variants, add_variant(variants, &statement.0));
+        drop((by_key, replaced));
         Ok(())
     }
 
+    fn add_preparation(&self, sql: &str, text: &PreparedText, parameter_count: usize, response: &[u8], tag: Py<PyAny>) {
+        let (text, response, tag) = (text.0.clone(), response.to_vec(), Arc::new(tag));
+        let preparation = Arc::new(Preparation { text, parameter_count, response, tag });
+        let replaced = self.0.preparations.write().unwrap().insert(sql.into(), preparation);
+        drop(replaced);
+    }
+
     fn clear(&self) {
-        let removed = std::mem::take(&mut *self.0.by_key.write().unwrap());
-        drop(removed); // Outside the lock, because this can run Python code.
+        let statements = std::mem::take(&mut *self.0.by_key.write().unwrap());
+        let preparations = std::mem::take(&mut *self.0.preparations.write().unwrap());
+        drop((statements, preparations)); // Outside the locks, because this can run Python code.
     }
 }
 

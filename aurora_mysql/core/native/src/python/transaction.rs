@@ -137,8 +137,9 @@ impl Transaction {
         self.lock().writes.list_tables().map(|(table, _)| table).collect()
     }
 
-    fn open_writes(&self, table: TableId) -> TableWrites {
-        TableWrites::new(self.handle.clone(), table)
+    fn open_writes(&self, table: TableId, key_kinds: Vec<String>) -> PyResult<TableWrites> {
+        let kinds = key_kinds.iter().map(|name| super::collation::parse_kind(name));
+        Ok(TableWrites::new(self.handle.clone(), table, kinds.collect::<PyResult<_>>()?))
     }
 
     fn find_incoming<'py>(

@@ -12,7 +12,7 @@ use crate::ids::TableId;
 use crate::key;
 use crate::transaction::write_set::{self, RowChange};
 use crate::transaction::{Handle, SLICE};
-use crate::value::{Value, Values};
+use crate::value::{Kind, Value, Values};
 
 type Tuples<'py> = Vec<Bound<'py, PyTuple>>;
 /// A key, the committed row, the new or the deleted row, and whether it is deleted.
@@ -20,20 +20,21 @@ type Change<'py> = (Bound<'py, PyTuple>, Option<Bound<'py, PyTuple>>, Bound<'py,
 /// The new rows, their old values in the format of `RowsBefore.upserts`, and the deleted rows.
 pub type NetChanges<'py> = (Tuples<'py>, Vec<Option<Bound<'py, PyTuple>>>, Tuples<'py>);
 
-/// Encodes a key as the row store does. Equal numbers of different types have the same key, as they do in Python.
-fn encode_key(values: &Bound<PyTuple>) -> PyResult<Vec<u8>> {
+/// Encodes a key. Equal numbers of different types have the same key, as they do in Python. With the `kinds` of a
+/// primary key's columns, the result is the row store's key.
+fn encode_key(values: &Bound<PyTuple>, kinds: &[Kind]) -> PyResult<Vec<u8>> {
     let mut encoded = Vec::with_capacity(32);
-    for value in Values(&encode_row(values)?) {
-        key::with_canonical(value, |value| key::append_unchecked(&mut encoded, value));
+    for (at, value) in Values(&encode_row(values)?).enumerate() {
+        key::append_number_as(&mut encoded, kinds.get(at).copied(), value);
     }
     Ok(encoded)
 }
 
-fn encode_change((key, before, row, is_deleted): Change) -> PyResult<(Vec<u8>, RowChange)> {
+fn encode_change((key, before, row, is_deleted): Change, kinds: &[Kind]) -> PyResult<(Vec<u8>, RowChange)> {
     let encoded: Arc<[u8]> = encode_row(&row)?.into();
     let encode =
         |before: Bound<PyTuple>| if before.is(&row) { Ok(encoded.clone()) } else { encode_row(&before).map(Arc::from) };
-    Ok((encode_key(&key)?, RowChange { before: before.map(encode).transpose()?, row: encoded, is_deleted }))
+    Ok((encode_key(&key, kinds)?, RowChange { before: before.map(encode).transpose()?, row: encoded, is_deleted }))
 }
 
 pub fn convert_changes<'py>(py: Python<'py>, changes: &[RowChange]) -> PyResult<NetChanges<'py>> {
@@ -65,11 +66,13 @@ fn diff_rows<'py>(py: Python<'py>, before: &[u8], after: &[u8]) -> PyResult<Boun
 pub struct TableWrites {
     handle: Handle,
     table: TableId,
+    /// Empty unless the primary key has a DECIMAL or a floating-point column.
+    key_kinds: Vec<Kind>,
 }
 
 impl TableWrites {
-    pub fn new(handle: Handle, table: TableId) -> Self {
-        Self { handle, table }
+    pub fn new(handle: Handle, table: TableId, key_kinds: Vec<Kind>) -> Self {
+        Self { handle, table, key_kinds }
     }
 
     /// Returns the default if the transaction has not written to the table.
@@ -100,18 +103,18 @@ impl TableWrites {
     }
 
     fn contains(&self, key: &Bound<PyTuple>) -> PyResult<bool> {
-        let key = encode_key(key)?;
+        let key = encode_key(key, &self.key_kinds)?;
         Ok(self.read(|writes| writes.get(&key).is_some()))
     }
 
     fn find<'py>(&self, key: &Bound<'py, PyTuple>) -> PyResult<(bool, Option<Bound<'py, PyTuple>>)> {
-        let encoded = encode_key(key)?;
+        let encoded = encode_key(key, &self.key_kinds)?;
         let found = self.read(|writes| writes.get(&encoded).map(|change| change.after().cloned()));
         Ok((found.is_some(), found.flatten().map(|row| to_tuple(key.py(), Values(&row))).transpose()?))
     }
 
     fn write(&self, change: Change) -> PyResult<bool> {
-        let (key, change) = encode_change(change)?;
+        let (key, change) = encode_change(change, &self.key_kinds)?;
         let mut transaction = self.handle.lock().unwrap();
         transaction.uses_counters = true;
         Ok(transaction.writes.write(self.table, &key, change))
@@ -124,7 +127,8 @@ impl TableWrites {
         high: &Bound<PyTuple>,
         limit: Option<usize>,
     ) -> PyResult<Tuples<'py>> {
-        let (start, mut end) = (encode_key(low)?, encode_key(high)?);
+        let kinds = if index.is_none() { &self.key_kinds[..] } else { &[] };
+        let (start, mut end) = (encode_key(low, kinds)?, encode_key(high, kinds)?);
         end.push(key::END);
         let rows: Vec<_> = self.read(|writes| {
             let found = writes.search(index.map(str::as_bytes), &start, &end).filter_map(|(_, change)| change.after());
@@ -139,7 +143,7 @@ impl TableWrites {
         for (slot, change) in &changes {
             let row = change.after().map(|row| to_tuple(compute_key.py(), Values(row))).transpose()?;
             let key = row.map(|row| compute_key.call1((row,))).transpose()?.filter(|key| !key.is_none());
-            keys.push((*slot, key.map(|key| encode_key(key.cast()?)).transpose()?));
+            keys.push((*slot, key.map(|key| encode_key(key.cast()?, &[])).transpose()?));
         }
         match self.handle.lock().unwrap().writes.get_mut(self.table) {
             Some(writes) if writes.version != version => return Ok(false),
@@ -175,7 +179,8 @@ impl TableWrites {
     }
 
     fn expand_batch(&self, changes: Vec<Change>, rest: Option<(Py<PyAny>, usize)>) -> PyResult<()> {
-        let changes = changes.into_iter().map(encode_change).collect::<PyResult<_>>()?;
+        let changes =
+            changes.into_iter().map(|change| encode_change(change, &self.key_kinds)).collect::<PyResult<_>>()?;
         let rest = rest.map(|(batch, row_count)| (Arc::new(batch) as Tag, row_count));
         self.handle.lock().unwrap().writes.expand_batch(self.table, changes, rest);
         Ok(())

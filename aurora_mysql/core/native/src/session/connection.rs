@@ -79,7 +79,7 @@ impl Connection {
         }
     }
 
-    /// Runs a command that the event loop has read. The response is empty if the command waits.
+    /// Runs a command that the event loop has read. The response is empty if the command waits, or has none.
     pub fn run_inline(&mut self, core: &Core, command: &[u8]) -> Attempt<Vec<u8>> {
         let is_busy = self.socket.is_some() || self.runner.wait.is_some();
         if is_busy || command.len() > self.runner.settings.max_command_bytes {
@@ -137,9 +137,14 @@ impl Connection {
             return false;
         }
         response.clear();
-        if !self.run_next(core, response, Waker::Worker) {
-            self.give_back(core);
-            return false;
+        // COM_STMT_CLOSE has no response, so the next command may have arrived with it.
+        let mut unread = usize::MAX;
+        while response.is_empty() && self.input.len() < unread {
+            unread = self.input.len();
+            if !self.run_next(core, response, Waker::Worker) {
+                self.give_back(core);
+                return false;
+            }
         }
         if !response.is_empty() {
             self.respond(core, response);
@@ -222,7 +227,7 @@ impl Connection {
         let mut commit = None;
         if let Some(Wait::Commit { statement, written, .. }) = submitted {
             let mut response = Vec::new();
-            let measurement = self.runner.acknowledge(&written, &mut response);
+            let measurement = self.runner.acknowledge(&statement, &written, &mut response);
             self.runner.effects.statements += 1;
             commit = Some((response, self.runner.describe(&statement, first_command(&self.input), measurement)));
             self.remove_command();

@@ -4,10 +4,12 @@
 
 pub mod commits;
 pub mod connection;
+pub mod prepared;
 pub mod protocol;
 pub mod runner;
 pub mod statement;
 pub mod statistics;
+pub mod template;
 mod worker;
 
 use std::collections::HashMap;

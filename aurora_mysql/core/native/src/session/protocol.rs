@@ -2,24 +2,27 @@
 //!
 //! The parsers return `None` for anything unusual or malformed. Python then handles the packet.
 
-use std::borrow::Cow;
-
 use crate::context::Written;
-use crate::literals::{Literal, find_literals};
+use crate::exec::temporal::{to_date, to_microseconds};
 use crate::packet::HEADER_BYTES;
 use crate::value::Value;
 
 pub const COM_QUERY: u8 = 0x03;
 pub const COM_PING: u8 = 0x0e;
+pub const COM_STMT_PREPARE: u8 = 0x16;
 pub const COM_STMT_EXECUTE: u8 = 0x17;
+pub const COM_STMT_CLOSE: u8 = 0x19;
 
 pub const STATUS_IN_TRANSACTION: u16 = 1;
 pub const STATUS_AUTOCOMMIT: u16 = 2;
 pub const STATUS_NO_BACKSLASH_ESCAPES: u16 = 512;
 pub const STATUS_READ_ONLY: u16 = 8192;
 
-/// A larger or a negative parameter changes the statement's plan.
-const INTEGER_PARAMETERS: std::ops::Range<i128> = 0..1_000_000_000_000_000_000;
+const STATUS_STATE_CHANGED: u16 = 0x4000;
+/// The position of the status flags in an EOF packet.
+pub const STATUS_OFFSET: usize = 3;
+/// The flags of COM_STMT_EXECUTE for no cursor, and its one iteration.
+const PLAIN_EXECUTION: &[u8] = &[0, 1, 0, 0, 0];
 
 #[derive(Debug, PartialEq)]
 pub enum Frame<'a> {
@@ -37,102 +40,81 @@ pub fn read_frame(input: &[u8], max_bytes: usize) -> Frame<'_> {
     rest.get(..length).map_or(Frame::Incomplete, Frame::Command)
 }
 
-/// A statement's text, split into its key in the statement cache and its literals.
-pub struct Query<'a> {
-    pub key: Vec<u8>,
-    pub has_escapes: bool,
-    literals: Vec<(Literal, Cow<'a, [u8]>)>,
+/// Returns the types in the bytes after the statement id of COM_STMT_EXECUTE, if the client has sent them.
+pub fn read_types(body: &[u8], count: usize) -> Option<&[u8]> {
+    body.strip_prefix(PLAIN_EXECUTION)?.get(count.div_ceil(8)..)?.strip_prefix(&[1])?.get(..2 * count)
 }
 
-impl<'a> Query<'a> {
-    pub fn parse(sql: &'a [u8], short_decimal_digits: usize) -> Option<Self> {
-        std::str::from_utf8(sql).ok()?;
-        let has_escapes = sql.contains(&b'\\');
-        let (mut key, mut literals, mut end) = (Vec::with_capacity(sql.len()), Vec::new(), 0);
-        for (literal, span) in find_literals(sql)? {
-            let text = &sql[span.clone()];
-            // The marks never occur in UTF-8.
-            let (mark, text) = match literal {
-                Literal::Integer(_) => (0xff, text.into()),
-                Literal::Decimal { integer_digits } if integer_digits <= short_decimal_digits => (0xfe, text.into()),
-                Literal::Decimal { .. } => (0xfd, text.into()),
-                Literal::String if has_escapes => (0xfc, unescape(&text[1..text.len() - 1]).into()),
-                Literal::String => (0xfc, text[1..text.len() - 1].into()),
-            };
-            key.extend_from_slice(&sql[end..span.start]);
-            key.push(mark);
-            literals.push((literal, text));
-            end = span.end;
-        }
-        key.extend_from_slice(&sql[end..]);
-        Some(Self { key, has_escapes, literals })
-    }
-
-    pub fn values(&self) -> Vec<Value<'_>> {
-        let values = self.literals.iter().map(|(literal, text)| match *literal {
-            Literal::Integer(number) => Value::Int(number.into()),
-            Literal::Decimal { .. } => Value::Decimal(text),
-            Literal::String => Value::Text(text),
-        });
-        values.collect()
-    }
-}
-
-fn unescape(text: &[u8]) -> Vec<u8> {
-    let mut bytes = text.iter().copied();
-    let next = || match bytes.next()? {
-        b'\\' => Some(match bytes.next()? {
-            b'0' => 0,
-            b'b' => 0x08,
-            b'n' => b'\n',
-            b'r' => b'\r',
-            b't' => b'\t',
-            b'Z' => 0x1a,
-            other => other,
-        }),
-        other => Some(other),
-    };
-    std::iter::from_fn(next).collect()
-}
-
-/// Reads the parameters of COM_STMT_EXECUTE from the bytes after the statement id.
-///
-/// `types` has two bytes per parameter, as the client last sent them, and only integer and text types.
+/// Reads the parameters from the same bytes. `types` has two bytes per parameter, as the client last sent them.
 pub fn read_parameters<'a>(body: &'a [u8], types: &[u8]) -> Option<Vec<Value<'a>>> {
-    let mut rest = body.strip_prefix(&[0, 1, 0, 0, 0])?; // No cursor, and one iteration.
+    let mut rest = body.strip_prefix(PLAIN_EXECUTION)?;
     let (pairs, _) = types.as_chunks();
+    let nulls = rest.split_off(..pairs.len().div_ceil(8))?;
     if !pairs.is_empty() {
-        let has_nulls = rest.split_off(..pairs.len().div_ceil(8))?.iter().any(|&bits| bits != 0);
         rest = match rest {
-            [0, values @ ..] if !has_nulls => values,
-            [1, typed @ ..] if !has_nulls => typed.strip_prefix(types)?,
+            [0, values @ ..] => values,
+            [1, typed @ ..] => typed.strip_prefix(types)?,
             _ => return None,
         };
     }
-    let values = pairs.iter().map(|&[code, flags]| read_parameter(&mut rest, code, flags & 0x80 != 0));
+    let values = pairs.iter().enumerate().map(|(at, &[code, flags])| match nulls[at / 8] >> (at % 8) & 1 {
+        0 => read_parameter(&mut rest, code, flags & 0x80 != 0),
+        _ => Some(Value::Null),
+    });
     let values = values.collect::<Option<_>>()?;
     rest.is_empty().then_some(values)
 }
 
+fn to_number(bytes: &[u8]) -> i128 {
+    bytes.iter().rev().fold(0, |number, &byte| number << 8 | i128::from(byte))
+}
+
+fn read_string<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = match *rest.split_off_first()? {
+        short @ 0..=250 => short.into(),
+        0xfc => to_number(rest.split_off(..2)?) as usize,
+        _ => return None,
+    };
+    rest.split_off(..length)
+}
+
 fn read_parameter<'a>(rest: &mut &'a [u8], code: u8, is_unsigned: bool) -> Option<Value<'a>> {
-    let to_number = |bytes: &[u8]| bytes.iter().rev().fold(0, |number, &byte| number << 8 | i128::from(byte));
     let size = match code {
         0x01 => 1,
         0x02 => 2,
         0x03 | 0x09 => 4,
         0x08 => 8,
-        _ => {
-            let length = match *rest.split_off_first()? {
-                short @ 0..=250 => short.into(),
-                0xfc => to_number(rest.split_off(..2)?) as usize,
-                _ => return None,
-            };
-            return std::str::from_utf8(rest.split_off(..length)?).ok().map(|text| Value::Text(text.as_bytes()));
+        0x05 => {
+            let number = f64::from_le_bytes(rest.split_off(..8)?.try_into().ok()?);
+            return number.is_finite().then_some(Value::Float(number));
         }
+        0x06 => return Some(Value::Null),
+        0x07 | 0x0a | 0x0c => return read_datetime(read_string(rest)?, code == 0x0a),
+        0x00 | 0xf6 => {
+            let is_digits = |text: &&[u8]| text.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'-'));
+            return read_string(rest).filter(is_digits).map(Value::Decimal);
+        }
+        0xf9..=0xfc => return read_string(rest).map(Value::Bytes),
+        // Many drivers send binary data as a string.
+        0x0f | 0xf5 | 0xfd | 0xfe => {
+            let data = read_string(rest)?;
+            return Some(if str::from_utf8(data).is_ok() { Value::Text(data) } else { Value::Bytes(data) });
+        }
+        _ => return None,
     };
     let number = to_number(rest.split_off(..size)?);
     let is_negative = !is_unsigned && number >> (8 * size - 1) != 0;
-    (!is_negative && INTEGER_PARAMETERS.contains(&number)).then_some(Value::Int(number))
+    Some(Value::Int(number - (i128::from(is_negative) << (8 * size))))
+}
+
+fn read_datetime(fields: &[u8], is_date: bool) -> Option<Value<'static>> {
+    let mut all = [0; 11];
+    all.get_mut(..fields.len()).filter(|_| matches!(fields.len(), 4 | 7 | 11))?.copy_from_slice(fields);
+    let [_, _, month, day, hour, minute, second, ..] = all;
+    let (year, fraction) = (to_number(&all[..2]), to_number(&all[7..]));
+    let text = format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}.{fraction:06}");
+    let time = Value::DateTime(to_microseconds(Value::Text(text.as_bytes()))?);
+    if is_date && fields.len() == 4 { to_date(time) } else { Some(time) }
 }
 
 pub fn append_packet(out: &mut Vec<u8>, sequence: u8, append_payload: impl FnOnce(&mut Vec<u8>)) {
@@ -143,12 +125,13 @@ pub fn append_packet(out: &mut Vec<u8>, sequence: u8, append_payload: impl FnOnc
     out[start..start + 3].copy_from_slice(&length.to_le_bytes()[..3]);
 }
 
-pub fn append_ok(out: &mut Vec<u8>, status: u16, written: &Written) {
+pub fn append_ok(out: &mut Vec<u8>, status: u16, warning_count: u16, written: &Written) {
     append_packet(out, 1, |out| {
         out.push(0);
         append_integer(out, written.affected_rows);
         append_integer(out, written.insert_id);
-        out.extend(u32::from(status).to_le_bytes());
+        out.extend(status.to_le_bytes());
+        out.extend(warning_count.to_le_bytes());
         if !written.info.is_empty() {
             append_integer(out, written.info.len() as u64);
             out.extend(written.info.as_bytes());
@@ -156,10 +139,19 @@ pub fn append_ok(out: &mut Vec<u8>, status: u16, written: &Written) {
     });
 }
 
+/// Appends the OK packet that tells a client which tracks the session's state about a new value of autocommit.
+pub fn append_autocommit_change(out: &mut Vec<u8>, status: u16) {
+    let value: &[u8] = if status & STATUS_AUTOCOMMIT == 0 { b"\x03OFF" } else { b"\x02ON" };
+    let change = [b"\x0aautocommit", value].concat();
+    let ([low, high], length) = ((status | STATUS_STATE_CHANGED).to_le_bytes(), change.len() as u8);
+    append_packet(out, 1, |out| out.extend([0, 0, 0, low, high, 0, 0, 0, length + 2, 0, length].iter().chain(&change)));
+}
+
 /// Appends an EOF packet, or the OK packet that replaces it.
-pub fn append_eof(out: &mut Vec<u8>, sequence: u8, status: u16, is_deprecated: bool) {
-    let [low, high] = status.to_le_bytes();
-    append_packet(out, sequence, |out| out.extend(&[0xfe, 0, 0, low, high, 0, 0][..if is_deprecated { 7 } else { 5 }]));
+pub fn append_eof(out: &mut Vec<u8>, sequence: u8, status: u16, warning_count: u16, is_deprecated: bool) {
+    let (status, count) = (status.to_le_bytes(), warning_count.to_le_bytes());
+    let fields: &[[u8; 2]] = if is_deprecated { &[[0, 0], status, count] } else { &[count, status] };
+    append_packet(out, sequence, |out| out.extend([0xfe].iter().chain(fields.as_flattened())));
 }
 
 fn append_integer(out: &mut Vec<u8>, number: u64) {
@@ -176,6 +168,7 @@ fn append_integer(out: &mut Vec<u8>, number: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::literals::Query;
 
     const TYPES: &[u8] = b"\x03\0\xfe\0";
     const EXECUTE: &[u8] = b"\0\x01\0\0\0\0\x01\x03\0\xfe\0\x07\0\0\0\x02ab";
@@ -184,8 +177,8 @@ mod tests {
     #[test]
     fn commands_are_parsed() {
         assert_eq!(read_parameters(EXECUTE, TYPES).unwrap(), [Value::Int(7), Value::Text(b"ab")]);
-        let query = Query::parse(SQL, 10).unwrap();
-        assert_eq!(query.key, b"SELECT \xff, \xfe, \xfc FROM t1");
+        let query = Query::parse(SQL).unwrap();
+        assert_eq!(query.key, b"SELECT \xffi, \xffd, \xffs FROM t1");
         assert_eq!(query.values(), [Value::Int(12), Value::Decimal(b"1.50"), Value::Text("a'\né".as_bytes())]);
     }
 
@@ -205,10 +198,12 @@ mod tests {
                 data.splice(at..at + removed, std::iter::repeat_n(byte[random(2)], [0, 1, 1, 20][random(4)]));
             }
             assert!(!matches!(read_frame(&data, 8), Frame::Command(payload) if payload.len() > 8));
-            let query = Query::parse(&data, 10);
+            let query = Query::parse(&data);
             for value in query.iter().map(Query::values).chain(read_parameters(&data, TYPES)).flatten() {
                 match value {
-                    Value::Int(number) => assert!(INTEGER_PARAMETERS.contains(&number)),
+                    Value::Int(number) => assert!(i64::try_from(number).is_ok()),
+                    Value::Float(number) => assert!(number.is_finite()),
+                    Value::Null | Value::Bytes(_) => {}
                     Value::Text(text) | Value::Decimal(text) => assert!(std::str::from_utf8(text).is_ok()),
                     other => panic!("unexpected {other:?}"),
                 }

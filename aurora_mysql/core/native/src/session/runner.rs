@@ -1,25 +1,28 @@
 //! Runs one session's commands, without any I/O.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use bumpalo::Bump;
+
 use super::Core;
+use super::prepared::PreparedStatements;
 use super::protocol::{
-    COM_PING, COM_QUERY, COM_STMT_EXECUTE, Query, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
-    STATUS_NO_BACKSLASH_ESCAPES, STATUS_READ_ONLY, append_eof, append_ok, read_parameters,
+    COM_PING, COM_QUERY, COM_STMT_CLOSE, COM_STMT_EXECUTE, COM_STMT_PREPARE, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
+    STATUS_NO_BACKSLASH_ESCAPES, STATUS_READ_ONLY, append_autocommit_change, append_eof, append_ok, read_parameters,
 };
-use super::statement::{Action, Statement, StatementCache};
+use super::statement::{Action, Setting, Statement, StatementCache};
 use super::statistics::{Measurement, Record, Source};
-use crate::context::{Attempt, Declined, Executable, Outcome, SessionFlags, Tag, Written, require};
+use crate::context::{Attempt, Declined, Executable, Outcome, SessionFlags, SessionResults, Tag, Written, require};
 use crate::ids::{Lsn, SessionId};
+use crate::literals::Query;
 use crate::locks::{Ending, Owner, WaitState, Waker};
 use crate::transaction::execution::Execution;
 use crate::transaction::{Handle, Isolation, Options, Transaction};
 use crate::value::Value;
 
-/// The session's settings. Only a command that runs in Python can change them.
+/// The session's settings. The core changes only those of a `Setting`.
 pub struct Settings {
     pub cache: Arc<StatementCache>,
     pub client: Tag,
@@ -34,6 +37,9 @@ pub struct Settings {
     pub max_command_bytes: usize,
     /// A slower statement produces a record.
     pub record_above_s: f64,
+    /// Whether the client is told about a change of autocommit, and about one of the other settings.
+    pub tracks_autocommit: bool,
+    pub tracks_transactions: bool,
 }
 
 /// The values of ROW_COUNT(), FOUND_ROWS() and LAST_INSERT_ID() that statements have set, and the last commit's LSN.
@@ -44,6 +50,10 @@ pub struct Effects {
     pub found_rows: Option<u64>,
     pub last_insert_id: Option<u64>,
     pub commit_lsn: Lsn,
+    /// The tag of the last statement, if it has warnings.
+    pub warned: Option<Tag>,
+    /// The values of autocommit, transaction_isolation and transaction_read_only, if a statement has set one of them.
+    pub settings: Option<(bool, &'static str, bool)>,
 }
 
 /// Why a command has no response yet.
@@ -60,11 +70,13 @@ pub enum WaitError {
     Killed = 1317,
 }
 
+/// A statement, and the literals that a command gives it.
+type Found<'a> = (Arc<Statement>, Vec<Value<'a>>);
+
 pub struct Runner {
     id: SessionId,
     pub settings: Settings,
-    /// The statement and the parameter types of each prepared statement id.
-    pub prepared: HashMap<u32, (Arc<Statement>, Vec<u8>)>,
+    pub prepared: PreparedStatements,
     pub transaction: Option<Handle>,
     pub wait: Option<Wait>,
     pub effects: Effects,
@@ -171,19 +183,17 @@ impl Runner {
         if !core.may_serve() {
             return Err(Declined::InstanceState);
         }
-        if command == [COM_PING] {
-            append_ok(out, self.status(), &Written::default());
-            return Ok(());
-        }
-        let query;
-        let (statement, given) = if let [COM_QUERY, sql @ ..] = command {
-            query = Query::parse(sql, self.settings.cache.short_decimal_digits).ok_or(Declined::NotCompiled)?;
-            (resumed.or_else(|| self.find_by_text(&query)).ok_or(Declined::NotCompiled)?, query.values())
-        } else {
-            self.find_prepared(command).ok_or(Declined::NotCompiled)?
+        let (query, arena) = (command.strip_prefix(&[COM_QUERY]).and_then(Query::parse), Bump::new());
+        let found = match (command, &query) {
+            (_, Some(query)) => self.find_by_text(query, command, resumed),
+            ([COM_STMT_EXECUTE, body @ ..], _) => self.find_prepared(body, resumed, &arena),
+            _ => return self.run_without_statement(command, out).ok_or(Declined::NotCompiled),
         };
+        let (statement, given) = found.ok_or(Declined::NotCompiled)?;
+        let values = statement.template.fill(given);
         let outcome = match &statement.action {
-            Action::Run(plan) => self.execute(core, &statement, &**plan, given, out, waker)?,
+            Action::Run(plan) => self.execute(core, &statement, &**plan, &values, out, waker)?,
+            &Action::Set(setting) => return self.set(core, &statement, setting, &values, command, out),
             action => self.control_transaction(core, action).map(|()| Outcome::Written(Written::default()))?,
         };
         if let Some(handle) = &self.transaction {
@@ -193,7 +203,7 @@ impl Runner {
                 let Outcome::Written(written) = outcome else { return Err(Declined::Value) };
                 require(transaction.is_small(&core.shared), Declined::LargeTransaction)?;
                 transaction.raise_counters(&core.shared);
-                self.wait = Some(Wait::Commit { statement, written, is_submitted: false });
+                self.wait = Some(Wait::Commit { statement: statement.clone(), written, is_submitted: false });
                 return Ok(());
             }
             transaction.complete_statement(&core.shared);
@@ -211,35 +221,102 @@ impl Runner {
         if let Some(transaction) = self.transaction.as_ref().map(|handle| handle.lock().unwrap()) {
             match (action, transaction.writes.is_empty()) {
                 (Action::Commit, false) => return Ok(()),
-                (Action::Begin, false) => return Err(Declined::TransactionControl),
+                (Action::Begin(_), false) => return Err(Declined::TransactionControl),
                 // Python logs the counters, so that the next writer doesn't generate the same ids.
                 (Action::Rollback, _) if transaction.uses_counters => return Err(Declined::TransactionControl),
                 _ => require(transaction.is_small(&core.shared), Declined::LargeTransaction)?,
             }
         }
         self.end_transaction(core);
-        self.transaction = matches!(action, Action::Begin).then(|| self.begin(core, false));
+        if let Action::Begin(is_read_only) = *action {
+            self.transaction = Some(self.begin(core, false, is_read_only));
+        }
         Ok(())
     }
 
-    fn begin(&self, core: &Core, is_autocommit: bool) -> Handle {
-        let Settings { isolation, is_read_only, .. } = self.settings;
+    fn run_without_statement(&mut self, command: &[u8], out: &mut Vec<u8>) -> Option<()> {
+        match command {
+            [COM_PING] => append_ok(out, self.status(), 0, &Written::default()),
+            [COM_STMT_CLOSE, id @ ..] => self.prepared.close(u32::from_le_bytes(id.try_into().ok()?))?,
+            [COM_STMT_PREPARE, sql @ ..] => {
+                let preparation = self.settings.cache.preparations.read().unwrap().get(sql)?.clone();
+                self.prepared.open(&preparation, self.status(), out)?;
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Runs a SET statement, unless it must commit.
+    fn set(
+        &mut self,
+        core: &Core,
+        statement: &Arc<Statement>,
+        setting: Setting,
+        values: &[Value],
+        command: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Attempt<()> {
+        let (start, old_status) = (out.len(), self.settings.status);
+        match (setting, values) {
+            (Setting::Autocommit(Some(false)), _) | (Setting::Autocommit(None), [Value::Int(0)]) => {
+                self.settings.status &= !STATUS_AUTOCOMMIT;
+            }
+            (Setting::Autocommit(Some(true)), _) | (Setting::Autocommit(None), [Value::Int(1)]) => {
+                if old_status & STATUS_AUTOCOMMIT == 0 {
+                    self.control_transaction(core, &Action::Commit)?;
+                    require(self.transaction.is_none(), Declined::TransactionControl)?;
+                }
+                self.settings.status |= STATUS_AUTOCOMMIT;
+            }
+            (Setting::Autocommit(None), _) => return Err(Declined::Value),
+            _ if self.settings.tracks_transactions => return Err(Declined::SessionState),
+            (Setting::Isolation(level), _) => self.settings.isolation = level,
+            (Setting::ReadOnly(is_read_only), _) => self.settings.is_read_only = is_read_only,
+        }
+        let Settings { status, isolation, is_read_only, tracks_autocommit, .. } = self.settings;
+        self.effects.settings = Some((status & STATUS_AUTOCOMMIT != 0, isolation.label(), is_read_only));
+        self.finish(core, statement, command, Outcome::Written(Written::default()), out);
+        if tracks_autocommit && status != old_status {
+            out.truncate(start);
+            append_autocommit_change(out, self.status());
+        }
+        Ok(())
+    }
+
+    fn begin(&self, core: &Core, is_autocommit: bool, is_read_only: bool) -> Handle {
+        let (isolation, is_read_only) = (self.settings.isolation, self.settings.is_read_only || is_read_only);
         let owner = Owner { session: self.id, id: core.shared.allocate_owner_id() };
         Transaction::create(owner, Options { isolation, is_read_only, is_autocommit }, self.started)
     }
 
-    fn find_by_text(&self, query: &Query) -> Option<Arc<Statement>> {
-        let statement = self.settings.cache.by_key.read().unwrap().get(&query.key)?.clone();
-        // A column name may show how a pinned literal is written.
-        let allows_escapes =
-            self.settings.status & STATUS_NO_BACKSLASH_ESCAPES == 0 && statement.template.pinned.is_empty();
-        (allows_escapes || !query.has_escapes).then_some(statement)
+    /// Returns the statement that serves the literals of a text, and those literals.
+    fn find_by_text<'a>(&self, query: &'a Query, command: &[u8], resumed: Option<Arc<Statement>>) -> Option<Found<'a>> {
+        let given = query.values();
+        if self.settings.status & STATUS_NO_BACKSLASH_ESCAPES != 0 && command.contains(&b'\\') {
+            return None;
+        }
+        let serves = |one: &&Arc<Statement>| {
+            !(query.has_unusual_spelling && one.template.names_columns) && one.template.accepts(&given)
+        };
+        let find = || self.settings.cache.by_key.read().unwrap().get(&query.key)?.iter().find(serves).cloned();
+        Some((resumed.or_else(find)?, given))
     }
 
-    fn find_prepared<'a>(&self, command: &'a [u8]) -> Option<(Arc<Statement>, Vec<Value<'a>>)> {
-        let (id, body) = command.strip_prefix(&[COM_STMT_EXECUTE])?.split_first_chunk()?;
-        let (statement, types) = self.prepared.get(&u32::from_le_bytes(*id))?;
-        Some((statement.clone(), read_parameters(body, types)?))
+    fn find_prepared<'a>(
+        &mut self,
+        body: &'a [u8],
+        resumed: Option<Arc<Statement>>,
+        arena: &'a Bump,
+    ) -> Option<Found<'a>> {
+        let (id, body) = body.split_first_chunk()?;
+        let prepared = self.prepared.update_types(u32::from_le_bytes(*id), body)?;
+        let values = read_parameters(body, &prepared.types).filter(|all| all.len() == prepared.parameter_count)?;
+        let bind = |one: &Arc<Statement>| one.template.to_literals(&values, arena).map(|given| (one.clone(), given));
+        match resumed {
+            Some(statement) => bind(&statement),
+            None => prepared.text.variants.read().unwrap().iter().find_map(bind),
+        }
     }
 
     fn execute(
@@ -247,13 +324,15 @@ impl Runner {
         core: &Core,
         statement: &Arc<Statement>,
         plan: &dyn Executable,
-        given: Vec<Value>,
+        values: &[Value],
         out: &mut Vec<u8>,
         waker: Waker,
     ) -> Attempt<Outcome> {
-        let values = statement.template.bind(given)?;
-        let Settings { status, flags, deprecates_eof, lock_timeout, .. } = self.settings;
-        let handle = self.transaction.take().unwrap_or_else(|| self.begin(core, status & STATUS_AUTOCOMMIT != 0));
+        let Settings { status, mut flags, deprecates_eof, lock_timeout, .. } = self.settings;
+        flags.results =
+            SessionResults { found_rows: self.effects.found_rows, last_insert_id: self.effects.last_insert_id };
+        let handle =
+            self.transaction.take().unwrap_or_else(|| self.begin(core, status & STATUS_AUTOCOMMIT != 0, false));
         let handle = &*self.transaction.insert(handle);
         let mut transaction = handle.lock().unwrap();
         let status = status | describe_status(transaction.options);
@@ -262,13 +341,13 @@ impl Runner {
             out.extend_from_slice(header);
             sequence = *next;
             if !deprecates_eof {
-                append_eof(out, sequence, status, false);
+                append_eof(out, sequence, status, statement.warning_count, false);
                 sequence = sequence.wrapping_add(1);
             }
         }
         let mut execution =
             Execution::new(&core.shared, handle, &mut transaction, flags, lock_timeout.and(Some(waker)));
-        let result = plan.execute(&mut execution, &values, out, sequence);
+        let result = plan.execute(&mut execution, values, out, sequence);
         if execution.is_queued {
             self.wait =
                 Some(Wait::Lock { statement: statement.clone(), owner: transaction.owner, since: Instant::now() });
@@ -278,8 +357,8 @@ impl Runner {
         if result.is_ok() && transaction.is_new && !transaction.options.is_autocommit && transaction.tables.is_empty() {
             return Err(Declined::TransactionControl);
         }
-        if let Ok(Outcome::Rows(count)) = result {
-            append_eof(out, sequence.wrapping_add(count as u8), status, deprecates_eof);
+        if let Ok(Outcome::Rows { sent, .. }) = result {
+            append_eof(out, sequence.wrapping_add(sent as u8), status, statement.warning_count, deprecates_eof);
         }
         result
     }
@@ -301,11 +380,12 @@ impl Runner {
     /// Completes the response of a successful statement, and records the statement.
     fn finish(&mut self, core: &Core, statement: &Arc<Statement>, command: &[u8], outcome: Outcome, out: &mut Vec<u8>) {
         let measurement = match outcome {
-            Outcome::Rows(count) => {
-                (self.effects.row_count, self.effects.found_rows) = (-1, Some(count as u64));
-                self.measure(count as u64, 0)
+            Outcome::Rows { sent, found } => {
+                (self.effects.row_count, self.effects.found_rows) = (-1, Some(found));
+                self.effects.warned = (statement.warning_count > 0).then(|| statement.tag.clone());
+                self.measure(sent, 0)
             }
-            Outcome::Written(written) => self.acknowledge(&written, out),
+            Outcome::Written(written) => self.acknowledge(statement, &written, out),
         };
         self.effects.statements += 1;
         let describe = || self.describe(statement, command, measurement);
@@ -317,8 +397,9 @@ impl Runner {
     }
 
     /// Appends the OK packet of a statement without rows, and applies the statement's effects on the session.
-    pub fn acknowledge(&mut self, written: &Written, out: &mut Vec<u8>) -> Measurement {
-        append_ok(out, self.status(), written);
+    pub fn acknowledge(&mut self, statement: &Statement, written: &Written, out: &mut Vec<u8>) -> Measurement {
+        append_ok(out, self.status(), statement.warning_count, written);
+        self.effects.warned = (statement.warning_count > 0).then(|| statement.tag.clone());
         self.effects.row_count = written.affected_rows as i64;
         self.effects.last_insert_id = written.last_insert_id.or(self.effects.last_insert_id);
         self.measure(0, written.affected_rows)
@@ -330,8 +411,12 @@ impl Runner {
     }
 
     pub fn describe(&self, statement: &Statement, command: &[u8], measurement: Measurement) -> Record {
-        let source = match self.find_prepared(command) {
-            Some((_, values)) => {
+        let read = |body| {
+            let (id, body) = <[u8]>::split_first_chunk(body)?;
+            read_parameters(body, &self.prepared.get(u32::from_le_bytes(*id))?.types)
+        };
+        let source = match command.strip_prefix(&[COM_STMT_EXECUTE]).and_then(read) {
+            Some(values) => {
                 let mut row = Vec::new();
                 values.iter().for_each(|value| value.write(&mut row));
                 Source::Parameters(row)

@@ -4,43 +4,28 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, RwLock};
 
 use super::statistics::Totals;
-use crate::context::{Attempt, Declined, Executable, Tag};
-use crate::value::{Value, Values};
+use super::template::Template;
+use crate::context::{Executable, Tag};
+use crate::transaction::Isolation;
+
+/// The most plans of one text. They differ in the values or the kinds of its parameters.
+const MAX_VARIANTS: usize = 32;
 
 pub enum Action {
-    Begin,
+    /// Begins a transaction, which is read-only if the flag or the session says so.
+    Begin(bool),
     Commit,
     Rollback,
+    Set(Setting),
     Run(Arc<dyn Executable>),
 }
 
-/// Maps the values in a command to the parameters of the plan.
-pub struct Template {
-    /// The encoded parameters with which the statement was planned.
-    pub sample: Vec<u8>,
-    pub count: usize,
-    /// The ascending positions of the parameters that a command supplies.
-    pub given: Vec<usize>,
-    /// The positions of the parameters that must equal the sample's, because the plan or a column name has them.
-    pub pinned: Vec<usize>,
-}
-
-impl Template {
-    pub fn bind<'a>(&'a self, given: Vec<Value<'a>>) -> Attempt<Vec<Value<'a>>> {
-        if given.len() != self.given.len() {
-            return Err(Declined::NotCompiled);
-        }
-        if given.len() == self.count && self.pinned.is_empty() {
-            return Ok(given);
-        }
-        let mut values: Vec<_> = Values(&self.sample).collect();
-        for (position, value) in self.given.iter().zip(given) {
-            if std::mem::replace(&mut values[*position], value) != value && self.pinned.contains(position) {
-                return Err(Declined::ChangedLiteral);
-            }
-        }
-        Ok(values)
-    }
+#[derive(Clone, Copy)]
+pub enum Setting {
+    /// Without a value here, the statement's only literal has it.
+    Autocommit(Option<bool>),
+    Isolation(Isolation),
+    ReadOnly(bool),
 }
 
 pub struct Statement {
@@ -48,12 +33,37 @@ pub struct Statement {
     pub template: Template,
     /// The packets with a query's column count and definitions, and the sequence number after them.
     pub header: Option<(Vec<u8>, u8)>,
+    /// The number of warnings about the statement's syntax, which Python finds in the tag.
+    pub warning_count: u16,
     pub tag: Tag,
     pub totals: Mutex<Option<Totals>>,
 }
 
+/// The statements of one text. A new list replaces the old one, so that a command can go on without a lock.
+pub type Variants = Arc<[Arc<Statement>]>;
+
+pub fn add_variant(variants: &Variants, statement: &Arc<Statement>) -> Variants {
+    let others = variants.iter().filter(|other| !Arc::ptr_eq(other, statement)).take(MAX_VARIANTS - 1);
+    std::iter::once(statement).chain(others).cloned().collect()
+}
+
+/// The text of a prepared statement.
+#[derive(Default)]
+pub struct PreparedText {
+    pub variants: RwLock<Variants>,
+}
+
+/// What answers COM_STMT_PREPARE. Python finds its own description of the statement in the tag.
+pub struct Preparation {
+    pub text: Arc<PreparedText>,
+    pub parameter_count: usize,
+    pub response: Vec<u8>,
+    pub tag: Tag,
+}
+
 /// Python bounds the size of the cache, and recalls its sessions when its statements become invalid.
+#[derive(Default)]
 pub struct StatementCache {
-    pub by_key: RwLock<HashMap<Vec<u8>, Arc<Statement>>>,
-    pub short_decimal_digits: usize,
+    pub by_key: RwLock<HashMap<Vec<u8>, Variants>>,
+    pub preparations: RwLock<HashMap<Vec<u8>, Arc<Preparation>>>,
 }

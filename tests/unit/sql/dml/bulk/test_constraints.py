@@ -13,9 +13,9 @@ import pytest
 
 from aurora_mysql.engine.columnstore.table_sizes import TableSizes
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.dml import delete, update
 from aurora_mysql.sql.dml.bulk.constraints import BulkConstraintChecker
 from aurora_mysql.sql.dml.rows import locked_rows
 from aurora_mysql.sql.execution.executor import Executor
@@ -128,8 +128,7 @@ def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
             )
         monkeypatch.setattr(TableSizes, "rows", many)
         monkeypatch.setattr(locked_rows, "COLUMNAR_THRESHOLD", 1)
-        for module in (update, delete):
-            monkeypatch.setattr(module, "written_rows_access", lambda *_: None)
+        monkeypatch.setattr(PlanContext, "uses_row_store", False)
         return used
 
     return switch

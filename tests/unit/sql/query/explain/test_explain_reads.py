@@ -1,4 +1,4 @@
-"""Test EXPLAIN of queries: the chosen key, and DuckDB's plan in MySQL's format."""
+"""Test EXPLAIN of queries: the plan of the executor that would run them, in MySQL's format."""
 
 from __future__ import annotations
 
@@ -26,34 +26,31 @@ LINES: dict[str, list[tuple[Any, ...]]] = {
     "SELECT * FROM o WHERE id NOT IN (1, 2)": [("o", "ALL", None, None, None, 6)],
     "SELECT * FROM o WHERE total = 3": [("o", "ALL", None, None, None, 6)],
     "SELECT * FROM c JOIN o ON o.cid = c.id": [
-        ("c", "eq_ref", "PRIMARY", "PRIMARY", None, 1),
-        ("o", "ALL", "cid", None, None, 6),
+        ("c", "ALL", None, None, None, 3),
+        ("o", "ref", "cid", "cid", "d.c.id", 2),
     ],
 }
 
+_GROUPS = "SELECT email, COUNT(*) n FROM c JOIN o ON o.cid = c.id GROUP BY email HAVING n > 1 ORDER BY 2, 1 LIMIT 2"
 TREES = {
-    "SELECT * FROM o WHERE cid = 2": [
-        "-> Sort: id ASC",
-        "    -> Filter: (cid = 2)",
-        "        -> Index lookup on o using cid",
-    ],
-    "SELECT * FROM o WHERE id > 2": [
-        "-> Sort: id ASC",
-        "    -> Filter: (id > 2)",
-        "        -> Index range scan on o using PRIMARY",
-    ],
-    "SELECT email, COUNT(*) n FROM c JOIN o ON o.cid = c.id GROUP BY email HAVING n > 1 ORDER BY 2 DESC LIMIT 2": [
+    "SELECT * FROM o WHERE cid = 2": ["-> Index lookup on o using cid (cid = 2)"],
+    "SELECT * FROM o WHERE id > 2": ["-> Index range scan on o using PRIMARY (id > 2)"],
+    _GROUPS: [
         "-> Limit: 2 row(s)",
-        "    -> Sort: n DESC",
-        "        -> Filter: (count(*) > 1)",
-        "            -> Group aggregate: count(*) by email",
-        "                -> Inner hash join (cid = id)",
-        "                    -> Table scan on o",
-        "                    -> Table scan on c",
+        "    -> Sort: count(1), c.email",
+        "        -> Filter: (count(1) > 1)",
+        "            -> Group aggregate: count(1) by c.email",
+        "                -> Nested loop inner join",
+        "                    -> Index scan on c using email",
+        "                    -> Index lookup on o using cid (cid = c.id)",
     ],
-    "SELECT COUNT(*), MAX(total) FROM o": ["-> Aggregate: count(*), max(total)", "    -> Table scan on o"],
+    "SELECT COUNT(*), MAX(total) FROM o": ["-> Aggregate: count(1), max(o.total)", "    -> Table scan on o"],
     "SELECT 1": ["-> Rows fetched before execution"],
-}  # fmt: skip
+}
+DUCKDB_TREES = {
+    "SELECT * FROM o WHERE cid = 2": ["-> Sort: id ASC", "    -> Filter: (cid = 2)", "        -> Table scan on o"],
+    "SELECT COUNT(*), MAX(total) FROM o": ["-> Aggregate: count(*), max(total)", "    -> Table scan on o"],
+}
 
 
 def test_explain_reports_access_paths(tmp_path: Path) -> None:
@@ -71,16 +68,20 @@ def test_explain_reports_access_paths(tmp_path: Path) -> None:
         for sql, lines in LINES.items():
             found = await answer(executor, session, f"EXPLAIN {sql}")
             assert [(r[2], r[4], r[5], r[6], r[8], r[9]) for r in found] == lines, sql
-        for sql, expected in TREES.items():
-            ((tree,),) = await answer(executor, session, f"EXPLAIN FORMAT=TREE {sql}")
-            assert re.sub(r"  \(rows=\d+\)", "", tree).splitlines() == expected, sql
-            ((measured,),) = await answer(executor, session, f"EXPLAIN ANALYZE {sql}")
-            assert measured.count("->") == len(expected)
-        ((tree,),) = await answer(executor, session, "EXPLAIN ANALYZE SELECT * FROM o WHERE total > 3")
-        assert re.search(r"\(actual time=[\d.]+ rows=6 loops=1\)", tree)
         ((document,),) = await answer(executor, session, "EXPLAIN FORMAT=JSON SELECT * FROM o WHERE cid = 2")
-        plan = json.loads(document)
-        assert plan["query_block"]["table"]["access_type"] == "ref"
+        assert json.loads(document)["query_block"]["table"]["access_type"] == "ref"
+        for setting, trees in (("ON", TREES), ("OFF", DUCKDB_TREES)):
+            await answer(executor, session, f"SET aurora_memory_plans = {setting}")
+            for sql, expected in trees.items():
+                ((tree,),) = await answer(executor, session, f"EXPLAIN FORMAT=TREE {sql}")
+                assert re.sub(r"  \(rows=\d+\)", "", tree).splitlines() == expected, sql
+                ((measured,),) = await answer(executor, session, f"EXPLAIN ANALYZE {sql}")
+                assert measured.count("->") == len(expected)
+            ((tree,),) = await answer(executor, session, "EXPLAIN ANALYZE SELECT * FROM o WHERE total > 3")
+            assert re.search(r"\(actual time=[\d.]+ rows=6 loops=1\)", tree)
+        (line,) = await answer(executor, session, "EXPLAIN SELECT * FROM o WHERE cid = 2")
+        assert (line[4], line[11]) == ("ALL", "Using where; Using DuckDB (session_state)")
+        ((document,),) = await answer(executor, session, "EXPLAIN FORMAT=JSON SELECT * FROM o WHERE cid = 2")
         assert '"Table": "o"' in document
 
     with_session(tmp_path, work)

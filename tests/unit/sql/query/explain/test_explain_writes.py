@@ -17,18 +17,16 @@ from tests.support.schema_session import SchemaSession, with_session
 #: statement -> (select_type, table, type, key, rows, Extra) of each line
 CASES: dict[str, list[tuple[Any, ...]]] = {
     "UPDATE p SET name = 'x' WHERE id = 1": [("UPDATE", "p", "const", "PRIMARY", 1, None)],
-    "UPDATE p SET name = 'x' WHERE name = 'b' ORDER BY id": [
-        ("UPDATE", "p", "ALL", None, 2, "Using where; Using filesort")
-    ],
+    "UPDATE p SET name = 'x' WHERE name = 'b' ORDER BY id": [("UPDATE", "p", "index", "PRIMARY", 2, "Using where")],
     "UPDATE p a JOIN c ON c.pid = a.id SET a.name = 'z'": [
-        ("UPDATE", "a", "eq_ref", "PRIMARY", 1, None),
         ("SIMPLE", "c", "ALL", None, 1, None),
+        ("UPDATE", "a", "eq_ref", "PRIMARY", 1, None),
     ],
     "DELETE FROM p": [("DELETE", None, None, None, 2, "Deleting all rows")],
     "DELETE FROM p WHERE name = 'a' LIMIT 1": [("DELETE", "p", "ALL", None, 2, "Using where")],
     "DELETE c FROM p JOIN c ON c.pid = p.id": [
-        ("SIMPLE", "p", "eq_ref", "PRIMARY", 1, None),
         ("DELETE", "c", "ALL", None, 1, None),
+        ("SIMPLE", "p", "eq_ref", "PRIMARY", 1, None),
     ],
     "INSERT INTO p VALUES (9, 'x')": [("INSERT", "p", "ALL", None, None, None)],
     "REPLACE INTO p VALUES (1, 'x')": [("REPLACE", "p", "ALL", None, None, None)],

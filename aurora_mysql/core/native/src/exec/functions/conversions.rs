@@ -1,0 +1,138 @@
+//! Converts values between types. A text is converted only if it is spelled in the standard way.
+
+use serde::Deserialize;
+
+use super::Environment;
+use crate::exec::decimal::{Decimal, Rounding, to_double};
+use crate::exec::temporal::{SECOND_US, format_datetime, format_time, parse_time, to_microseconds, truncate};
+use crate::value::Value::{Bytes, Date, DateTime, Float, Int, Null, Text, Time};
+use crate::value::{DAY_US, Value};
+
+/// A double has all integers of this many digits.
+const EXACT_DIGITS: usize = 15;
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Conversion {
+    Bool,
+    /// Rounds to the nearest BIGINT.
+    Int,
+    /// These reinterpret the 64 bits of an integer.
+    Signed,
+    Unsigned,
+    /// A text that is compared with an exact number: exactly if it is an integer or a short decimal.
+    Number,
+    /// Rounds to a scale, within a precision.
+    Decimal(u32, u32),
+    Double,
+    Float,
+    /// A time gets this many fractional digits.
+    Text(u32),
+    /// Prints a double that holds a FLOAT.
+    FloatText,
+    Bytes,
+    /// The last bytes of a BIT value.
+    BitBytes(usize),
+    Date,
+    Datetime,
+    Time,
+    /// Keeps this many fractional digits of a datetime or a time.
+    Fraction(u32, Rounding),
+    /// The digits of a date or a time as a number, with this many fractional ones.
+    Digits(u32),
+    /// The position of the first argument among the others, from 1. It is 0 for the empty text of an invalid member.
+    MemberNumber,
+}
+
+pub fn call<'a>(conversion: Conversion, arguments: &[Value<'a>], environment: &Environment<'a>) -> Option<Value<'a>> {
+    use Conversion as To;
+    let ((&value, members), arena) = (arguments.split_first()?, environment.arena);
+    Some(match (conversion, value) {
+        (To::Bool, Date(_) | DateTime(_)) => to_microseconds(value).map(|_| Int(1))?,
+        (To::Bool, Time(time_us)) => Int((time_us != 0).into()),
+        (To::Bool, _) => Int((to_double(value)? != 0.0).into()),
+        (To::Int, Float(number)) => Int((number.round_ties_even() as i64).into()),
+        (To::Int, Text(text)) => Int(str::from_utf8(text).ok()?.parse::<i64>().ok()?.into()),
+        (To::Int, _) => {
+            Int(Decimal::from_value(value)?.round(0, Rounding::Nearest)?.units.clamp(i64::MIN.into(), i64::MAX.into()))
+        }
+        (To::Signed, Int(number)) => Int((number as i64).into()),
+        (To::Unsigned, Int(number)) => Int((number as u64).into()),
+        (To::Number, Text(text)) => match Decimal::from_value(value)? {
+            Decimal { units, scale: 0 } if i64::try_from(units).is_ok() => Int(units),
+            number => number.to_value(arena).filter(|_| text.len() <= EXACT_DIGITS)?,
+        },
+        (To::Decimal(precision, scale), _) => {
+            let number = Decimal::from_number(value)?.round(scale, Rounding::Nearest)?;
+            let fits = 10u128.checked_pow(precision).is_none_or(|limit| number.units.unsigned_abs() < limit);
+            number.to_value(arena).filter(|_| fits)?
+        }
+        (To::Double, _) => Float(to_double(value)?),
+        (To::Float, _) => Float(Some(to_double(value)? as f32).filter(|number| number.is_finite())?.into()),
+        (To::Text(_), Int(number)) => environment.make_text(itoa::Buffer::new().format(number))?,
+        (To::Text(_), Float(number)) => environment.make_text(format_double(number)?)?,
+        (To::Text(_), Value::Decimal(text) | Text(text)) => Text(text),
+        (To::Text(_), Bytes(data)) => Text(str::from_utf8(data).ok()?.as_bytes()),
+        (To::Text(_), Date(_)) => environment.make_text(&format_datetime(value, 0)?[..10])?,
+        (To::Text(digits), DateTime(_)) => environment.make_text(format_datetime(value, digits)?)?,
+        (To::Text(digits), Time(time_us)) => environment.make_text(format_time(time_us, digits))?,
+        (To::FloatText, Float(number)) => environment.make_text(format_float(number)?)?,
+        (To::Bytes, Text(text)) => Bytes(str::from_utf8(text).ok()?.as_bytes()),
+        (To::BitBytes(size), Int(bits)) => {
+            Bytes(arena.alloc_slice_copy(bits.to_be_bytes().rchunks(size.max(1)).next()?))
+        }
+        (To::Date, _) => Date(to_microseconds(value)?.div_euclid(DAY_US)),
+        (To::Datetime, _) => DateTime(to_microseconds(value)?),
+        (To::Time, Text(text)) => Time(parse_time(text).filter(|_| !text.is_empty())?),
+        (To::Time, _) => Time(to_microseconds(value)?.rem_euclid(DAY_US)),
+        (To::Fraction(digits, rounding), Time(time_us @ 0..DAY_US)) => Time(round_fraction(time_us, digits, rounding)),
+        (To::Fraction(digits, rounding), DateTime(_)) => {
+            DateTime(to_microseconds(DateTime(round_fraction(to_microseconds(value)?, digits, rounding)))?)
+        }
+        (To::Digits(digits), _) => {
+            let Text(text) = call(To::Text(digits), arguments, environment)? else { return None };
+            let is_kept = |&(at, byte): &(usize, &u8)| at == 0 || !b"-: ".contains(byte);
+            let number: Vec<u8> = text.iter().enumerate().filter(is_kept).map(|(_, byte)| *byte).collect();
+            let number = Decimal::from_value(Text(&number))?;
+            if digits == 0 { Int(number.units) } else { number.to_value(arena)? }
+        }
+        (To::MemberNumber, _) => Int(members.iter().position(|member| *member == value).map_or(0, |at| at as i128 + 1)),
+        (_, Null) => Null,
+        _ => return None,
+    })
+}
+
+fn round_fraction(time_us: i64, digits: u32, rounding: Rounding) -> i64 {
+    let half_us = if rounding == Rounding::Nearest { SECOND_US / 10i64.pow(digits.min(6)) / 2 } else { 0 };
+    truncate(time_us + half_us, digits)
+}
+
+pub fn format_float(number: f64) -> Option<String> {
+    place_point(&format!("{number:.5e}"))
+}
+
+pub fn format_double(number: f64) -> Option<String> {
+    // Of two equally close shortest forms, MySQL prints the even one. Rust does so only for a given precision.
+    let shortest = format!("{number:e}");
+    let precision = shortest.split_once('e')?.0.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+    let even = format!("{number:.precision$e}");
+    place_point(if even.parse() == Ok(number) { &even } else { &shortest })
+}
+
+/// Rewrites scientific notation by MySQL's rules, which keep the exponent only for very large and small numbers.
+fn place_point(scientific: &str) -> Option<String> {
+    let (sign, magnitude) = scientific.split_at(scientific.starts_with('-').into());
+    let (mantissa, exponent) = magnitude.split_once('e')?;
+    let mantissa = mantissa.trim_end_matches('0').trim_end_matches('.');
+    let (digits, point) = (mantissa.replace('.', ""), exponent.parse::<isize>().ok()? + 1);
+    let places = point.unsigned_abs();
+    Some(if point < -14 || point >= digits.len().max(16) as isize {
+        format!("{sign}{mantissa}e{exponent}")
+    } else if point <= 0 {
+        format!("{sign}0.{}{digits}", "0".repeat(places))
+    } else if places >= digits.len() {
+        format!("{sign}{digits:0<places$}")
+    } else {
+        format!("{sign}{}.{}", &digits[..places], &digits[places..])
+    })
+}

@@ -1,0 +1,97 @@
+//! The operators, conversions and functions of the row executor. The binder has converted their arguments.
+//!
+//! A function returns `None` for arguments that are unusual, or that need a warning or an error.
+
+mod arithmetic;
+pub mod conversions;
+mod date_format;
+mod dates;
+mod json;
+mod like;
+mod math;
+pub mod strings;
+
+use bumpalo::Bump;
+use serde::Deserialize;
+
+pub use self::dates::Zone;
+use crate::context::SessionResults;
+use crate::value::Value;
+
+pub struct Environment<'a> {
+    pub arena: &'a Bump,
+    pub zone: &'a Zone,
+    /// A longer result is left to Python, which may have to warn about it.
+    pub max_string_bytes: usize,
+    pub results: SessionResults,
+}
+
+impl<'a> Environment<'a> {
+    fn make_text(&self, text: impl AsRef<[u8]>) -> Option<Value<'a>> {
+        let text = text.as_ref();
+        (text.len() <= self.max_string_bytes).then(|| Value::Text(self.arena.alloc_slice_copy(text)))
+    }
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Function {
+    Logic(Logic),
+    Arithmetic(arithmetic::Operator),
+    Math(math::Function),
+    Convert(conversions::Conversion),
+    String(strings::Function),
+    Date(dates::Function),
+    Json(json::Function),
+    Session(SessionValue),
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SessionValue {
+    FoundRows,
+    LastInsertId,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Logic {
+    Not,
+    And,
+    Or,
+    Xor,
+}
+
+impl Function {
+    /// Computes a call. Unless a function says otherwise, a NULL argument makes its result NULL.
+    #[inline]
+    pub fn call<'a>(self, arguments: &[Value<'a>], environment: &Environment<'a>) -> Option<Value<'a>> {
+        match self {
+            Self::Logic(operator) => combine(operator, arguments),
+            Self::String(strings::Function::ConcatWs) => strings::join(arguments, environment),
+            _ if arguments.iter().any(Value::is_null) => Some(Value::Null),
+            Self::Arithmetic(operator) => arithmetic::call(operator, arguments, environment.arena),
+            Self::Math(function) => math::call(function, arguments),
+            Self::Convert(conversion) => conversions::call(conversion, arguments, environment),
+            Self::String(function) => strings::call(function, arguments, environment),
+            Self::Date(function) => dates::call(function, arguments, environment),
+            Self::Json(function) => json::call(function, arguments, environment),
+            Self::Session(SessionValue::FoundRows) => Some(Value::Int(environment.results.found_rows?.into())),
+            Self::Session(SessionValue::LastInsertId) => Some(Value::Int(environment.results.last_insert_id?.into())),
+        }
+    }
+}
+
+fn combine(operator: Logic, arguments: &[Value]) -> Option<Value<'static>> {
+    use Value::{Int, Null};
+    let holds = match (operator, arguments) {
+        (Logic::And, [Int(0), _] | [_, Int(0)]) => false,
+        (Logic::Or, [Int(number), _] | [_, Int(number)]) if *number != 0 => true,
+        (_, [Null, ..] | [_, Null]) => return Some(Null),
+        (Logic::Not, [Int(number)]) => *number == 0,
+        (Logic::And | Logic::Or, [Int(number), Int(_)]) => *number != 0,
+        (Logic::Xor, [Int(left), Int(right)]) => (*left == 0) != (*right == 0),
+        _ => return None,
+    };
+    Some(Int(holds.into()))
+}

@@ -1,0 +1,330 @@
+//! Runs the instructions of a program, until it halts or needs something from Python.
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::UNIX_EPOCH;
+
+use bumpalo::Bump;
+
+use super::access::TableCursor;
+use super::buffer::Buffer;
+use super::functions::{Environment, Zone};
+use super::plan::{BufferId, CallId, Code, CollationId, CursorId, Expr, Instruction, Label, RESULT, Register, Test};
+use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, compare, temporal};
+use crate::collation::Collation;
+use crate::context::{Attempt, Context, Declined, SessionFlags, TableSnapshot, require};
+use crate::error::Error;
+use crate::value::{Value, Values};
+
+/// A program that has exceeded `MAX_WORK` this often in a row is tried ever more rarely, up to the second number.
+const MIN_BACKOFF: u32 = 4;
+const MAX_BACKOFF: u32 = 256;
+/// Text outside ASCII takes about this many units of work per byte to weigh.
+const COLLATION_WORK_PER_BYTE: usize = 2;
+const CALL_WORK: usize = 3;
+
+pub struct Program {
+    pub code: Code,
+    /// The encoded values of `Code::constants`.
+    constants: Vec<u8>,
+    pub collations: Vec<Arc<Collation>>,
+    zone: Zone,
+    /// The number of consecutive executions that exceeded `MAX_WORK`, or were skipped for that reason.
+    overruns: AtomicU32,
+}
+
+impl Program {
+    pub fn new(code: Code, constants: Vec<u8>, collations: Vec<Arc<Collation>>, zone: Zone) -> Self {
+        Self { code, constants, collations, zone, overruns: 0.into() }
+    }
+
+    /// Returns true if an execution would probably be in vain, and counts it as skipped.
+    pub fn should_skip(&self) -> bool {
+        let overruns = self.overruns.load(Relaxed);
+        let skips = overruns > MIN_BACKOFF && !(overruns.is_power_of_two() || overruns.is_multiple_of(MAX_BACKOFF));
+        if skips {
+            self.overruns.fetch_add(1, Relaxed);
+        }
+        skips
+    }
+}
+
+#[derive(Default)]
+pub enum Cursor<'a> {
+    #[default]
+    Closed,
+    Table(TableCursor<'a>),
+    /// The number of the next row.
+    Buffer(BufferId, usize),
+}
+
+/// Where the answer to a request goes.
+#[derive(Clone, Copy)]
+pub enum Destination {
+    Register(Register),
+    Buffer(BufferId),
+    Cursor(CursorId),
+}
+
+pub struct Request<'a> {
+    pub call: CallId,
+    pub arguments: Row<'a>,
+    pub destination: Destination,
+}
+
+/// All that an execution keeps while it pauses. Its values point into the program or the arena.
+pub struct State<'a> {
+    pub program: &'a Program,
+    pub arena: &'a Bump,
+    pub registers: &'a mut [Value<'a>],
+    pub cursors: Vec<Cursor<'a>>,
+    pub buffers: Vec<Buffer<'a>>,
+    /// The snapshot of each table of the program, unless it is not in the row store.
+    pub snapshots: Vec<Option<TableSnapshot>>,
+    position: usize,
+    start_time_us: Option<i64>,
+    pub work: usize,
+    /// The error with which the store has made the execution decline.
+    pub failure: Option<Error>,
+}
+
+impl Drop for State<'_> {
+    fn drop(&mut self) {
+        if self.work > MAX_WORK {
+            self.program.overruns.fetch_add(1, Relaxed);
+        } else if self.program.overruns.load(Relaxed) > 0 {
+            self.program.overruns.store(0, Relaxed);
+        }
+    }
+}
+
+impl<'a> State<'a> {
+    pub fn new(program: &'a Program, arena: &'a Bump, params: Row<'a>, snapshots: Vec<Option<TableSnapshot>>) -> Self {
+        let code = &program.code;
+        let registers = arena.alloc_slice_fill_copy(code.register_count, Value::Null);
+        registers.iter_mut().zip(params).for_each(|(register, value)| *register = *value);
+        code.constants.iter().zip(Values(&program.constants)).for_each(|(&at, value)| registers[at] = value);
+        Self {
+            program,
+            arena,
+            registers,
+            cursors: std::iter::repeat_with(Cursor::default).take(code.cursor_count).collect(),
+            buffers: std::iter::repeat_with(Buffer::default).take(code.buffer_count).collect(),
+            snapshots,
+            position: code.labels[0],
+            start_time_us: None,
+            work: 0,
+            failure: None,
+        }
+    }
+
+    pub fn get_result(&self) -> &[Row<'a>] {
+        &self.buffers[RESULT].rows
+    }
+
+    pub fn count_found_rows(&self) -> u64 {
+        match self.program.code.found_rows.map(|register| self.registers[register]) {
+            Some(Value::Int(count)) => count as u64,
+            _ => self.get_result().len() as u64,
+        }
+    }
+
+    /// Supplies the encoded rows that a request has asked for. A value is one row with one column.
+    pub fn answer(&mut self, destination: Destination, rows: &[Vec<u8>]) {
+        let rows: Vec<&[u8]> = rows.iter().map(|row| &*self.arena.alloc_slice_copy(row)).collect();
+        self.work += rows.iter().map(|row| ROW_WORK + row.len() / BYTES_PER_WORK).sum::<usize>();
+        match destination {
+            Destination::Register(at) => {
+                self.registers[at] = rows.first().and_then(|row| Values(row).next()).unwrap_or(Value::Null);
+            }
+            Destination::Buffer(at) => self.buffers[at].rows = rows.iter().map(|row| self.decode(row)).collect(),
+            Destination::Cursor(at) => self.cursors[at] = Cursor::Table(TableCursor::of_data(&rows, self.arena)),
+        }
+    }
+
+    pub fn decode(&self, data: &'a [u8]) -> Row<'a> {
+        bumpalo::collections::Vec::from_iter_in(Values(data), self.arena).into_bump_slice()
+    }
+
+    pub fn collect(&self, registers: &[Register]) -> Row<'a> {
+        self.arena.alloc_slice_fill_iter(registers.iter().map(|&at| self.registers[at]))
+    }
+
+    #[inline]
+    pub fn charge(&mut self, work: usize) -> Attempt<()> {
+        self.work = self.work.saturating_add(work);
+        require(self.work <= MAX_WORK, Declined::ManyRows)
+    }
+
+    /// Charges for an operation that reads all of `value`.
+    #[inline]
+    pub fn charge_for(&mut self, value: Value) -> Attempt<()> {
+        self.charge(1 + value.count_bytes() / BYTES_PER_WORK)
+    }
+
+    pub fn set_registers(&mut self, first: Register, values: &[Value<'a>]) {
+        self.registers[first..][..values.len()].copy_from_slice(values);
+    }
+
+    /// Replaces text with its sort key or its equality key, and returns other values unchanged.
+    pub fn compute_key(&mut self, collation: CollationId, value: Value<'a>, is_sorted: bool) -> Attempt<Value<'a>> {
+        let Value::Text(text) = value else { return Ok(value) };
+        self.charge(CALL_WORK + if text.is_ascii() { text.len() / 8 } else { text.len() * COLLATION_WORK_PER_BYTE })?;
+        let (collation, mut key) = (&*self.program.collations[collation], Vec::with_capacity(text.len()));
+        if is_sorted {
+            collation.append_sort_key(&mut key, text);
+        } else {
+            collation.append_equality_key(&mut key, text);
+        }
+        Ok(Value::Text(self.arena.alloc_slice_copy(&key)))
+    }
+}
+
+/// An execution while it runs.
+pub struct Execution<'a, 'r> {
+    pub state: &'r mut State<'a>,
+    pub context: &'r mut dyn Context,
+}
+
+impl<'a> Execution<'a, '_> {
+    /// Runs the instructions from `label`, and declines if they need Python.
+    pub fn run_to_halt(&mut self, label: Label) -> Attempt<()> {
+        let position = std::mem::replace(&mut self.state.position, self.state.program.code.labels[label]);
+        require(self.run()?.is_none(), Declined::Value)?;
+        self.state.position = position;
+        Ok(())
+    }
+
+    pub fn evaluate(&mut self, Expr(label, result): &Expr) -> Attempt<Value<'a>> {
+        label.map(|label| self.run_to_halt(label)).transpose()?;
+        Ok(self.state.registers[*result])
+    }
+
+    /// Continues the program. Returns `None` when it has halted, or a request to `answer` before the next call.
+    pub fn run(&mut self) -> Attempt<Option<Request<'a>>> {
+        use Instruction::*;
+        let (program, arena) = (self.state.program, self.state.arena);
+        let code = &program.code;
+        let SessionFlags { max_string_bytes, results, .. } = self.context.flags();
+        let environment = Environment { arena, zone: &program.zone, max_string_bytes, results };
+        loop {
+            let state = &mut *self.state;
+            state.charge(1)?;
+            let instruction = &code.instructions[state.position];
+            state.position += 1;
+            let request = |call: &CallId, arguments, destination| self::Request { call: *call, arguments, destination };
+            let mut jump = None;
+            match instruction {
+                Copy(to, from) => state.registers[*to] = state.registers[*from],
+                Increment(to, step) => {
+                    let Value::Int(number) = &mut state.registers[*to] else { return Err(Declined::Value) };
+                    *number = number.saturating_add((*step).into());
+                }
+                Call(to, function, registers, fallback) => {
+                    let arguments: &[Value] = match registers[..] {
+                        [only] => &[state.registers[only]],
+                        [left, right] => &[state.registers[left], state.registers[right]],
+                        _ => state.collect(registers),
+                    };
+                    state.charge(CALL_WORK + arguments.iter().map(Value::count_bytes).sum::<usize>() / 4)?;
+                    let Some(result) = function.call(arguments, &environment) else {
+                        let call = fallback.as_ref().ok_or(Declined::Value)?;
+                        return Ok(Some(request(call, state.collect(registers), Destination::Register(*to))));
+                    };
+                    state.charge_for(result)?;
+                    state.registers[*to] = result;
+                }
+                Compare(to, comparison, left, right) => {
+                    let (left, right) = (state.registers[*left], state.registers[*right]);
+                    state.work += left.count_bytes().min(right.count_bytes()) / BYTES_PER_WORK;
+                    state.registers[*to] = compare::test(*comparison, left, right).ok_or(Declined::Value)?;
+                }
+                EqualityKey(to, from, collation) => {
+                    state.registers[*to] = state.compute_key(*collation, state.registers[*from], false)?;
+                }
+                SortKey(to, from, collation) => {
+                    state.registers[*to] = state.compute_key(*collation, state.registers[*from], true)?;
+                }
+                Now(to, _, call) if !self.context.flags().uses_real_time => {
+                    return Ok(Some(request(call, &[], Destination::Register(*to))));
+                }
+                Now(to, digits, _) => {
+                    let read_clock = || UNIX_EPOCH.elapsed().ok()?.as_micros().try_into().ok();
+                    state.start_time_us = state.start_time_us.or_else(read_clock);
+                    let time_us = state.start_time_us.ok_or(Declined::Value)?;
+                    state.registers[*to] = Value::DateTime(temporal::truncate(time_us, *digits));
+                }
+                Random(to) => {
+                    let bits = RandomState::new().hash_one(state.work) >> (u64::BITS - f64::MANTISSA_DIGITS);
+                    state.registers[*to] = Value::Float(bits as f64 / (1u64 << f64::MANTISSA_DIGITS) as f64);
+                }
+                Request(to, call, registers) => {
+                    return Ok(Some(request(call, state.collect(registers), Destination::Register(*to))));
+                }
+
+                Jump(label) => jump = Some(label),
+                JumpIf(test, register, label) => jump = passes(*test, state.registers[*register])?.then_some(label),
+                Once(flag, label) => {
+                    jump = (!std::mem::replace(&mut state.registers[*flag], Value::Int(1)).is_null()).then_some(label);
+                }
+                Halt => return Ok(None),
+
+                Seek(cursor, search) => match self.open_search(search)? {
+                    Some(opened) => self.state.cursors[*cursor] = Cursor::Table(opened),
+                    None => {
+                        let (call, key) = search.fetch.as_ref().ok_or(Declined::NotInRowStore)?;
+                        return Ok(Some(request(call, self.state.collect(key), Destination::Cursor(*cursor))));
+                    }
+                },
+                Lock(cursor, search) => {
+                    self.state.cursors[*cursor] = Cursor::Table(TableCursor::of_rows(self.lock_rows(search, false)?));
+                }
+                NextRow(cursor, first, width, label) => match self.next_row(*cursor)? {
+                    Some(row) => self.load(*first, *width, row.data),
+                    None => jump = Some(label),
+                },
+
+                Clear(buffer) => state.buffers[*buffer] = Buffer::default(),
+                Append(buffer, registers) => {
+                    state.charge(registers.len())?;
+                    let row = state.collect(registers);
+                    state.buffers[*buffer].rows.push(row);
+                }
+                Load(buffer, call) => return Ok(Some(request(call, &[], Destination::Buffer(*buffer)))),
+                Sort(buffer, order) => state.sort(*buffer, order)?,
+                Scan(cursor, buffer) => state.cursors[*cursor] = Cursor::Buffer(*buffer, 0),
+                NextBuffered(cursor, registers, label) => {
+                    jump = (!state.next_buffered(*cursor, registers)?).then_some(label);
+                }
+                CountKey(to, buffer, key, step) => state.registers[*to] = state.count_key(*buffer, key, *step)?,
+
+                Group(buffer, key, saved, count) => state.select_group(*buffer, key, saved, *count)?,
+                Accumulate(buffer, number, aggregate) => state.accumulate(*buffer, *number, aggregate)?,
+                FinishGroups(buffer, functions) => state.finish_groups(*buffer, functions)?,
+                Window(buffer, window) => state.compute_window(*buffer, window)?,
+            }
+            if let Some(label) = jump {
+                self.state.position = code.labels[*label];
+            }
+        }
+    }
+
+    /// Decodes the first `width` columns of a stored row into registers.
+    pub fn load(&mut self, first: Register, width: usize, data: &'a [u8]) {
+        self.state.work += width;
+        self.state.registers[first..][..width].iter_mut().zip(Values(data)).for_each(|(at, value)| *at = value);
+    }
+}
+
+#[inline]
+pub fn passes(test: Test, value: Value) -> Attempt<bool> {
+    Ok(match (test, value) {
+        (Test::Null, _) => value.is_null(),
+        (Test::NotNull, _) => !value.is_null(),
+        (_, Value::Null) => matches!(test, Test::NotTrue),
+        (_, Value::Int(number)) => (number != 0) == matches!(test, Test::True),
+        _ => return Err(Declined::Value),
+    })
+}

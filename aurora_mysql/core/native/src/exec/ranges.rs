@@ -1,0 +1,178 @@
+//! Turns the values of a search into ranges of an index's keys.
+
+use super::decimal::{Decimal, Rounding, to_double};
+use super::machine::State;
+use super::plan::{Choices, Index, IndexScan, KeyPart, Range, Register};
+use super::{ROW_WORK, Row};
+use crate::collation::trim_spaces;
+use crate::context::{Attempt, Declined};
+use crate::key;
+use crate::store::record::MAX_SORT_KEY_BYTES;
+use crate::store::scan::KeyRange;
+use crate::value::{Kind, Value};
+
+/// Sorts after all that follows a prefix of an entry, even the two bytes of length after the whole primary key.
+const AFTER_PREFIX: [u8; 3] = [key::END; 3];
+/// Above this, several integers are equal to one double.
+const MAX_EXACT_DOUBLE: f64 = (1u64 << f64::MANTISSA_DIGITS) as f64;
+
+/// Encodes normalized values of the first columns of an index.
+pub fn encode_key(index: &Index, values: &[Value]) -> Attempt<Vec<u8>> {
+    let mut encoded = Vec::with_capacity(32);
+    index.parts.iter().zip(values).try_for_each(|(part, &value)| append(&mut encoded, part, value))?;
+    Ok(encoded)
+}
+
+fn append(encoded: &mut Vec<u8>, part: &KeyPart, value: Value) -> Attempt<()> {
+    match (part.kind, value) {
+        (Kind::Date | Kind::DateTime, Value::Date(_) | Value::DateTime(_))
+        | (Kind::Text | Kind::Bytes, Value::Text(_) | Value::Bytes(_)) => key::append_unchecked(encoded, value),
+        _ => key::append(encoded, part.kind, value).map_err(|_| Declined::Value)?,
+    }
+    Ok(())
+}
+
+/// Returns the entries that start with normalized values.
+pub fn make_prefix_range(index: &Index, values: &[Value]) -> Attempt<KeyRange> {
+    let start = encode_key(index, values)?;
+    if index.is_whole_key && values.len() == index.parts.len() {
+        return Ok(KeyRange::Point(start));
+    }
+    let end = [&start, &AFTER_PREFIX[..]].concat();
+    Ok(KeyRange::Between(start, end))
+}
+
+fn get_start(range: &KeyRange) -> &[u8] {
+    let (KeyRange::Point(start) | KeyRange::Between(start, _)) = range;
+    start
+}
+
+impl<'a> State<'a> {
+    /// Returns the form in which an index stores a value of its column.
+    pub fn normalize(&mut self, part: &KeyPart, value: Value<'a>) -> Attempt<Value<'a>> {
+        let Some(collation) = part.collation else { return Ok(value) };
+        Ok(match self.compute_key(collation, value, part.is_sorted)? {
+            Value::Text(key) if part.is_sorted => Value::Text(&key[..key.len().min(MAX_SORT_KEY_BYTES)]),
+            other => other,
+        })
+    }
+
+    /// Returns the normalized value of a column's type that is nearest to `value`, and whether the two are equal.
+    fn convert(&mut self, part: &KeyPart, value: Value<'a>, rounding: Rounding) -> Attempt<(Value<'a>, bool)> {
+        let converted = match (part.kind, value) {
+            (Kind::Int | Kind::Unsigned, Value::Float(number)) if number.abs() < MAX_EXACT_DOUBLE => {
+                let whole = if rounding == Rounding::Floor { number.floor() } else { number.ceil() };
+                Some((Value::Int(whole as i128), whole == number))
+            }
+            (Kind::Int | Kind::Unsigned, Value::Decimal(_)) => Decimal::from_value(value)
+                .and_then(|exact| Some((Value::Int(exact.round(0, rounding)?.units), exact.rescale(0).is_some()))),
+            (Kind::Decimal, Value::Int(_) | Value::Float(_)) => {
+                Decimal::from_number(value).and_then(|exact| Some((exact.to_value(self.arena)?, true)))
+            }
+            (Kind::Float, Value::Int(_) | Value::Decimal(_)) => to_double(value).map(|it| (Value::Float(it), true)),
+            _ => {
+                let key = self.normalize(part, value)?;
+                Some((key, !part.is_sorted || key.count_bytes() < MAX_SORT_KEY_BYTES))
+            }
+        };
+        converted.ok_or(Declined::Value)
+    }
+
+    /// Returns the combinations of the normalized values of the first columns.
+    pub fn list_prefixes(&mut self, index: &Index, prefix: &[Choices]) -> Attempt<Vec<Row<'a>>> {
+        let mut prefixes = vec![Row::default()];
+        for (part, choices) in index.parts.iter().zip(prefix) {
+            let given = match choices {
+                Choices::Values(registers) => self.collect(registers),
+                Choices::NullSafe(register) => self.collect(&[*register]),
+                Choices::Buffer(at) => {
+                    self.arena.alloc_slice_fill_iter(self.buffers[*at].rows.iter().map(|row| row[0]))
+                }
+            };
+            self.charge(prefixes.len().saturating_mul(given.len()).saturating_mul(ROW_WORK))?;
+            let earlier = std::mem::take(&mut prefixes);
+            for &value in given.iter().filter(|value| !value.is_null() || matches!(choices, Choices::NullSafe(_))) {
+                let (value, is_equal) = self.convert(part, value, Rounding::Floor)?;
+                if is_equal || part.is_sorted {
+                    prefixes.extend(earlier.iter().map(|prefix| self.extend_row(prefix, &[value])));
+                }
+            }
+        }
+        Ok(prefixes)
+    }
+
+    /// Returns disjoint ranges in ascending order.
+    pub fn list_ranges(&mut self, scan: &IndexScan) -> Attempt<Vec<KeyRange>> {
+        let mut ranges = Vec::new();
+        for range in &scan.ranges {
+            for prefix in self.list_prefixes(&scan.index, &range.prefix)? {
+                ranges.extend(self.make_range(&scan.index, prefix, range)?);
+            }
+        }
+        ranges.sort_by(|one, other| get_start(one).cmp(get_start(other)));
+        if ranges.iter().any(|range| matches!(range, KeyRange::Between(..))) {
+            for range in &mut ranges {
+                if let KeyRange::Point(key) = range {
+                    *range = KeyRange::Between(key.clone(), [key, &AFTER_PREFIX[..]].concat());
+                }
+            }
+        }
+        ranges.dedup_by(|later, earlier| match (earlier, later) {
+            (KeyRange::Between(_, end), KeyRange::Between(start, later_end)) if *start <= *end => {
+                if later_end > end {
+                    std::mem::swap(end, later_end);
+                }
+                true
+            }
+            (KeyRange::Point(one), KeyRange::Point(other)) => one == other,
+            _ => false,
+        });
+        Ok(ranges)
+    }
+
+    fn make_range(&mut self, index: &Index, prefix: Row, range: &Range) -> Attempt<Option<KeyRange>> {
+        let limits = [range.low.map(|low| low.0), range.high.map(|high| high.0), range.starts_with];
+        if limits.iter().all(Option::is_none) {
+            return make_prefix_range(index, prefix).map(Some);
+        }
+        if limits.iter().flatten().any(|&at| self.registers[at].is_null()) {
+            return Ok(None);
+        }
+        let (part, prefix) = (&index.parts[prefix.len()], encode_key(index, prefix)?);
+        let mut start = [&prefix, &[key::AFTER_NULL][..]].concat();
+        let mut end = [&prefix, &AFTER_PREFIX[..]].concat();
+        if let Some(low) = range.low {
+            start = self.encode_bound(&prefix, part, low, Rounding::Ceiling)?;
+        }
+        if let Some(high) = range.high {
+            end = self.encode_bound(&prefix, part, high, Rounding::Floor)?;
+        }
+        if let Some(Value::Text(text) | Value::Bytes(text)) = range.starts_with.map(|at| self.registers[at]) {
+            let mut first = prefix;
+            append(&mut first, part, self.normalize(part, Value::Text(trim_spaces(text)))?)?;
+            first.truncate(first.len() - key::STRING_END.len());
+            let mut after = first.clone();
+            while after.pop_if(|byte| *byte == u8::MAX).is_some() {}
+            after.last_mut().into_iter().for_each(|byte| *byte += 1);
+            (start, end) = (start.max(first), end.min(after));
+        }
+        Ok((start < end).then_some(KeyRange::Between(start, end)))
+    }
+
+    /// Returns the start of a range, whose value is rounded up, or its end, whose value is rounded down.
+    fn encode_bound(
+        &mut self,
+        prefix: &[u8],
+        part: &KeyPart,
+        (register, is_included): (Register, bool),
+        rounding: Rounding,
+    ) -> Attempt<Vec<u8>> {
+        let ((value, is_equal), mut encoded) =
+            (self.convert(part, self.registers[register], rounding)?, prefix.to_vec());
+        append(&mut encoded, part, value)?;
+        if (is_included || !is_equal) == (rounding == Rounding::Floor) {
+            encoded.extend(AFTER_PREFIX);
+        }
+        Ok(encoded)
+    }
+}

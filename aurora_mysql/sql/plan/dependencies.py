@@ -1,0 +1,108 @@
+"""Finds what the value of an expression or a query depends on."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from aurora_mysql.sql.expressions import query_tree, tree
+from aurora_mysql.sql.expressions.query_tree import DerivedSource, Select
+from aurora_mysql.sql.expressions.tree import ROW_NUMBER, Block, ColumnRef, Expr, OrderTerm, Query, Source
+
+#: A column, or a value that the groups or windows of a block compute.
+Input = tuple[Source | Block, int]
+Inputs = frozenset[Input]
+#: The input of the functions that may return another value for each call.
+VOLATILE: Input = (Block(), 0)
+#: The derived tables whose tables a query reads directly.
+Merged = Mapping[Source, Select]
+
+_NONE: Inputs = frozenset()
+
+
+class Dependencies:
+    """Remembers the inputs of the nodes of one statement."""
+
+    def __init__(self) -> None:
+        self._known: dict[Expr | Query, Inputs] = {}
+
+    def find(self, node: Expr | Query) -> Inputs:
+        """Return the inputs of a node from outside itself."""
+        if isinstance(node, ColumnRef):
+            return frozenset(((node.source, node.position),))
+        if isinstance(node, tree.Constant | tree.Parameter):
+            return _NONE
+        inputs = self._known.get(node)
+        if inputs is None:
+            inputs = self._known[node] = self._of_expr(node) if isinstance(node, Expr) else self._of_query(node)
+        return inputs
+
+    def find_all(self, nodes: Iterable[Expr | Query], merged: Merged | None = None) -> Inputs:
+        """Return the inputs of several nodes, with the columns of `merged` tables replaced by their own inputs."""
+        inputs = _NONE.union(*map(self.find, nodes))
+        while merged and (replaced := {one for one in inputs if one[0] in merged}):
+            parts = [part for source, at in replaced for part in _define(merged[source], at)]  # type: ignore[index]
+            inputs = (inputs - replaced).union(*map(self.find, parts))
+        return inputs
+
+    def _of_expr(self, expr: Expr) -> Inputs:
+        if isinstance(expr, tree.Subquery):
+            return self.find(expr.query)
+        if isinstance(expr, tree.Aggregate | tree.WindowCall | tree.RollupKey):
+            return self.find_all(_list_arguments(expr)) | {(expr.block, 0)}
+        if isinstance(expr, tree.Random | tree.Unsupported) or (isinstance(expr, tree.PythonCall) and expr.is_volatile):
+            return self.find_all(expr.operands) | {VOLATILE}
+        return self.find_all(expr.operands)
+
+    def _of_query(self, query: Query) -> Inputs:
+        parts: list[Expr | Query] = []
+        own: set[Source | Block] = set()
+        if isinstance(query, Select):
+            sources = list(query_tree.list_sources(query.sources))
+            parts += [source.query for source in sources if isinstance(source, DerivedSource)]
+            parts += [*query_tree.list_join_conditions(query.sources), *query.where, *query.list_later_expressions()]
+            own = {query.block, *(source for source in sources if not isinstance(source, query_tree.CurrentRow))}
+        elif isinstance(query, query_tree.SetOperation):
+            parts += query.branches
+        elif isinstance(query, query_tree.Recursion):
+            parts, own = [query.seed, *query.steps], {query.row}
+        inputs = {one for one in self.find_all(parts) if one[0] not in own}
+        if isinstance(query, Select):
+            inputs |= {(one, 0) for one in sources if isinstance(one, query_tree.CurrentRow)}
+        return frozenset(inputs)
+
+
+def _list_arguments(expr: Expr) -> Iterator[Expr]:
+    yield from expr.operands
+    if isinstance(expr, tree.Aggregate):
+        yield from (*expr.distinct, *(term.key for term in expr.order))
+    elif isinstance(expr, tree.WindowCall):
+        yield from (*expr.partition, *(term.key for term in expr.order))
+        yield from (part for part in (*expr.frame, expr.aggregate) if isinstance(part, Expr))
+
+
+def _define(select: Select, position: int) -> Iterable[Expr]:
+    if position == ROW_NUMBER:
+        return [term.key for term in (*select.order, *select.input_order)]
+    return (select.items[position],)
+
+
+def resolve(expr: Expr, merged: Merged) -> Expr:
+    """Return the expression that `expr` only gives another name or type."""
+    while True:
+        if isinstance(expr, tree.Relabel):
+            expr = expr.operands[0]
+        elif isinstance(expr, ColumnRef) and expr.source in merged and expr.position != ROW_NUMBER:
+            expr = merged[expr.source].items[expr.position]
+        else:
+            return expr
+
+
+def expand_order(terms: Iterable[OrderTerm], merged: Merged) -> Iterator[OrderTerm]:
+    """Replace the row numbers of merged tables with the terms that define their order."""
+    for term in terms:
+        value = term.value
+        if isinstance(value, ColumnRef) and value.position == ROW_NUMBER and value.source in merged:
+            select = merged[value.source]
+            yield from expand_order((*select.order, *select.input_order), merged)
+        else:
+            yield term

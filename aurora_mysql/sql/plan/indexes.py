@@ -1,0 +1,62 @@
+"""Describes the indexes of a table as the planner sees them: like InnoDB's, each one ends with the primary key."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from aurora_mysql.catalog.duckdb_schema import has_old_keys, needs_collation_key
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.values.wide_decimal import is_wide
+from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.engine.rowstore.layout import Positions, StoreLayout, list_stored_columns
+from aurora_mysql.util.memoize import identity_cache
+
+
+@dataclass(frozen=True, slots=True)
+class TableIndex:
+    """An index in the row store.
+
+    Attributes:
+        number: its number in the row store. Index 0 has the equality keys of strings, and all others their sort keys.
+        positions: its columns, the first `declared` of which are named in its definition.
+        is_unique: equal values in the declared columns identify a row.
+    """
+
+    name: str
+    number: int
+    positions: Positions
+    declared: int
+    is_unique: bool
+    is_primary: bool
+
+
+@dataclass(frozen=True, slots=True)
+class TableIndexes:
+    """`ordered` starts with the primary key. `key` finds a whole primary key without a second search, if it exists."""
+
+    layout: StoreLayout
+    ordered: tuple[TableIndex, ...]
+    key: TableIndex | None
+
+
+@identity_cache(entries=256)
+def describe_indexes(table: Table) -> TableIndexes:
+    layout, key = StoreLayout(TableKeys(table)), table.key_positions
+    name = "" if table.key_index is None else table.key_index.name
+    ordered = [TableIndex(name, layout.in_order[key], key, len(key), is_unique=True, is_primary=True)]
+    for index in table.indexes:
+        if index.visible and (declared := list_stored_columns(table, index)):
+            positions = tuple(dict.fromkeys((*declared, *key)))
+            is_unique = index.unique and len(declared) == len(index.parts)
+            ordered.append(
+                TableIndex(index.name, layout.in_order[positions], positions, len(declared), is_unique, False)
+            )
+    needs_python = has_old_keys(table) and any(needs_collation_key(table.columns[at]) for at in key)
+    if needs_python or any(is_wide(table.columns[at].type) for at in key):
+        return TableIndexes(layout, tuple(ordered), None)
+    return TableIndexes(layout, tuple(ordered), TableIndex(name, 0, key, len(key), is_unique=True, is_primary=True))
+
+
+def has_stored_order(table: Table, position: int) -> bool:
+    """Return False for ENUM and SET, which are stored as text but sorted by their members' numbers."""
+    return table.columns[position].type.name not in ("enum", "set")

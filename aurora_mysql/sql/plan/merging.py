@@ -1,0 +1,105 @@
+"""Flattens a FROM clause: merges views and derived tables as MySQL does, and simplifies outer joins."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+
+from aurora_mysql.sql.expressions import tree
+from aurora_mysql.sql.expressions.query_tree import DerivedSource, Join, Select
+from aurora_mysql.sql.expressions.tree import ColumnRef, Expr, Source
+from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, resolve
+from aurora_mysql.sql.plan.restrictions import split_conjuncts
+
+
+@dataclass(eq=False, slots=True)
+class Nest:
+    """Tables with inner joins, in any order. A nest within a nest is the optional side of an outer join."""
+
+    members: list[Source | Nest] = field(default_factory=list)
+    conditions: list[Expr] = field(default_factory=list)
+
+    def list_sources(self) -> Iterator[Source]:
+        for member in self.members:
+            yield from member.list_sources() if isinstance(member, Nest) else (member,)
+
+
+class Flattener:
+    """Flattens one block.
+
+    Attributes:
+        merged: the query of each merged table.
+        roots: the table of the block's own FROM clause that each table belongs to.
+        follows: the tables that must be read before a member.
+    """
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        self._dependencies = dependencies
+        self.merged: dict[Source, Select] = {}
+        self.roots: dict[Source, Source] = {}
+        self.follows: dict[Source | Nest, set[Source]] = {}
+
+    def flatten(self, select: Select) -> Nest:
+        nest = Nest()
+        self._add_block(nest, select, None, is_optional=False)
+        self._simplify(nest)
+        return nest
+
+    def _add_block(self, nest: Nest, select: Select, root: Source | None, *, is_optional: bool) -> None:
+        if select.sources is not None:
+            self._add(nest, select.sources, root, is_optional=is_optional)
+        nest.conditions += [part for condition in select.where for part in split_conjuncts(condition)]
+
+    def _add(self, nest: Nest, node: Join | Source, root: Source | None, *, is_optional: bool) -> None:
+        if isinstance(node, Join):
+            left, right = Nest(), Nest()
+            self._add(left, node.left, root, is_optional=is_optional)
+            self._add(right, node.right, root, is_optional=is_optional or node.is_outer)
+            right.conditions += [part for condition in node.conditions for part in split_conjuncts(condition)]
+            added: list[Source | Nest] = [right] if node.is_outer else right.members
+            for member in added if node.is_outer or node.is_straight else ():
+                self.follows.setdefault(member, set()).update(left.list_sources())
+            nest.members += [*left.members, *added]
+            nest.conditions += left.conditions + ([] if node.is_outer else right.conditions)
+        elif isinstance(node, DerivedSource) and (query := self._find_mergeable(node, is_optional=is_optional)):
+            self.merged[node] = query
+            self._add_block(nest, query, root or node, is_optional=is_optional)
+        else:
+            self.roots[node] = root or node
+            nest.members.append(node)
+
+    def _find_mergeable(self, source: DerivedSource, *, is_optional: bool) -> Select | None:
+        query = source.query
+        if not isinstance(query, Select) or query.sources is None or len(source.readers) > 1:
+            return None
+        if query.groups or query.having or query.windows or query.distinct or query.limit or query.offset:
+            return None
+        # A row without a match must have NULL in every column, also in one that is computed.
+        if is_optional and not all(map(_is_stored_column, query.items)):
+            return None
+        return None if VOLATILE in self._dependencies.find_all(query.items) else query
+
+    def _simplify(self, nest: Nest) -> None:
+        """Turn an outer join into an inner one if a condition rejects its row of NULLs."""
+        for member in [one for one in reversed(nest.members) if isinstance(one, Nest)]:
+            self._simplify(member)
+            if not self._list_required(nest.conditions).isdisjoint(member.list_sources()):
+                at = nest.members.index(member)
+                nest.members[at : at + 1] = member.members
+                nest.conditions[:0] = member.conditions
+
+    def _list_required(self, conditions: Sequence[Expr]) -> set[Source]:
+        """Return the tables that have a column which must not be NULL."""
+        operands: list[Expr] = []
+        for condition in conditions:
+            if isinstance(condition, tree.Comparison) and condition.operator != "<=>":
+                operands += condition.operands
+            elif isinstance(condition, tree.InList | tree.PrefixMatch):
+                operands.append(condition.operands[0])
+        return {one.source for operand in operands if isinstance(one := resolve(operand, self.merged), ColumnRef)}
+
+
+def _is_stored_column(item: Expr) -> bool:
+    while isinstance(item, tree.Relabel | tree.LocalTime):
+        item = item.operands[0]
+    return isinstance(item, ColumnRef)

@@ -1,0 +1,133 @@
+"""Finds out which values a table's columns must have for a condition to be true."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Literal
+
+from aurora_mysql.sql.expressions import tree
+from aurora_mysql.sql.expressions.tree import ColumnRef, Expr, Query, TableSource
+from aurora_mysql.sql.plan.dependencies import Merged, resolve
+from aurora_mysql.sql.plan.indexes import has_stored_order
+
+#: A condition with more alternatives is only tested, not searched for.
+_MAX_ALTERNATIVES = 128
+#: A double identifies a decimal of this many digits.
+_DOUBLE_DIGITS = 15
+
+Role = Literal["equal", "null_safe", "low", "high", "prefix"]
+_ROLES: dict[str, tuple[Role, Role]] = {
+    "=": ("equal", "equal"),
+    "<=>": ("null_safe", "null_safe"),
+    "<": ("high", "low"),
+    "<=": ("high", "low"),
+    ">": ("low", "high"),
+    ">=": ("low", "high"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Restriction:
+    """Limits a column. It is "equal" to one of `values`, of the first column of `query`, or of a list parameter.
+
+    `condition` is set if a search for exactly these values makes that condition true.
+    """
+
+    position: int
+    role: Role
+    values: tuple[Expr, ...] = ()
+    is_included: bool = True
+    query: Query | None = None
+    list_index: int | None = None
+    condition: Expr | None = None
+
+    @property
+    def is_one_value(self) -> bool:
+        return len(self.values) == 1
+
+
+#: Restrictions that all hold.
+Alternative = list[Restriction]
+
+
+def split_conjuncts(condition: Expr) -> Iterator[Expr]:
+    if isinstance(condition, tree.And):
+        for operand in condition.operands:
+            yield from split_conjuncts(operand)
+    else:
+        yield condition
+
+
+class RestrictionFinder:
+    """Analyses conditions for one table. `is_known` says whether a value can be computed before the table is read."""
+
+    def __init__(self, source: TableSource, merged: Merged, is_known: Callable[[Expr | Query], bool]) -> None:
+        self._source, self._merged, self._is_known = source, merged, is_known
+
+    def list_alternatives(self, conditions: Sequence[Expr]) -> tuple[Alternative, list[Alternative]]:
+        """Return the restrictions of every row, and alternatives of which one holds too, if OR offers any."""
+        common: Alternative = []
+        alternatives: list[Alternative] = [[]]
+        for condition in conditions:
+            resolved = resolve(condition, self._merged)
+            if not isinstance(resolved, tree.Or):
+                common += self._restrict(resolved, condition)
+                continue
+            options = self._list_options(resolved)
+            if all(options) and len(options) * len(alternatives) <= _MAX_ALTERNATIVES:
+                alternatives = [[*earlier, *option] for earlier in alternatives for option in options]
+        return common, alternatives if len(alternatives) > 1 else []
+
+    def _list_options(self, condition: tree.Or) -> list[Alternative]:
+        options = []
+        for operand in condition.operands[: _MAX_ALTERNATIVES + 1]:
+            common, alternatives = self.list_alternatives(list(split_conjuncts(operand)))
+            options += [[replace(one, condition=None) for one in (*common, *more)] for more in alternatives or [[]]]
+            if not options[-1]:
+                break
+        return options
+
+    def _restrict(self, expr: Expr, condition: Expr) -> Iterator[Restriction]:
+        if isinstance(expr, tree.Comparison) and expr.operator in _ROLES:
+            left, right = expr.operands
+            for role, (column, value) in zip(_ROLES[expr.operator], ((left, right), (right, left)), strict=True):
+                template = Restriction(0, role, (value,), "=" in expr.operator, condition=condition)
+                yield from self._apply(template, column, expr.collation)
+        elif isinstance(expr, tree.InList):
+            template = Restriction(0, "equal", expr.operands[1:], list_index=expr.list_index, condition=condition)
+            yield from self._apply(template, expr.operands[0], expr.collation)
+        elif isinstance(expr, tree.InQuery):
+            template = Restriction(0, "equal", query=expr.values, condition=condition)
+            yield from self._apply(template, expr.subject, expr.collation)
+        elif isinstance(expr, tree.PrefixMatch):
+            prefix = tree.Call(expr.operands[1].type, expr.operands[1:], opcode={"string": "like_prefix"})
+            yield from self._apply(Restriction(0, "prefix", (prefix,)), expr.operands[0], expr.collation)
+
+    def _apply(self, template: Restriction, operand: Expr, collation: str | None) -> Iterator[Restriction]:
+        """Yield `template` for the column that `operand` reads, if an index compares its values in the same way."""
+        local = resolve(operand, self._merged)
+        column = resolve(local.operands[0], self._merged) if isinstance(local, tree.LocalTime) else local
+        if not isinstance(column, ColumnRef) or column.source is not self._source:
+            return
+        is_null_test = template.role == "null_safe" and template.values[0].type.kind == "null"
+        if not is_null_test and not self._is_comparable(template, column, collation):
+            return
+        if not all(map(self._is_known, template.values if template.query is None else (template.query,))):
+            return
+        if column is local or is_null_test:
+            yield replace(template, position=column.position)
+        elif template.is_one_value and template.role != "null_safe":
+            bounds: tuple[tuple[Role, str], ...] = (("low", "earliest_utc"), ("high", "latest_utc"))
+            for role, opcode in bounds:
+                if template.role in (role, "equal"):
+                    bound = tree.Call(column.type, template.values, opcode={"date": opcode})
+                    yield Restriction(column.position, role, (bound,))
+
+    def _is_comparable(self, template: Restriction, column: ColumnRef, collation: str | None) -> bool:
+        table, stored = self._source.table, column.type
+        if stored.kind == "string" and collation != stored.collation:
+            return False
+        if stored.kind in ("decimal", "wide") and stored.precision > _DOUBLE_DIGITS:
+            return template.query is None and all(one.type.kind not in ("double", "float") for one in template.values)
+        return template.role in ("equal", "null_safe") or has_stored_order(table, column.position)

@@ -1,0 +1,214 @@
+"""Chooses the index through which one table is read. The choice follows fixed rules, not statistics."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.sql.expressions.tree import Expr, TableSource
+from aurora_mysql.sql.plan.indexes import TableIndex, describe_indexes, has_stored_order
+from aurora_mysql.sql.plan.restrictions import Alternative, Restriction
+
+#: Columns by position, each of which may be descending.
+ColumnOrder = Sequence[tuple[int, bool]]
+#: Columns of these types have few values, so an equality selects many rows.
+_COARSE_TYPES = ("tinyint", "bit", "enum", "set")
+
+
+@dataclass(frozen=True, slots=True)
+class Range:
+    """Gives the first columns of an index, and limits the next one."""
+
+    prefix: tuple[Restriction, ...] = ()
+    low: Restriction | None = None
+    high: Restriction | None = None
+    starts_with: Restriction | None = None
+
+    @property
+    def restrictions(self) -> list[Restriction]:
+        return [*self.prefix, *filter(None, (self.low, self.high, self.starts_with))]
+
+    @property
+    def is_narrow(self) -> bool:
+        return bool(self.starts_with or (self.low and self.high)) or any(one.role == "equal" for one in self.prefix)
+
+
+@dataclass(frozen=True, slots=True)
+class Wish:
+    """The order in which a query wants a table's rows. `is_limited` means that it may stop after a few.
+
+    Only to stop early or `for_groups` is a whole table read along a secondary index, as in MySQL.
+    """
+
+    order: ColumnOrder = ()
+    is_limited: bool = False
+    for_groups: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Search:
+    """Reads ranges of one index, or the union of ranges of several in the order of the primary key."""
+
+    table: Table
+    scans: tuple[tuple[TableIndex, tuple[Range, ...]], ...]
+    backwards: bool = False
+    #: The rows come in the wished order, at least by its first column.
+    is_ordered: bool = False
+    #: The names of the indexes that the conditions could use.
+    usable: tuple[str, ...] = ()
+
+    @property
+    def index(self) -> TableIndex:
+        return self.scans[0][0]
+
+    @property
+    def only_range(self) -> Range | None:
+        return self.scans[0][1][0] if len(self.scans) == len(self.scans[0][1]) == 1 else None
+
+    @property
+    def ranges(self) -> list[Range]:
+        return [one for _, ranges in self.scans for one in ranges]
+
+    @property
+    def is_restricted(self) -> bool:
+        return all(one.restrictions for one in self.ranges)
+
+    @property
+    def has_unique_keys(self) -> bool:
+        """True if each combination of the searched values names at most one row."""
+        return all(
+            index.is_unique and sum(one.role == "equal" for one in each.prefix[: index.declared]) == index.declared
+            for index, ranges in self.scans
+            for each in ranges
+        )
+
+    @property
+    def fixed(self) -> frozenset[int]:
+        """The columns in which all rows are equal."""
+        prefix = () if self.only_range is None else self.only_range.prefix
+        return frozenset(one.position for one in prefix if one.is_one_value)
+
+    @property
+    def is_one_row(self) -> bool:
+        return self.has_unique_keys and self.fixed.issuperset(self.index.positions[: self.index.declared])
+
+    def list_order(self) -> list[tuple[int, bool]]:
+        """Return the order in which InnoDB would read the rows."""
+        table, fixed = self.table, self.fixed
+        if self.is_one_row:
+            return []
+        if (self.index.is_primary or len(self.scans) > 1) and not self.is_ordered:
+            directions = [False] if table.key_index is None else [part.descending for part in table.key_index.parts]
+            return [pair for pair in zip(table.key_positions, directions, strict=True) if pair[0] not in fixed]
+        return [(position, self.backwards) for position in self.index.positions if position not in fixed]
+
+    def list_stored_order(self) -> tuple[list[tuple[int, bool]], bool]:
+        """Return the order in which the row store returns the rows, and whether it leaves no ties."""
+        if self.is_one_row:
+            return [], True
+        index = self.index if len(self.scans) == 1 else describe_indexes(self.table).ordered[0]
+        has_equality_keys = describe_indexes(self.table).ordered[0].number != 0
+        if has_equality_keys and (len(self.scans) > 1 or index.number == 0):
+            return [], False
+        order, fixed = list[tuple[int, bool]](), self.fixed
+        for position in (at for at in index.positions if at not in fixed):
+            if not has_stored_order(self.table, position):
+                return order, False
+            order.append((position, self.backwards))
+        return order, True
+
+    def list_satisfied(self) -> set[Expr]:
+        """Return the conditions that every found row passes. Sort keys are cut, so strings are compared again."""
+        columns, used = self.table.columns, () if self.only_range is None else self.only_range.restrictions
+        exact = [one for one in used if self.index.number == 0 or columns[one.position].type.collation is None]
+        return {one.condition for one in exact if one.condition is not None}
+
+
+def choose_search(
+    source: TableSource, common: Alternative, alternatives: Sequence[Alternative], condition_count: int, wish: Wish
+) -> Search:
+    """Return the best search for restrictions that `RestrictionFinder` has found in `condition_count` conditions."""
+    table, known = source.table, describe_indexes(source.table)
+    indexes = [index for index in known.ordered if index.name.lower() not in source.ignored_indexes]
+    searches = [Search(table, ((index, (_match(index, common),)),)) for index in indexes]
+    if alternatives:
+        searches += _list_unions(table, indexes, [[*common, *more] for more in alternatives])
+    usable = tuple(dict.fromkeys(index.name for one in searches if one.is_restricted for index, _ in one.scans))
+    searches = [_apply_wish(search, wish) for search in searches]
+    may_scan = wish.is_limited or wish.for_groups
+    searches = [one for one in searches if one.is_restricted or (one.is_ordered and (may_scan or one.index.is_primary))]
+    searches.append(Search(table, ((known.ordered[0], (Range(),)),)))
+    best = max(searches, key=lambda search: rank_search(search, condition_count, wish))
+    if not best.is_ordered:
+        best = replace(best, backwards=bool(order := best.list_order()) and all(descends for _, descends in order))
+    if known.key is not None and best.index.is_primary and len(best.scans) == 1 and best.has_unique_keys:
+        best = replace(best, scans=((known.key, best.scans[0][1]),))
+    return replace(best, usable=usable)
+
+
+def rank_search(search: Search, condition_count: int, wish: Wish) -> tuple[float, ...]:
+    """Return a rank that is higher for a search that probably reads fewer rows."""
+    ranges, stops_early = search.ranges, search.is_ordered and wish.is_limited
+    used = {one.condition for one in ranges[0].restrictions} - {None}
+    return (
+        search.is_one_row,
+        search.has_unique_keys,
+        stops_early and len(used) >= condition_count,
+        all(one.is_narrow for one in ranges),
+        stops_early,
+        min(_weigh(search.table, one) for one in ranges),
+        -len(ranges),
+        search.is_ordered,
+        search.index.is_primary,
+        len(search.fixed) - search.index.declared,
+    )
+
+
+def _weigh(table: Table, searched: Range) -> float:
+    weight = 0.25 * (bool(searched.low) + bool(searched.high)) + 0.5 * bool(searched.starts_with)
+    for one in searched.prefix:
+        if one.role == "null_safe" and one.values[0].type.kind == "null":
+            weight += 0.2
+        else:
+            weight += (0.6 if table.columns[one.position].type.name in _COARSE_TYPES else 1) - 0.1 * (
+                not one.is_one_value
+            )
+    return weight
+
+
+def _match(index: TableIndex, restrictions: Alternative) -> Range:
+    prefix: list[Restriction] = []
+    for position in index.positions:
+        own = [one for one in restrictions if one.position == position]
+        equalities = [one for one in own if one.role in ("equal", "null_safe")]
+        if not equalities:
+            limits = {one.role: one for one in reversed(own)}
+            return Range(tuple(prefix), limits.get("low"), limits.get("high"), limits.get("prefix"))
+        prefix.append(max(equalities, key=lambda one: (one.is_one_value, one.query is None)))
+    return Range(tuple(prefix))
+
+
+def _list_unions(table: Table, indexes: Sequence[TableIndex], alternatives: Sequence[Alternative]) -> Iterator[Search]:
+    """Yield searches with a range for each alternative: in one index, and in the index that suits each."""
+    matches = {index: tuple(_match(index, one) for one in alternatives) for index in indexes}
+    yield from (Search(table, (scan,)) for scan in matches.items() if all(one.restrictions for one in scan[1]))
+    chosen: dict[TableIndex, list[Range]] = {}
+    for number in range(len(alternatives) if indexes else 0):
+        index = max(indexes, key=lambda one: _weigh(table, matches[one][number]))
+        chosen.setdefault(index, []).append(matches[index][number])
+    if len(chosen) > 1:
+        yield Search(table, tuple((index, tuple(ranges)) for index, ranges in chosen.items()))
+
+
+def _apply_wish(search: Search, wish: Wish) -> Search:
+    if not wish.order or len(search.scans) > 1:
+        return search
+    fixed = search.fixed
+    wanted = [pair for pair in wish.order if pair[0] not in fixed]
+    first = next((position for position in search.index.positions if position not in fixed), None)
+    if not wanted or first is None:
+        return replace(search, is_ordered=True)
+    if wanted[0][0] != first or not has_stored_order(search.table, first):
+        return search
+    return replace(search, is_ordered=True, backwards=wanted[0][1])

@@ -1,0 +1,180 @@
+"""Runs a row program on the event loop: opens its tables, and answers its requests.
+
+Every function returns None if DuckDB must run the query instead. The attempt has then left no warning behind.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, NamedTuple
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.core._native import Execution, StoreError
+from aurora_mysql.engine.client_session import note_duckdb_reason
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.engine.rowstore.lookup import NotLoadedError, TableView
+from aurora_mysql.engine.rowstore.store_file import NEWEST
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.read_view import may_have_mixed_states
+from aurora_mysql.engine.transaction.row_reads import duplicates_of, open_table, read_row
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.expressions.tree import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.rows.program import RowProgram, TableUse
+
+#: DuckDB scans a larger table faster.
+MAX_SCANNED_ROWS = 3000
+#: What a request counts towards the executor's limit of 400,000 units of work. One that may wait queries DuckDB.
+_CALL_WORK, _WAITING_WORK = 200, 20_000
+#: A function of a longer string runs in a thread.
+_MAX_INLINE_CHARS = 4096
+#: Longer results of functions are left to Python, which compares them with max_allowed_packet.
+_MAX_STRING_BYTES = 1 << 20
+_REASONS = {"many_rows": DuckDbReason.MANY_ROWS, "not_in_row_store": DuckDbReason.NOT_IN_ROW_STORE}
+
+#: Returns the row with a primary key.
+Fetch = Callable[[Table, Row], Awaitable[Row | None]]
+
+
+class Found(NamedTuple):
+    """The rows of a query, and the value of FOUND_ROWS()."""
+
+    rows: list[Row]
+    total: int
+
+
+async def try_run(
+    program: RowProgram | None,
+    ctx: SessionContext,
+    tx: Transaction,
+    params: Sequence[Value],
+    *,
+    latest: bool = False,
+    fetch: Fetch | None = None,
+) -> Found | None:
+    """Run a program as a plain read, or with `latest` on the newest rows. `fetch` replaces the row store."""
+    if program is None:
+        return None
+    if program.native.should_skip():
+        note_duckdb_reason(ctx, DuckDbReason.MANY_ROWS)
+        return None
+    views: list[TableView | None] = []
+    for use in program.tables:
+        views.append(None if fetch else await _open(tx, use, latest=latest))
+        if views[-1] is None and not fetch and (latest or not use.is_fetched):
+            return None
+    start_lsn, warning_count, fetched = tx.engine.visible_lsn, len(ctx.warnings), 0
+    attempt, time_slice = _Attempt(program, Run(ctx, tx, params), views, start_lsn), TimeSlice(ctx)
+    try:
+        while (request := attempt.step()) is not None:
+            target, arguments = request
+            if isinstance(target, Table):
+                row, fetched = await (fetch or _make_reader(tx))(target, arguments), fetched + 1
+                rows = () if row is None else duplicates_of(tx, target, arguments) or (row,)
+                attempt.execution.answer(rows, _CALL_WORK if target.temporary else _WAITING_WORK)
+            elif target.may_wait:
+                attempt.answer(await target.call(attempt.run, *arguments), _WAITING_WORK)
+            elif _is_slow(target, arguments):
+                attempt.answer(await asyncio.to_thread(target.call, attempt.run, *arguments), _WAITING_WORK)
+            else:
+                attempt.answer(target.call(attempt.run, *arguments), _CALL_WORK)
+            if time_slice.is_over():
+                await time_slice.yield_now()
+        if fetched + len(list(filter(None, views))) > 1 and fetched and may_have_mixed_states(tx, start_lsn):
+            raise RestartInDuckDB
+    except RestartInDuckDB:
+        del ctx.warnings[warning_count:]
+        note_duckdb_reason(ctx, attempt.reason)
+        return None
+    return attempt.found
+
+
+def try_run_now(program: RowProgram, run: Run, views: Sequence[TableView]) -> Found | None:
+    """Run a program over open tables, unless that needs a wait or gives a warning. Raises MySQLError."""
+    if any(map(_is_too_large, program.tables, views)) or program.native.should_skip():
+        return None
+    attempt, warnings = _Attempt(program, run, views, NEWEST), run.ctx.warnings
+    warning_count = len(warnings)
+    try:
+        while (request := attempt.step()) is not None:
+            target, arguments = request
+            if isinstance(target, Table) or target.may_wait or _is_slow(target, arguments):
+                return None
+            attempt.answer(target.call(run, *arguments), _CALL_WORK)
+        return attempt.found if len(warnings) == warning_count else None
+    except RestartInDuckDB:
+        return None
+    finally:
+        del warnings[warning_count:]
+
+
+async def predict_duckdb_reason(
+    program: RowProgram | None, ctx: SessionContext, tx: Transaction
+) -> DuckDbReason | None:
+    """Return why DuckDB would run a query now, as far as that is known without running it."""
+    if program is None:
+        return DuckDbReason.QUERY_FORM if ctx.settings.aurora_memory_plans else DuckDbReason.SESSION_STATE
+    for use in program.tables:
+        if await _open(tx, use, latest=False) is None and not use.is_fetched:
+            return DuckDbReason.FULL_SCAN if use.is_scanned else DuckDbReason.NOT_IN_ROW_STORE
+    return None
+
+
+def _make_reader(tx: Transaction) -> Fetch:
+    return lambda table, key: read_row(tx, table, key)
+
+
+def _is_slow(function: PythonFunction, arguments: Row) -> bool:
+    return function.is_slow or any([isinstance(one, str | bytes) and len(one) > _MAX_INLINE_CHARS for one in arguments])
+
+
+def _is_too_large(use: TableUse, view: TableView) -> bool:
+    return use.is_scanned and view.stored.copy is not None and view.stored.copy.rows > MAX_SCANNED_ROWS
+
+
+async def _open(tx: Transaction, use: TableUse, *, latest: bool) -> TableView | None:
+    try:
+        view = await open_table(tx, use.table, latest=latest, only_if_small=use.is_scanned)
+    except NotLoadedError:
+        return None
+    if view is not None and _is_too_large(use, view):
+        note_duckdb_reason(tx.ctx, DuckDbReason.FULL_SCAN)
+        return None
+    return view
+
+
+class _Attempt:
+    """One execution. A table without a read view is read at `lsn`, so that a pause doesn't mix two states."""
+
+    def __init__(self, program: RowProgram, run: Run, views: Sequence[TableView | None], lsn: int) -> None:
+        self._program, self.run, self._views = program, run, views
+        tables = [None if view is None else view.stored.open_for_search(min(view.lsn, lsn)) for view in views]
+        params = tuple([None if value.__class__ is tuple else value for value in run.params])
+        variables = run.ctx.variables
+        max_bytes = min(variables.get("max_allowed_packet") or _MAX_STRING_BYTES, _MAX_STRING_BYTES)
+        self.execution = Execution(program.native, params, tables, not variables.get("timestamp"), max_bytes)
+        self.found: Found | None = None
+        self.reason = DuckDbReason.VALUE
+
+    def step(self) -> tuple[PythonFunction | Table, Row] | None:
+        """Continue. Return the next request, or None once the rows are `found`. Raises RestartInDuckDB."""
+        tx = self.run.tx
+        try:
+            outcome = self.execution.step(None if tx is None else tx.handle)
+        except StoreError as error:
+            next(filter(None, self._views)).stored.report_failure(error)
+            outcome = "not_in_row_store"
+        if isinstance(outcome, tuple):
+            return self._program.calls[outcome[0]], outcome[1]
+        if isinstance(outcome, str):
+            self.reason = _REASONS.get(outcome, DuckDbReason.VALUE)
+            raise RestartInDuckDB
+        self.found = Found(outcome, self.execution.found_rows)
+        return None
+
+    def answer(self, result: Any, work: int) -> None:
+        """Pass on a function's value, or its list of rows."""
+        self.execution.answer(result if result.__class__ is list else [(result,)], work)

@@ -1,0 +1,103 @@
+"""Lets DuckDB compute one node that the row executor lacks, from operands that the row executor supplies.
+
+Such a call takes a few hundred microseconds, but reads no table.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+import duckdb
+from sqlglot import exp
+
+from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.bind.binder import is_volatile
+from aurora_mysql.sql.bind.nodes import get_bound
+from aurora_mysql.sql.bind.site import Site
+from aurora_mysql.sql.expressions import tree, types
+from aurora_mysql.sql.expressions.builder import Builder
+from aurora_mysql.sql.expressions.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.expressions.expression import TypedSql, as_number
+from aurora_mysql.sql.expressions.parameters import ParamSource, bind_sources
+from aurora_mysql.sql.expressions.scope import Scope
+from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.result import Value
+
+
+@dataclass(frozen=True, slots=True)
+class _Query:
+    """A query of one value. The sources count the operands from the end of the parameters."""
+
+    sql: str
+    sources: Sequence[ParamSource]
+    wide_operands: frozenset[int]
+
+    async def __call__(self, run: tree.Run, *operands: Value) -> Value:
+        assert run.tx is not None
+        if any(isinstance(one, ZeroDate) for one in operands):
+            raise tree.RestartInDuckDB  # the SQL handles these only if the applier had seen one
+        texts = [f"{one:f}" if at in self.wide_operands and one is not None else one for at, one in enumerate(operands)]
+        values = bind_sources(self.sources, run.ctx, run.tx, [*run.params, *reversed(texts)])
+        warning_count = len(run.ctx.warnings)
+        try:
+            result: Value = (await run_query(run.tx, self.sql, values, tables=[])).rows[0][0]
+        except duckdb.InterruptException:
+            raise
+        except duckdb.Error as error:
+            raise map_duckdb_error(error) from error
+        if len(run.ctx.warnings) > warning_count:
+            raise tree.RestartInDuckDB  # DuckDB repeats the warnings of constants
+        return result
+
+
+def compute_in_duckdb(
+    make_translator: Callable[[Builder, Mapping[int, TypedSql]], ExpressionTranslator], site: Site
+) -> tree.Expr | None:
+    """Return the call of DuckDB for a node, or None if the node needs more than its operands."""
+    if site.queries or is_volatile(site) or isinstance(site.node, exp.Window) or _reads_list(site):
+        return None
+    builder = Builder(site.translator.builder.plan_ctx, is_in_condition=site.translator.builder.is_in_condition)
+    operands = {id(node): e for node, e in site.operands if not e.is_literal}
+    given = {key: _stand_in(builder, at, e) for at, (key, e) in enumerate(operands.items())}
+    warnings = builder.plan_ctx.ctx.warnings
+    warning_count, translator = len(warnings), make_translator(builder, given)
+    try:
+        e = translator.expr(site.node, Scope(database=site.scope.database))
+    except MySQLError:
+        return None  # it reads a column or a group by itself
+    finally:
+        del warnings[warning_count:]
+    if builder.calls or builder.stored_calls or builder.sleeps or builder.tables:
+        return None
+    sql, sources = builder.finish(
+        f"SELECT {translator.expand_shared(as_number(e).sql if e.type.kind == 'bool' else e.sql)}"
+    )
+    wide = frozenset(at for at, one in enumerate(operands.values()) if one.type.kind == "wide")
+    function = tree.PythonFunction(_Query(sql, sources, wide), may_wait=True)
+    return tree.PythonCall(site.type, tuple(map(get_bound, operands.values())), function=function)
+
+
+def _reads_list(site: Site) -> bool:
+    """Return True if a literal of the node stands for a long list, or for the values of nested calls."""
+    lists = {at for at, value in enumerate(site.translator.builder.plan_ctx.params) if isinstance(value, tuple)}
+    return bool(lists) and any(one.meta.get("param") in lists for one in site.node.find_all(exp.Literal))
+
+
+def _stand_in(builder: Builder, number: int, e: TypedSql) -> TypedSql:
+    placeholder = builder.param(-1 - number)
+    sql = (
+        f"my_wide(CAST({placeholder} AS VARCHAR))"
+        if e.type.kind == "wide"
+        else f"CAST({placeholder} AS {types.duckdb_type(e.type)})"
+    )
+    if e.type.textual:
+        builder.long_strings.add(placeholder)
+    t = replace(e.type, irregular=True) if e.type.kind == "string" else e.type
+    flags = {
+        name: getattr(e, name)
+        for name in ("name", "explicit", "is_implicit", "is_system_constant", "is_date_string", "may_be_time")
+    }
+    return TypedSql(sql, t, **flags)
