@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import zlib
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -12,6 +13,7 @@ import pytest
 from tests.rig import golden
 from tests.rig.case_file import Statement
 from tests.rig.observation import Observation
+from tests.rig.servers import Session
 from tests.rig.ways.comparison import (
     differing_statements,
     differing_values,
@@ -20,8 +22,9 @@ from tests.rig.ways.comparison import (
     path_differences,
 )
 from tests.rig.ways.effects import is_constant
+from tests.rig.ways.executors import differing_executors
 from tests.rig.ways.sessions import EXECUTION_PATHS, ExecutionPath, open_paths, with_parameters
-from tests.support.cluster import Cluster
+from tests.support.cluster import PASSWORD, Cluster
 
 #: test_cases covers the first path, which sends each statement once as text.
 OTHER_PATHS = list(EXECUTION_PATHS)[1:]
@@ -29,7 +32,7 @@ OTHER_PATHS = list(EXECUTION_PATHS)[1:]
 ROTATION = [name for name in OTHER_PATHS if name != "routing"]
 #: The files that matter most for a path, and therefore always run on it.
 FILES_FOR_PATH = {
-    "known": ("applications/settings_again", "mysql/kept_plans"),
+    "known": ("applications/settings_again", "mysql/kept_plans", "mysql/one_answer"),
     "own_rows": ("applications/views_beside_writes",),
     "duckdb": (
         "expressions/conversion",
@@ -37,6 +40,7 @@ FILES_FOR_PATH = {
         "expressions/over_columns",
         "expressions/string_functions",
         "expressions/temporal_functions",
+        "mysql/one_answer",
         "programs/fulltext",
         "types/row_order",
     ),
@@ -104,6 +108,14 @@ def test_case_matches_mysql_on_each_path(cluster: Cluster, name: str, path: Path
 def test_random_queries_agree_on_all_paths(ways: dict[str, ExecutionPath]) -> None:
     assert not [found for seed in range(3) for found in differing_statements(ways, seed, 50)]
     assert all(way.taken > 100 for way in ways.values())
+
+
+@pytest.mark.parametrize(("seed", "row_count"), [(0, 10), (1, 10), (5, 10), (2, 4000)])
+def test_executors_return_rows_in_the_same_order(cluster: Cluster, seed: int, row_count: int) -> None:
+    counts = Counter[str]()
+    with closing(Session(cluster.address(), "admin", PASSWORD)) as session:
+        assert not list(differing_executors(session, seed, row_count, 60, counts))
+    assert counts["in_duckdb"] < counts["queries"] * 0.7
 
 
 def test_random_expressions_store_the_same_values(ways: dict[str, ExecutionPath]) -> None:

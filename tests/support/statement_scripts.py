@@ -46,7 +46,7 @@ async def run_shortcut(executor: Executor, ctx: SessionContext, found: Cut) -> R
         rows = shortcut.run(ctx, found[1])
         if rows is None:
             return None
-        done(shortcut, ctx, len(rows), status)
+        done(shortcut, ctx, status)
         return ResultSet(shortcut.columns, list(rows))
     completion: asyncio.Future[tuple[Ok, Exception | None]] = asyncio.get_running_loop().create_future()
     ok = shortcut.run(ctx, found[1], lambda *outcome: completion.set_result(outcome))

@@ -48,10 +48,6 @@ class OwnRows:
         while not self.native.write(change):
             self._expand_slice()
 
-    def between(self, low: Key, high: Key, limit: int | None = None) -> list[Row]:
-        """Return the first rows with keys from `low` to `high`, which may be prefixes."""
-        return self.native.search(None, low, high, limit)
-
     def having(self, positions: Sequence[int], normalize: Callable[[Sequence[Any]], Key], values: Key) -> list[Row]:
         """Return the rows whose values at `positions` are `values` after `normalize`."""
         return self._search(f"values {positions}", lambda row: normalize([row[at] for at in positions]), values, values)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -12,72 +11,34 @@ from aurora_mysql.engine.keys import HASHED_TYPES, Key, make_normalizer
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rowstore.layout import Positions
 from aurora_mysql.engine.rowstore.store_file import NEWEST
-from aurora_mysql.engine.rowstore.table_rows import KeyRanges, TableRows
+from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.redo.record import Row
 
 #: DuckDB answers a search that finds more rows.
 MAX_ROWS = 2048
-#: A limited search first reads this many extra rows, in case the transaction has deleted or changed some.
-_SPARE_ROWS = 64
 
 
 class NotLoadedError(Exception):
     """The table is not in the row store, but may be for a later statement."""
 
 
-class Lookup(ABC):
-    """Describes one search, with its values."""
-
-    __slots__ = ()
-
-    @abstractmethod
-    def find(self, stored: TableRows, lsn: int, enough: int | None = None) -> Sequence[Row] | None:
-        """Return the committed rows at `lsn` in order, or at least the first `enough`. None if DuckDB must search."""
-
-    @abstractmethod
-    def find_own(self, stored: TableRows, own: OwnRows, enough: int | None) -> list[Row]:
-        """Return the matching uncommitted rows in any order, or at least the first `enough`."""
-
-    def get_sort_key(self, stored: TableRows) -> Callable[[Row], Any]:
-        return stored.keys.row_key
-
-
-def _scan(
-    stored: TableRows, index: int, ranges: KeyRanges, lsn: int, enough: int | None, *, sort_by_key: bool = False
-) -> Sequence[Row] | None:
-    limit = MAX_ROWS + 1 if enough is None or enough > MAX_ROWS or sort_by_key else enough
-    rows = stored.scan(index, ranges, lsn, limit, sort_by_key=sort_by_key)
-    return None if rows is None or len(rows) > MAX_ROWS else rows
-
-
 @dataclass(slots=True)
-class KeyLookup(Lookup):
-    """Finds ascending, disjoint ranges of the primary key, in key order."""
-
-    ranges: KeyRanges
-
-    def find(self, stored: TableRows, lsn: int, enough: int | None = None) -> Sequence[Row] | None:
-        return _scan(stored, 0, self.ranges, lsn, enough)
-
-    def find_own(self, stored: TableRows, own: OwnRows, enough: int | None) -> list[Row]:
-        return [row for low, high in self.ranges for row in own.between(low, high, enough)]
-
-
-@dataclass(slots=True)
-class ValueLookup(Lookup):
+class ValueLookup:
     """Finds the rows whose `columns` have one of the distinct, normalized `values`, in key order."""
 
     columns: IndexColumns
     values: Sequence[Key]
 
-    def find(self, stored: TableRows, lsn: int, enough: int | None = None) -> Sequence[Row] | None:
+    def find(self, stored: TableRows, lsn: int) -> Sequence[Row] | None:
+        """Return the committed rows at `lsn`, or None if DuckDB must search."""
         index = stored.layout.by_values.get(self.columns.positions)
         if index is None:
             return None
         ranges = [(value, value) for value in self.values]
-        return _scan(stored, index.number, ranges, lsn, enough, sort_by_key=len(ranges) > 1 or not index.is_exact)
+        rows = stored.scan(index.number, ranges, lsn, MAX_ROWS + 1, sort_by_key=len(ranges) > 1 or not index.is_exact)
+        return None if rows is None or len(rows) > MAX_ROWS else rows
 
-    def find_own(self, stored: TableRows, own: OwnRows, enough: int | None) -> list[Row]:
+    def find_own(self, own: OwnRows) -> list[Row]:
         return [row for value in self.values for row in own.having(self.columns.positions, self.columns.normal, value)]
 
 
@@ -125,21 +86,11 @@ class TableView:
             return self.stored.get(key, self.lsn)
         return () if row is None else (row,)
 
-    def rows(self, lookup: Lookup, enough: int | None = None) -> Sequence[Row] | None:
-        """Return the rows of a search in order. Only the first `enough` rows of the result are reliable."""
-        stored, own = self.stored, self.own
-        if not own:
-            return lookup.find(stored, self.lsn, enough)
-        of_row, spare = stored.keys.row_key, min(len(own), _SPARE_ROWS)
-        while True:
-            found = lookup.find(stored, self.lsn, None if enough is None else enough + spare)
-            if found is None:
-                return None
-            rows = [row for row in found if of_row(row) not in own]
-            if enough is None or len(found) < enough + spare or len(rows) >= enough:
-                break
-            spare = min(len(own), spare * 8)
-        if more := lookup.find_own(stored, own, enough):
-            rows += more
-            rows.sort(key=lookup.get_sort_key(stored))
-        return rows
+    def rows(self, lookup: ValueLookup) -> Sequence[Row] | None:
+        """Return the rows of a search in key order."""
+        found, own, row_key = lookup.find(self.stored, self.lsn), self.own, self.stored.keys.row_key
+        if found is None or not own:
+            return found
+        rows = [row for row in found if row_key(row) not in own]
+        more = lookup.find_own(own)
+        return sorted([*rows, *more], key=row_key) if more else rows

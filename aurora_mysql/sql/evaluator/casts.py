@@ -67,7 +67,7 @@ def compile_typed_literal(compiler: Compiler, node: exp.Expression, kind: Column
     if not isinstance(node, exp.Literal) or t.kind == "wide":
         raise UnsupportedExpression
     convert = converter(Column("", kind), strict=False)
-    return compiler.once(map_value(compiler.compile(node), t, lambda value: convert(value, 1, _ignore_warning)))
+    return map_value(compiler.compile(node), t, lambda value: convert(value, 1, _ignore_warning))
 
 
 def _ignore_warning(level: str, errno: int, message: str) -> None:

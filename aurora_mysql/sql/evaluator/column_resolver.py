@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
-from types import MappingProxyType
-from typing import Any
+from collections.abc import Sequence
 
 from sqlglot import exp
 
@@ -17,21 +14,10 @@ LocatedColumn = tuple[Column, int]
 
 
 class ColumnResolver:
-    """Resolves columns among `tables`, which are given with their lower-case aliases.
+    """Resolves columns among `tables`, which are given with their lower-case aliases."""
 
-    `optional` has the indexes of the tables on the inner side of an outer join, whose columns are all nullable.
-    `derived` maps the index of each table that is not stored to its plan or system table.
-    """
-
-    def __init__(
-        self,
-        tables: Sequence[tuple[str, Table]],
-        plan_ctx: PlanContext,
-        optional: Collection[int] = (),
-        derived: Mapping[int, Any] = MappingProxyType({}),
-    ) -> None:
-        self.tables, self.derived = tables, derived
-        self._optional = optional
+    def __init__(self, tables: Sequence[tuple[str, Table]], plan_ctx: PlanContext) -> None:
+        self.tables = tables
         #: The position of each table's first column.
         self.starts: list[int] = []
         width = 0
@@ -64,28 +50,7 @@ class ColumnResolver:
     def locate(self, node: exp.Expression) -> LocatedColumn | None:
         """Resolve `node`, and return the column with its position in the row."""
         matches = self.resolve(node)
-        return None if matches is None else self._locate(*matches)
-
-    def locate_all(self, node: exp.Expression) -> list[LocatedColumn] | None:
-        """Locate the columns of a select item, expanding a star."""
-        if isinstance(node, exp.Star):
-            qualifier = ""
-        elif isinstance(node, exp.Column) and isinstance(node.this, exp.Star) and not node.args.get("db"):
-            qualifier = node.table.lower()
-        else:
-            located = self.locate(node)
-            return None if located is None else [located]
-        columns = [
-            self._locate(number, column)
-            for number, (alias, table) in enumerate(self.tables)
-            if qualifier in ("", alias)
-            for column in table.visible_columns
-        ]
-        return columns if columns and all(self._is_stored_as_seen(column) for column, _ in columns) else None
-
-    def _locate(self, number: int, column: Column) -> LocatedColumn:
-        position = self.position(number, column)
-        return (replace(column, nullable=True) if number in self._optional else column), position
+        return None if matches is None else (matches[1], self.position(*matches))
 
     def position(self, number: int, column: Column) -> int:
         """Return the position in the row of a column of the table with the index `number`."""

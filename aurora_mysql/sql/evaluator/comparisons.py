@@ -127,7 +127,7 @@ def _comparable(
             if number.t.kind == "double":
                 raise UnsupportedExpression
             compiler.require_fallback()
-            read = compiler.once(map_value(text, types.INT, parse_exact_integer))
+            read = map_value(text, types.INT, parse_exact_integer)
             return (read, number) if text is a else (number, read)
     if "string" in kinds and kinds & _NUMBERS:
         # A computed string and a number compare as doubles.
@@ -158,7 +158,7 @@ def _number_member(part: CompiledExpr, other: CompiledExpr) -> CompiledExpr:
 def _as_bytes(compiler: Compiler, part: CompiledExpr) -> CompiledExpr:
     if part.t.kind == "binary":
         return part
-    return compiler.once(map_value(part, types.BINARY, to_bytes))
+    return map_value(part, types.BINARY, to_bytes)
 
 
 def _collation_keys(
@@ -170,7 +170,7 @@ def _collation_keys(
     if ordered and any(part.t.declared is not None and part.t.declared.name in ("enum", "set") for part in (a, b)):
         raise UnsupportedExpression
     key = partial(text_sort_key if ordered else collation_key, collation=collation)
-    return compiler.once(map_value(a, types.STRING, key)), compiler.once(map_value(b, types.STRING, key))
+    return map_value(a, types.STRING, key), map_value(b, types.STRING, key)
 
 
 def as_temporal_operand(compiler: Compiler, part: CompiledExpr, other: CompiledExpr, is_listed: bool) -> CompiledExpr:
@@ -179,14 +179,14 @@ def as_temporal_operand(compiler: Compiler, part: CompiledExpr, other: CompiledE
     if kind == "string" and part.literal:
         literal = TemporalLiteral(other.t.kind, compiler.date_rules, compiler.plan_ctx.settings.tzinfo, is_listed)
         read = partial(_read_temporal_literal, literal, compiler.no_fallback, part.run)
-        return compiler.once(CompiledExpr(other.t.without_declaration(), read, constant=part.constant))
+        return CompiledExpr(other.t.without_declaration(), read, constant=part.constant)
     if kind == "time":
         if other.t.kind != "time" and not other.literal:
             raise UnsupportedExpression
         return part
     if kind not in ("date", "datetime") or other.t.kind == "time":
         raise UnsupportedExpression
-    return compiler.once(map_value(part, types.datetime(6), to_datetime)) if kind == "date" else part
+    return map_value(part, types.datetime(6), to_datetime) if kind == "date" else part
 
 
 def _read_temporal_literal(
@@ -220,10 +220,8 @@ def compile_in(compiler: Compiler, part: CompiledExpr, items: Sequence[CompiledE
         and all(item.literal and item.t.kind == "int" for item in items)
     ):
         runs = [item.run for item in items]
-        value_set = compiler.once(
-            CompiledExpr(
-                types.INT, lambda row, params, ctx: frozenset([run((), params, ctx) for run in runs]), constant=True
-            )
+        value_set = CompiledExpr(
+            types.INT, lambda row, params, ctx: frozenset([run((), params, ctx) for run in runs]), constant=True
         )
         return map_values((part, value_set), types.BOOL, lambda value, values: int(value in values))
 

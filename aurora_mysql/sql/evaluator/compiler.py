@@ -8,9 +8,8 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from decimal import Decimal
-from typing import Any, Protocol
+from typing import Any
 
 from sqlglot import exp
 
@@ -25,9 +24,8 @@ from aurora_mysql.sql.evaluator.calls import compile_call
 from aurora_mysql.sql.evaluator.casts import compile_cast, compile_typed_literal
 from aurora_mysql.sql.evaluator.column_resolver import ColumnResolver
 from aurora_mysql.sql.evaluator.comparisons import COMPARISONS, compile_comparison, compile_in
-from aurora_mysql.sql.evaluator.constants import Constants
 from aurora_mysql.sql.expressions import types
-from aurora_mysql.sql.expressions.literals import LONG_INTEGER, try_literal_bytes
+from aurora_mysql.sql.expressions.literals import try_literal_bytes
 from aurora_mysql.sql.expressions.types import SqlType
 from aurora_mysql.sql.functions import column_coercion
 from aurora_mysql.sql.functions.builtins import FUNCTIONS, SYNTAX_FUNCTIONS, find_function
@@ -37,9 +35,7 @@ from aurora_mysql.sql.functions.compiled import (
     RowFunction,
     UnsupportedExpression,
     in_common_type,
-    map_nullable,
     map_value,
-    map_values,
     to_condition,
     to_string,
 )
@@ -51,74 +47,26 @@ from aurora_mysql.sql.syntax.statement import SHORT_DECIMAL_DIGITS
 
 #: The maximum nesting of function calls. They run on the event loop, for up to about a thousand rows.
 _MAX_CALL_DEPTH = 12
-#: The same for a query's own rows, whose evaluation is time-sliced. It is high because DuckDB's planning time is
-#: quadratic in the depth.
-_MAX_TIME_SLICED_CALL_DEPTH = 400
-#: The most subexpressions in the conditions of a statement that are evaluated on the event loop.
-_MAX_CONDITION_STEPS = 1000
 #: A longer integer literal may not fit a BIGINT, so its plan would not work for other values.
 _MAX_INTEGER_DIGITS = 18
-#: The metadata key of a placeholder for a column of an outer query. Its value is (parameter index, type).
-OUTER_VALUE = "outer_value"
 _UTF8_INTRODUCERS = frozenset(("_utf8mb4", "_utf8mb3", "_utf8"))
-
-
-class SubqueryPlanner(Protocol):
-    """Plans the subqueries of a statement that the row store can answer."""
-
-    def plan(self, query: exp.Expression, more: int = 0) -> Any:
-        """Plan `query`, which has `more` parameters besides the statement's own. Return None if it needs DuckDB."""
-        ...
-
-    def names_of(self, query: exp.Expression) -> ColumnResolver:
-        """Return a resolver for the tables of `query`. Raises UnsupportedExpression."""
-        ...
-
-    def type_of(self, query: exp.Select) -> SqlType:
-        """Return the type of the only select item of `query`. Raises UnsupportedExpression."""
-        ...
-
-    def compile_subquery(self, compiler: RowCompiler, node: exp.Expression) -> CompiledExpr:
-        """Compile EXISTS, MATCH, a scalar subquery, or the set of values of the subquery in an IN predicate."""
-        ...
-
-
-class Aggregates(Protocol):
-    """Collects the aggregate calls of a grouped query."""
-
-    def part(self, c: RowCompiler, node: exp.Expression) -> CompiledExpr | None:
-        """Compile `node` over the rows of groups if it is an aggregate call, else return None."""
-        ...
 
 
 class RowCompiler:
     """Compiles the expressions of one statement over the rows that `names` describes.
 
-    With `constants`, values that depend on no row are computed once per execution. With `no_fallback`, only expressions
-    that never raise `FallbackToDuckDB` are compiled.
+    With `no_fallback`, only expressions that never raise `FallbackToDuckDB` are compiled.
     """
 
-    def __init__(
-        self,
-        names: ColumnResolver,
-        plan_ctx: PlanContext,
-        constants: Constants | None = None,
-        *,
-        no_fallback: bool = False,
-    ) -> None:
+    #: The plan depends on the scale of decimal literals.
+    keeps_decimals = False
+
+    def __init__(self, names: ColumnResolver, plan_ctx: PlanContext, *, no_fallback: bool = False) -> None:
         self.names, self.plan_ctx, self.no_fallback = names, plan_ctx, no_fallback
         self.stores = plan_ctx.stores_values
-        self.constants = constants
         self._instant: CompiledExpr | None = None
         #: The number of function calls around the expression that is being compiled.
         self.call_depth = 0
-        #: The number of subexpressions compiled so far: a measure of the work for each row.
-        self.steps = 0
-        #: None where subqueries are not supported.
-        self.inner: SubqueryPlanner | None = None
-        #: Set while expressions are compiled over the rows of groups.
-        self.groups: Aggregates | None = None
-        self.within_group = False
 
     @property
     def connection_collation(self) -> str:
@@ -128,23 +76,6 @@ class RowCompiler:
     def date_rules(self) -> DateRules:
         return self.plan_ctx.settings.date_rules
 
-    def try_compile_function(self, node: exp.Expression) -> RowFunction | None:
-        """Return the closure for `node`, or None if it needs DuckDB. The closure may raise FallbackToDuckDB or 1690."""
-        part = self.try_compile(node)
-        if part is None:
-            return None
-        if self.constants is not None and self.names.tables and part.constant and node.find(exp.Func) is not None:
-            return self.constants.on_first_use(part.run)
-        return part.run
-
-    def try_compile_condition(self, node: exp.Expression) -> RowFunction | None:
-        """Return the closure for the condition `node`, or None if it needs DuckDB."""
-        try:
-            match = to_condition(self.compile(node))
-        except UnsupportedExpression:
-            return None
-        return match if self.steps <= _MAX_CONDITION_STEPS else None
-
     def try_compile(self, node: exp.Expression) -> CompiledExpr | None:
         """Compile `node`, or return None if it needs DuckDB."""
         try:
@@ -152,33 +83,11 @@ class RowCompiler:
         except UnsupportedExpression:
             return None
 
-    def once(self, part: CompiledExpr) -> CompiledExpr:
-        """Evaluate `part` only once per execution, if it is constant."""
-        if self.constants is None or not part.constant:
-            return part
-        run = self.constants.once(part.run)
-        return replace(part, run=run, index=self.constants.index_of(run))
-
     def statement_start(self, make: Callable[[SessionContext], Any]) -> CompiledExpr:
         """Return the statement's start time, which `make` reads once for all its uses."""
         if self._instant is None:
-            self._instant = self.once(
-                CompiledExpr(types.datetime(6), lambda row, params, ctx: make(ctx), constant=True)
-            )
+            self._instant = CompiledExpr(types.datetime(6), lambda row, params, ctx: make(ctx), constant=True)
         return self._instant
-
-    def for_table(self, number: int) -> RowCompiler:
-        """Return a compiler for the rows of only the table with the index `number`."""
-        compiled = RowCompiler(
-            ColumnResolver([self.names.tables[number]], self.plan_ctx), self.plan_ctx, self.constants
-        )
-        compiled.inner = self.inner
-        return compiled
-
-    @property
-    def keeps_decimals(self) -> bool:
-        """True if the plan depends on the scale of decimal literals, as in a SELECT, which returns it to the client."""
-        return self.constants is not None
 
     def in_common_type(self, parts: Sequence[CompiledExpr]) -> tuple[list[CompiledExpr], SqlType]:
         """Convert the branches of CASE, IF or COALESCE to their common type."""
@@ -204,21 +113,10 @@ class RowCompiler:
 
     def compile(self, node: exp.Expression) -> CompiledExpr:
         """Compile `node`. Raises UnsupportedExpression if it needs DuckDB."""
-        self.steps += 1
-        if self.groups is not None and (aggregate := self.groups.part(self, node)) is not None:
-            return aggregate
         handler = _HANDLERS.get(type(node))
         if handler is None:
             raise UnsupportedExpression
         return handler(self, node)
-
-    def compile_ungrouped(self, node: exp.Expression) -> CompiledExpr:
-        """Compile `node` over the input rows of a group, as the argument of an aggregate is."""
-        groups, self.groups, self.within_group = self.groups, None, True
-        try:
-            return self.compile(node)
-        finally:
-            self.groups, self.within_group = groups, False
 
     def compile_all(self, nodes: Sequence[exp.Expression]) -> list[CompiledExpr]:
         return [self.compile(node) for node in nodes]
@@ -327,13 +225,6 @@ def _column(compiler: RowCompiler, node: exp.Column) -> CompiledExpr:
     return CompiledExpr(t, lambda row, params, ctx: row[position], column=position)
 
 
-def _outer_value(_: RowCompiler, node: exp.Placeholder) -> CompiledExpr:
-    if OUTER_VALUE not in node.meta:
-        raise UnsupportedExpression
-    index, t = node.meta[OUTER_VALUE]
-    return CompiledExpr(t, lambda row, params, ctx: params[index], constant=True, index=index)
-
-
 def _variable(compiler: RowCompiler, name: str, scope: str | None, t: types.SqlType) -> CompiledExpr:
     variables = compiler.plan_ctx.services.variables
     return CompiledExpr(
@@ -351,23 +242,6 @@ def _system_variable(compiler: RowCompiler, node: exp.SessionParameter) -> Compi
     if not isinstance(current, int) or not -(2**63) <= current < 2**63:
         raise UnsupportedExpression
     return _variable(compiler, name, scope, types.INT)
-
-
-def _user_variable(compiler: RowCompiler, node: exp.Parameter) -> CompiledExpr:
-    """Compile ``@name`` with the type of its current value. Such a plan is never cached."""
-    if compiler.no_fallback or compiler.constants is None:
-        raise UnsupportedExpression
-    name = node.name.lower()
-    current = compiler.plan_ctx.ctx.user_variables.get(name)
-    if current is None:
-        return CompiledExpr(types.NULL, lambda row, params, ctx: None, constant=True)
-    if isinstance(current, str) and not LONG_INTEGER.fullmatch(current):  # Indexes decide how that one is compared.
-        t = types.STRING
-    elif isinstance(current, int) and -(2**63) <= current < 2**63:
-        t = types.INT
-    else:
-        raise UnsupportedExpression
-    return CompiledExpr(t, lambda row, params, ctx: ctx.user_variables.get(name), constant=True)
 
 
 def _is(compiler: RowCompiler, node: exp.Is) -> CompiledExpr:
@@ -393,43 +267,9 @@ def _is(compiler: RowCompiler, node: exp.Is) -> CompiledExpr:
 
 
 def _in(compiler: RowCompiler, node: exp.In) -> CompiledExpr:
-    if LIST_PARAM in node.meta:
-        list_index, value = node.meta[LIST_PARAM], compiler.compile(node.this)
-        value_set = CompiledExpr(types.INT, lambda row, params, ctx: params[list_index], constant=True)
-        if "param" in node.expressions[0].meta:  # A long list of literals, as opposed to a subquery's result.
-            if (
-                compiler.constants is None
-                or value.t.is_year
-                or value.t.kind not in ("int", "uint")
-                or node.expressions[0].is_string
-            ):
-                raise UnsupportedExpression
-            value_set = compiler.once(
-                CompiledExpr(types.INT, lambda row, params, ctx: frozenset(params[list_index]), constant=True)
-            )
-        return map_values((value, value_set), types.BOOL, lambda match, values: int(match in values))
-    if node.args.get("query") is not None:
-        value, expected = compiler.compile(node.this), _subquery(compiler, node)
-        if value.t.kind not in ("int", "uint") or value.t.is_year:
-            raise UnsupportedExpression
-        return map_nullable((value, expected), types.BOOL, _is_among)
-    if not node.expressions or any(node.args.get(key) for key in ("unnest", "field")):
+    if LIST_PARAM in node.meta or not node.expressions or any(map(node.args.get, ("query", "unnest", "field"))):
         raise UnsupportedExpression
     return compile_in(compiler, compiler.compile(node.this), compiler.compile_all(node.expressions))
-
-
-def _is_among(value: int | None, values: frozenset[int | None]) -> int | None:
-    if value is None:
-        return None if values else 0
-    if value in values:
-        return 1
-    return None if None in values else 0
-
-
-def _subquery(compiler: RowCompiler, node: exp.Expression) -> CompiledExpr:
-    if compiler.inner is None:
-        raise UnsupportedExpression
-    return compiler.inner.compile_subquery(compiler, node)
 
 
 def _for_column(compiler: RowCompiler, node: exp.Expression, target: str) -> CompiledExpr:
@@ -457,12 +297,7 @@ def _call(compiler: RowCompiler, node: exp.Anonymous) -> CompiledExpr:
 
 def _builtin_call(compiler: RowCompiler, node: exp.Expression) -> CompiledExpr:
     function = find_function(node)
-    max_depth = (
-        _MAX_TIME_SLICED_CALL_DEPTH
-        if compiler.constants is not None and compiler.groups is None and not compiler.within_group
-        else _MAX_CALL_DEPTH
-    )
-    if compiler.call_depth >= max_depth or function is None:
+    if compiler.call_depth >= _MAX_CALL_DEPTH or function is None:
         raise UnsupportedExpression
     compiler.call_depth += 1
     try:
@@ -496,19 +331,13 @@ _HANDLERS: dict[type[exp.Expression], Callable[[RowCompiler, Any], CompiledExpr]
     exp.IntDiv: arithmetic.compile_integer_division,
     exp.Mod: arithmetic.compile_integer_division,
     exp.Anonymous: _call,
-    exp.Exists: _subquery,
-    exp.Subquery: _subquery,
     **dict.fromkeys(SYNTAX_FUNCTIONS, _builtin_call),
-    exp.MatchAgainst: _subquery,
-    exp.Placeholder: _outer_value,
     exp.SessionParameter: _system_variable,
-    exp.Parameter: _user_variable,
     exp.NullSafeEQ: conditions.comparison,
     **dict.fromkeys(COMPARISONS, conditions.comparison),
 }
 
 __all__ = [
-    "Constants",
     "FallbackToDuckDB",
     "RowCompiler",
     "RowFunction",

@@ -141,6 +141,8 @@ def _add_interval(start: Step, amount: Step, unit: str, sign: int, row: Sequence
 class _ArgumentCompiler(RowCompiler):
     """Compiles one call over a row that consists of its arguments, which are given by the id() of their nodes."""
 
+    keeps_decimals = True
+
     arguments: dict[int, CompiledExpr]
 
     def compile(self, node: exp.Expression) -> CompiledExpr:
@@ -148,10 +150,6 @@ class _ArgumentCompiler(RowCompiler):
 
     def require_fallback(self) -> None:
         """Accept the expression: `_Call` turns a fallback into an error."""
-
-    @property
-    def keeps_decimals(self) -> bool:
-        return True
 
 
 class _Call:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import datetime as dt
-import re
 from dataclasses import replace
 from decimal import Decimal
 from typing import Any
@@ -34,8 +33,6 @@ from aurora_mysql.sql.udf.temporal_text import fraction_digits, read_datetime, r
 _PLAIN_OPERATIONS = (exp.Predicate, exp.Add, exp.Sub, exp.Mul, exp.Div)
 #: The digits before the point of a DECIMAL user variable whose value is not known yet.
 _VARIABLE_DIGITS = 20
-#: An integer that a BIGINT may hold, but a DOUBLE may not.
-LONG_INTEGER = re.compile(r"-?[0-9]{16,20}")
 #: Longer literals are bound as parameters, because DuckDB reads the SQL text several times.
 _MAX_INLINE_BYTES = 1 << 16
 

@@ -166,11 +166,6 @@ class Function:
         self.duckdb_hook = hook
         return hook
 
-    def duckdb_syntax(self, hook: _Hook) -> _Hook:
-        """Decorate the function's `DuckDbSyntaxHook`."""
-        self.duckdb_syntax_hook = hook
-        return hook
-
     def row(self, hook: _Hook) -> _Hook:
         """Decorate the function's `RowHook`."""
         self.row_hook = hook

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
-from typing import Any, cast
+from typing import Any, NamedTuple, cast
 
 from sqlglot import exp
 
@@ -19,6 +19,8 @@ from aurora_mysql.engine.locks.gaps import KeyRange, Leading
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import KeyValues
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.expressions.tree import Source, TableSource
+from aurora_mysql.sql.plan.searches import Search
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.mixed_lists import ANY_OF
 from aurora_mysql.sql.syntax.parentheses import conjuncts
@@ -129,31 +131,51 @@ class SearchedRanges:
         ]
 
 
-def searched_ranges(where: exp.Expression | None, table: Table, alias: str) -> SearchedRanges | None:
-    """Choose the best index for the conjuncts of `where` that compare a column with literals.
+class PlannedIndexes(NamedTuple):
+    """The names of the indexes that the access planner reads for a table, and of those that hints exclude.
 
-    A unique lookup wins, then the most equalities on leading columns, then a range on the next column. Without an index
-    the search covers the whole table. Return None if the condition uses an indexed column in some other way, because
-    MySQL may then still use that index.
+    `is_ordered` means that the planner has chosen its index to provide an order.
+    """
+
+    chosen: tuple[str, ...] = ()
+    ignored: frozenset[str] = frozenset()
+    is_ordered: bool = False
+
+    def pick(self, searches: Sequence[SearchedRanges]) -> SearchedRanges | None:
+        """Return the search of a chosen index. If locks can't follow its conditions, any other search guards them."""
+        named = [(one.index.name, one) for one in searches if one.index is not None]
+        planned = [one for name, one in named if name in self.chosen and (one.columns or self.is_ordered)]
+        others = [one for name, one in named if name.lower() not in self.ignored and one.columns]
+        return next(iter(planned or others), None)
+
+
+def describe_search(source: Source, search: Search | None) -> PlannedIndexes:
+    if search is None or not isinstance(source, TableSource):
+        return PlannedIndexes()
+    return PlannedIndexes(tuple(index.name for index, _ in search.scans), source.ignored_indexes, search.is_ordered)
+
+
+def searched_ranges(
+    where: exp.Expression | None, table: Table, alias: str, planned: PlannedIndexes | None = None
+) -> SearchedRanges | None:
+    """Return the ranges for the conjuncts of `where` that compare a column with literals.
+
+    They are in the `planned` index, unless they name one row. Without an index they cover the whole table. Return None
+    if the condition uses an indexed column only in other ways.
     """
     constraints: dict[str, _Constraint] = {}
     node = where.this if isinstance(where, exp.Where) else where
     for part in conjuncts(node):
         _add_constraint(part, table, alias, constraints, literal_bound)
-    best = SearchedRanges(table)
-    best_score = (False, 0, False)
-    for index in table.indexes:
-        if not index.visible or index.kind not in ("BTREE", "HASH"):
-            continue
-        search = _search_of(table, index, constraints, prefixes=False)
-        score = (search.is_unique, len(search.equal), search.last is not None)
-        if score > best_score:
-            best, best_score = search, score
-    if not best.columns and node is not None:
+    indexes = [index for index in table.indexes if index.visible and index.kind in ("BTREE", "HASH")]
+    searches = [_search_of(table, index, constraints, prefixes=False) for index in indexes]
+    if node is not None and not any(search.columns for search in searches):
         leading = {index.parts[0].column.lower() for index in table.indexes}
         if any(c.name.lower() in leading for c in node.find_all(exp.Column)):
             return None
-    return best
+    planned = (planned or PlannedIndexes())._replace(is_ordered=False)
+    unique = [search for search in searches if search.is_unique]
+    return planned.pick(unique or searches) or next(iter(unique), SearchedRanges(table))
 
 
 def search_under_limit(searched: SearchedRanges | None) -> SearchedRanges | None:

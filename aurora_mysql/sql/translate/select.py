@@ -22,6 +22,7 @@ from aurora_mysql.sql.context.required_privileges import STARRED
 from aurora_mysql.sql.expressions import operators, tree, types
 from aurora_mysql.sql.expressions.builder import Builder, SystemTableUse
 from aurora_mysql.sql.expressions.comparison_keys import group_key, is_ci, needs_group_key
+from aurora_mysql.sql.expressions.duckdb_forms import is_random
 from aurora_mysql.sql.expressions.expression import TypedSql
 from aurora_mysql.sql.expressions.order_terms import order_by_first_row, split_term
 from aurora_mysql.sql.expressions.parameters import ConvertedParam, limit_value
@@ -334,12 +335,30 @@ class SelectTranslator:
             early = try_sort_before_projection(item_sqls, [e for e, _ in expressions], rest, terms, scope.relations)
             if early is not None:
                 query.sql, terms = early, []
+        if terms and query.sql == sql and (page := self._try_qualify_page(node, scope, item_sqls, terms)):
+            query.sql += f"{page} ORDER BY {', '.join(terms)}"
+            return query
         if terms:
             query.sql += (clause := f" ORDER BY {', '.join(terms)}")
             if node is self.top and not (explicit.terms or distinct or scope.group or limits.get("limit")):
                 self.optional_sort = row_order.find_optional_sort(self.planner.plan(bound), clause)
         query.sql += self.limit(node)
         return query
+
+    def _try_qualify_page(self, node: exp.Select, scope: Scope, item_sqls: list[str], terms: list[str]) -> str:
+        """Return a clause that applies LIMIT before the subqueries of the select list run, which may fail."""
+        limit, offset = node.args.get("limit"), node.args.get("offset")
+        if limit is None or scope.parent or scope.window_calls or node.args.get("distinct"):
+            return ""
+        if not any(item.find(exp.Query) for item in node.expressions):
+            return ""
+        pairs = [(item_sqls[int(key) - 1].removesuffix(f" AS c{key}") if key.isdigit() else key, direction)
+                 for key, direction in map(split_term, terms)]  # fmt: skip
+        if any("SELECT " in key or is_random(key) for key, _ in pairs):
+            return ""
+        place = f"row_number() OVER (ORDER BY {', '.join(key + direction for key, direction in pairs)})"
+        skipped = 0 if offset is None else self.row_count(offset)
+        return f" QUALIFY {place} - {skipped} BETWEEN 1 AND {self.row_count(limit)}"
 
     def _translate_order(
         self,
@@ -627,7 +646,8 @@ class SelectTranslator:
 
 
 def _has_ordered_aggregate(item: exp.Expression) -> bool:
-    return any(is_aggregate(part) and call_name(part) in _ORDERED_AGGREGATES for part in item.walk())
+    parts: Iterator[Any] = item.walk()
+    return any(call_name(part) in _ORDERED_AGGREGATES for part in parts)
 
 
 def _calls_random(node: exp.Select) -> bool:
@@ -689,6 +709,12 @@ def translate_for_explain(ast: exp.Expression, plan_ctx: PlanContext) -> tuple[S
     selects.top = unwrap(ast)
     query = selects.query(ast, None)
     return finish_translation(selects, query, for_rows=True), query.bound, selects.planner
+
+
+def bind_query(ast: exp.Expression, plan_ctx: PlanContext) -> tuple[tree.Query, AccessPlanner]:
+    """Return a query's bound tree, and the planner for its blocks. Raises as :func:`translate_select` does."""
+    selects = new_translator(ast, plan_ctx)
+    return selects.query(ast, None).bound, selects.planner
 
 
 def describe_query(ast: exp.Expression, plan_ctx: PlanContext) -> list[OutputColumn]:

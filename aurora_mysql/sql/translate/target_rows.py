@@ -20,7 +20,7 @@ from aurora_mysql.sql.translate.clauses.cte import with_clause
 from aurora_mysql.sql.translate.clauses.from_clause import FromClause
 from aurora_mysql.sql.translate.clauses.order import order_terms
 from aurora_mysql.sql.translate.clauses.row_order import Order, find_input_order
-from aurora_mysql.sql.translate.lock_ranges import SearchedRanges, search_under_limit, searched_ranges
+from aurora_mysql.sql.translate.lock_ranges import SearchedRanges, describe_search, search_under_limit, searched_ranges
 from aurora_mysql.sql.translate.output import OutputColumn, Query, SelectSql, bind_item, select_item
 from aurora_mysql.sql.translate.select import finish_translation, new_translator
 
@@ -154,7 +154,11 @@ def translate_rows_query(
     if translator.has_assignment:
         raise unsupported("assigning user variables in this part of a statement")
     select = finish_translation(selects, Query(sql, columns, bound=bound), for_rows=True)
-    searched = searched_ranges(where, out[0].table, out[0].alias) if len(scope.relations) == len(out) == 1 else None
+    searched = None
+    if len(scope.relations) == len(out) == 1:
+        reads = {source: loop.search for source, loop in selects.planner.plan(bound).loops.list_reads()}
+        planned = describe_search(relations[0].source, reads.get(relations[0].source))
+        searched = searched_ranges(where, out[0].table, out[0].alias, planned)
     return RowsSql(
         select.sql,
         select.sources,

@@ -99,7 +99,7 @@ def _current(
                 cache = start, zone, result
             return result
 
-        return compiler.once(CompiledExpr(SqlType(kind, scale=digits), now, constant=True))
+        return CompiledExpr(SqlType(kind, scale=digits), now, constant=True)
 
 
 _current("datetime", "now", "current_timestamp", "localtime", "localtimestamp", nullable=False)

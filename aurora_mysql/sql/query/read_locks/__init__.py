@@ -4,6 +4,6 @@ InnoDB takes these locks while it reads. DuckDB can't, so they are taken first, 
 loop join: the index ranges of the first table, then the ranges of the next table that the locked rows lead to, and so
 on. Afterwards nothing that the statement reads can change, and it runs on the newest committed state.
 
-`blocks` flattens a query into tables and conditions, `index_choice` picks indexes and the join order, `planner` makes
-the queries that find the rows, and `table_reads` takes the locks.
+`blocks` flattens a query into tables and conditions, `access` gets their order and indexes from the access planner,
+`index_choice` finds the ranges, `planner` makes the queries that find the rows, and `table_reads` takes the locks.
 """

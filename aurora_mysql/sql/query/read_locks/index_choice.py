@@ -1,4 +1,4 @@
-"""Choose the index through which a table is read, and the order in which the tables of a block are joined."""
+"""Finds the ranges to lock in the indexes that the access planner has chosen for a table."""
 
 from __future__ import annotations
 
@@ -11,29 +11,30 @@ from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.sql.query.read_locks.blocks import Block, Source
 from aurora_mysql.sql.query.read_locks.names import aliases_in
 from aurora_mysql.sql.syntax.parentheses import conjuncts, row_items
-from aurora_mysql.sql.translate.lock_ranges import Bound, ComputedBound, SearchedRanges, index_searches, literal_bound
+from aurora_mysql.sql.translate.lock_ranges import (
+    Bound,
+    ComputedBound,
+    PlannedIndexes,
+    SearchedRanges,
+    index_searches,
+    literal_bound,
+)
 
 #: An OR with more branches is not searched branch by branch.
 _MAX_BRANCHES = 1000
-#: Search ranks, from the most to the fewest expected rows.
-_SCAN, _RANGE, _DERIVED, _EQUAL, _UNIQUE = range(5)
 
 
 @dataclass(slots=True)
 class IndexChoice:
     """The `searches` that together find all rows of a table that may match; none for a scan of the whole table.
 
-    `equivalent` are the searches of all indexes that serve as well as the chosen one. `values` has the expression of
-    every computed bound.
+    `single` is the search if there is only one, even if it reads its whole index. `values` has the expression of every
+    computed bound.
     """
 
     searches: list[SearchedRanges] = field(default_factory=list)
-    equivalent: list[SearchedRanges] = field(default_factory=list)
+    single: SearchedRanges | None = None
     values: dict[ComputedBound, exp.Expression] = field(default_factory=dict)
-
-    @property
-    def rank(self) -> int:
-        return min(map(_rank, self.searches), default=_SCAN)
 
     @property
     def computed(self) -> list[ComputedBound]:
@@ -58,8 +59,8 @@ def combine_conditions(kind: type[exp.And | exp.Or], nodes: Sequence[exp.Express
     return result
 
 
-def choose_index(source: Source, block: Block, known: Collection[str]) -> IndexChoice:
-    """Choose how to read the base table `source`, given the rows of the sources `known`."""
+def find_ranges(source: Source, block: Block, known: Collection[str], planned: PlannedIndexes) -> IndexChoice:
+    """Return the searches of the base table `source`, given the rows of the sources `known`."""
     table, choice = source.table, IndexChoice()
     assert table is not None
 
@@ -71,32 +72,22 @@ def choose_index(source: Source, block: Block, known: Collection[str]) -> IndexC
         choice.values[computed] = node
         return computed
 
-    def score(search: SearchedRanges) -> tuple[int, bool, int, bool]:
-        # A join column usually selects fewer rows than a constant, which is often a status or a type.
-        joins = any(isinstance(b, ComputedBound) and aliases_in(choice.values[b]) for b in search.equal)
-        return _rank(search), joins, len(search.equal), search.last is not None
-
-    def best(conditions: Sequence[exp.Expression]) -> list[SearchedRanges]:
-        searches = index_searches(conditions, table, source.alias, bound_of)
-        top = max(map(score, searches), default=None)
-        return [search for search in searches if score(search) == top]
+    def find_search(conditions: Sequence[exp.Expression]) -> SearchedRanges | None:
+        return planned.pick(index_searches(conditions, table, source.alias, bound_of))
 
     conditions = [condition.node for condition in block.conditions if condition.restricts(source)]
-    choice.equivalent = best(conditions)
-    choice.searches = [search for search in choice.equivalent[:1] if search.columns]
+    single = choice.single = find_search(conditions)
+    choice.searches = [single] if single is not None and single.columns else []
+    # The branches of an OR are searched if they use more of the planned indexes than the other conditions do.
+    used = len(single.columns) if single and single.index and single.index.name in planned.chosen else 0
     for condition in conditions:
-        each = [best(conjuncts(branch))[:1] for branch in _branches(condition)]
-        if each and all(best_search and _rank(best_search[0]) > choice.rank for best_search in each):
-            choice.searches, choice.equivalent = [best_search[0] for best_search in each], []
+        others = [other for other in conditions if other is not condition]
+        each = [find_search([*others, *conjuncts(branch)]) for branch in _branches(condition)]
+        searches = [search for search in each if search is not None and len(search.columns) > used]
+        if searches and len(searches) == len(each):
+            choice.searches, choice.single = searches, None
+            break
     return choice
-
-
-def _rank(search: SearchedRanges) -> int:
-    if search.is_unique:
-        return _UNIQUE
-    if search.equal or (search.last is not None and search.last.points is not None):
-        return _EQUAL
-    return _RANGE if search.columns else _SCAN
 
 
 def _branches(condition: exp.Expression) -> list[exp.Expression]:
@@ -112,27 +103,6 @@ def _branches(condition: exp.Expression) -> list[exp.Expression]:
     return branches if len(branches) <= _MAX_BRANCHES else []
 
 
-def next_source(remaining: Sequence[Source], block: Block, known: Collection[str], ordering: str) -> Source:
-    """Return the source to read next. `ordering` is the alias of the table that orders the rows for a LIMIT."""
-    # The optional side of an outer join comes after the tables that it depends on.
-    inner = [source for source in remaining if not source.outer_joins]
-    candidates = inner or [source for source in remaining if source.outer_joins == remaining[0].outer_joins]
-    if len(candidates) == 1:
-        return candidates[0]
-    everything = {*known, *(source.alias for source in remaining if source.node is not None)}
-
-    def score(source: Source) -> tuple[int, bool, bool, bool, bool]:
-        if source.table is None:
-            return _DERIVED if source.node is not None else _SCAN - 1, False, False, False, False
-        choice = choose_index(source, block, known)
-        # Prefer to scan a table that no join could access through an index anyway.
-        needs_scan = choose_index(source, block, everything - {source.alias}).rank == _SCAN
-        is_filtered = any(condition.aliases == {source.alias} for condition in block.conditions)
-        return choice.rank, choice.is_correlated, source.alias == ordering, needs_scan, is_filtered
-
-    return max(candidates, key=score)
-
-
 def ordered_search(
     table: Table, choice: IndexChoice, order: Sequence[str], *, any_order: bool
 ) -> tuple[SearchedRanges, tuple[str, ...]] | None:
@@ -143,13 +113,13 @@ def ordered_search(
     key = [name.lower() for name in table.key_columns]
     if not order and not choice.searches:
         return SearchedRanges(table), tuple(key)
-    for search in choice.equivalent:
-        assert search.index is not None
-        equal = [name.lower() for name in search.columns[: len(search.equal)]]
-        if not order and search.last is None:
-            return search, tuple(dict.fromkeys([*equal, *key]))
-        columns = list(dict.fromkeys([*(name.lower() for name in search.index.columns), *key]))
-        required_order = [name for name in order or (() if any_order else key) if name not in equal]
-        if columns[len(equal) :][: len(required_order)] == required_order[: len(columns) - len(equal)]:
-            return search, tuple(columns)
-    return None
+    if (search := choice.single) is None:
+        return None
+    assert search.index is not None
+    equal = [name.lower() for name in search.columns[: len(search.equal)]]
+    if not order and search.last is None:
+        return search, tuple(dict.fromkeys([*equal, *key]))
+    columns = list(dict.fromkeys([*(name.lower() for name in search.index.columns), *key]))
+    required_order = [name for name in order or (() if any_order else key) if name not in equal]
+    is_in_order = columns[len(equal) :][: len(required_order)] == required_order[: len(columns) - len(equal)]
+    return (search, tuple(columns)) if is_in_order else None

@@ -17,12 +17,12 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.evaluator.compiler import compile_row_expression
 from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.query.locking import reads_all_rows
+from aurora_mysql.sql.query.read_locks.access import plan_access
 from aurora_mysql.sql.query.read_locks.blocks import Block, BlockBuilder, Source, Subquery, is_mergeable
 from aurora_mysql.sql.query.read_locks.index_choice import (
     IndexChoice,
-    choose_index,
     combine_conditions,
-    next_source,
+    find_ranges,
     ordered_search,
 )
 from aurora_mysql.sql.query.read_locks.names import Names, Output, aliases_in, column_of, is_volatile
@@ -178,12 +178,11 @@ class _Planner:
         if subquery.compared is not None and is_mergeable(select):
             _push_comparison(block, subquery.compared, outputs)
         limit = _limit_of(select, names, outputs, is_exists=subquery.is_exists, any_order=bool(own))
-        ordering = limit.order[0].table if limit is not None and limit.order else ""
-        steps, remaining = list(outer), list(block.sources)
-        while remaining:
+        steps, (first, joins) = list(outer), _from(outer)
+        around = exp.Select(from_=first and exp.From(this=first), joins=joins)
+        order = None if limit is None else [exp.Ordered(this=one.copy(), desc=limit.descending) for one in limit.order]
+        for source, planned in plan_access(block, around, [step.alias for step in outer], order, self.plan_ctx):
             known = {step.alias for step in steps}
-            source = next_source(remaining, block, known, ordering)
-            remaining.remove(source)
             if source.node is None:
                 limit = None
                 continue
@@ -191,7 +190,7 @@ class _Planner:
             joining = [condition.node for condition in usable]
             node = source.node
             if source.table is not None and source.mode is not None:
-                choice = choose_index(source, block, known)
+                choice = find_ranges(source, block, known, planned)
                 read = TableRead(source.table, source.mode, self._rules.nowait)
                 read.precedes_write = source.mode == "S" and source.table in self._rules.written
                 if limit is not None and not choice.is_correlated:

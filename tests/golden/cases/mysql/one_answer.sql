@@ -146,3 +146,13 @@ SELECT DISTINCT grp FROM term WHERE id BETWEEN 1 AND 4 ORDER BY name;
 SELECT DISTINCT grp FROM term ORDER BY name LIMIT 1;
 SET sql_mode = DEFAULT;
 SELECT UUID() <> UUID() AS a, CONCAT(RAND()) <> CONCAT(RAND()) AS b FROM term WHERE id = 1;
+-- A subquery doesn't run for the rows that LIMIT excludes.
+SELECT id, (SELECT name FROM term x WHERE x.grp = t.grp AND x.id > 1) AS n FROM term t ORDER BY id LIMIT 2;
+SELECT id, (SELECT name FROM term x WHERE x.grp = t.grp AND x.id < 4) AS n FROM term t ORDER BY 1 DESC LIMIT 1, 1;
+SELECT id, (SELECT name FROM term x WHERE x.grp = t.grp AND x.id > 1) AS n FROM term t LIMIT 3;
+-- Groups of a TIMESTAMP in a zone with daylight saving time can be sorted.
+SET time_zone = 'Europe/Berlin';
+CREATE TABLE seen (id INT PRIMARY KEY, at TIMESTAMP NULL);
+INSERT INTO seen VALUES (1, '2024-06-01'), (2, '2024-01-01'), (3, '2024-06-01');
+SELECT at, COUNT(*) AS n FROM seen GROUP BY at ORDER BY at;
+SET time_zone = DEFAULT;

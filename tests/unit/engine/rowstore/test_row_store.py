@@ -13,14 +13,13 @@ import pytest
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.core._native import StoreError
 from aurora_mysql.engine.rowstore import load_policy, loader, store_file
-from aurora_mysql.engine.rowstore.lookup import KeyLookup
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.transaction.locking import get_for_update
-from aurora_mysql.engine.transaction.row_reads import open_table, read_row
+from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.engine.transaction.unique_values import find_unique, put_new
 from aurora_mysql.sql.query.planner import plan_select
 from tests.support.engine_world import ITEMS, insert, until, with_world
-from tests.support.query_session import QuerySession, encoder, flush_constantly, parse, slow_queries
+from tests.support.query_session import QuerySession, encoder, flush_constantly, parse, rows_of, slow_queries
 from tests.support.schema_session import with_session
 
 VALUES = {
@@ -256,8 +255,7 @@ def test_keys_with_enums_and_dates_support_prefix_and_index_searches(tmp_path):
         assert [await q.select(sql) for sql in queries] == [[(2,), (1,)], [(1,)]]
         tx, table = schema.engine.begin(schema.ctx), schema.engine.catalog.tables["d", "t"]
         await insert(tx, table, (1, ZeroDate(0, 0, 0), "y", 3))
-        view = await open_table(tx, table)
-        assert [row[3] for row in view.rows(KeyLookup([((1,), (1,))]))] == [3, 2, 1]
+        assert await rows_of(q.plan(queries[0]), schema.ctx, tx) == [(3,), (2,), (1,)]
 
     with_session(tmp_path, work)
 

@@ -124,13 +124,13 @@ def in_row_evaluator(session: QuerySession, call: str) -> dict[int, Any] | None:
     plan_ctx = session.context(call)
     table = session.engine.catalog.tables[session.ctx.database, "t"]
     compiler = RowCompiler(ColumnResolver([("t", table)], plan_ctx), plan_ctx)
-    run = compiler.try_compile_function(parse(f"SELECT {call}").expressions[0])
-    if run is None:
+    compiled = compiler.try_compile(parse(f"SELECT {call}").expressions[0])
+    if compiled is None:
         return None
     values = {}
     for row in ROWS:
         try:
-            values[row[0]] = run(row, (), session.ctx)
+            values[row[0]] = compiled.run(row, (), session.ctx)
         except FallbackToDuckDB:
             continue
     return values

@@ -4,8 +4,7 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use super::convert::{borrow_simple, to_object};
-use super::rows::{Rows, out_of_range};
+use super::convert::borrow_simple;
 use crate::packet::{Format, HEADER_BYTES, RowPacket};
 
 struct Column {
@@ -64,27 +63,6 @@ impl RowEncoder {
             }
         }
         Ok(PyBytes::new(row.py(), packet.finish(self.sequence)))
-    }
-
-    fn encode_all<'py>(&self, py: Python<'py>, rows: &Bound<'py, PyAny>) -> PyResult<Vec<Bound<'py, PyBytes>>> {
-        let Ok(stored) = rows.cast_exact::<Rows>() else {
-            return rows.try_iter()?.map(|row| self.__call__(&row?)).collect();
-        };
-        let (mut packet, mut values) = (RowPacket::new(self.columns.len(), self.is_binary), Vec::new());
-        let width = self.columns.iter().map(|column| column.position + 1).max().unwrap_or(0);
-        let packets = stored.get().0.iter().map(|row| {
-            values.clear();
-            values.extend(row.take(width));
-            packet.start();
-            for (number, column) in self.columns.iter().enumerate() {
-                let value = *values.get(column.position).ok_or_else(out_of_range)?;
-                if !packet.append(number, column.format, value) {
-                    column.append_object(&mut packet, &to_object(py, value)?)?;
-                }
-            }
-            Ok(PyBytes::new(py, packet.finish(self.sequence)))
-        });
-        packets.collect()
     }
 }
 

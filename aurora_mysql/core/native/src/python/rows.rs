@@ -3,11 +3,10 @@
 use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::PyIndexError;
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyIterator, PyList, PySlice};
+use pyo3::types::{PyIterator, PyList, PySlice};
 
 use super::convert::{to_object, to_tuple};
 use crate::rows::RowSet;
-use crate::value::Value;
 
 #[pyclass(frozen, sequence)]
 pub struct Rows(pub RowSet);
@@ -40,27 +39,6 @@ impl Rows {
 
     fn column<'py>(&self, py: Python<'py>, position: usize) -> PyResult<Vec<Bound<'py, PyAny>>> {
         self.0.iter().map(|mut row| to_object(py, row.nth(position).ok_or_else(out_of_range)?)).collect()
-    }
-
-    fn translate_column<'py>(
-        &self,
-        py: Python<'py>,
-        position: usize,
-        table: &[u8],
-        unmapped: u8,
-        trims: bool,
-    ) -> Option<Vec<Bound<'py, PyBytes>>> {
-        let (table, mut key): (&[u8; 256], _) = (table.try_into().ok()?, Vec::new());
-        let keys = self.0.iter().map(|mut row| {
-            let Value::Text(mut text) = row.nth(position)? else { return None };
-            while trims && let Some(shorter) = text.strip_suffix(b" ") {
-                text = shorter;
-            }
-            key.clear();
-            key.extend(text.iter().map(|&byte| table[usize::from(byte)]));
-            (!key.contains(&unmapped)).then(|| PyBytes::new(py, &key))
-        });
-        keys.collect()
     }
 
     fn take(&self, numbers: Vec<usize>) -> PyResult<Self> {
