@@ -74,7 +74,7 @@ def _to_temporal(builder: Builder, e: TypedSql, other: TypedSql, is_listed: bool
     if not e.is_literal:
         return to_time(value) if is_time else to_datetime(value)
     rules = parameters.TemporalLiteral(
-        other.type.kind, date_rules(builder), builder.plan_ctx.settings.tzinfo, is_listed or e.is_placeholder
+        other.type.kind, date_rules(builder), builder.plan_ctx.settings.tzinfo, is_listed, e.is_placeholder
     )
     fallback = _convert_literal(rules.convert, rules.warning_for)
     return cast(

@@ -300,7 +300,7 @@ def _temporal_operand(builder: Builder, e: TypedSql, other: TypedSql, is_listed:
         return as_datetime(e)
     if e.type.kind == "string" and e.is_literal:
         literal = TemporalLiteral(
-            kind, date_rules(builder), builder.plan_ctx.settings.tzinfo, is_listed or e.is_placeholder
+            kind, date_rules(builder), builder.plan_ctx.settings.tzinfo, is_listed, e.is_placeholder
         )
         is_bound_date = kind == "date" and e.param_index is not None and not builder.pinning
         duckdb_type = "" if is_bound_date else "INTERVAL" if kind == "time" else "TIMESTAMP"

@@ -199,13 +199,14 @@ class TemporalLiteral:
     """The rules for a string literal that is compared with a value of `kind`: "date", "datetime" or "time".
 
     An invalid literal gives a warning. Beside a date or datetime it is also an error, unless the comparison
-    `is_listed`: a part of IN, BETWEEN or CASE.
+    `is_listed`: a part of IN, BETWEEN or CASE. The invalid value of a placeholder counts as NULL.
     """
 
     kind: str
     rules: DateRules
     tz: dt.tzinfo
     is_listed: bool
+    is_placeholder: bool = False
 
     def parse(self, value: Value) -> Value:
         """Return the literal's value. Raises 1525 if it is invalid."""
@@ -218,6 +219,8 @@ class TemporalLiteral:
         try:
             return self.parse(value)
         except MySQLError:
+            if self.is_placeholder:
+                return None
             if self.kind == "time" and not self.is_listed:
                 # MySQL compares strings then: a letter sorts after every time, and '' before.
                 return (MAX_TIME + dt.timedelta(seconds=1)) * (1 if str(value)[:1] > "9" else -1)

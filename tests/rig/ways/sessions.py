@@ -21,6 +21,7 @@ from tests.support.cluster import PASSWORD, Cluster, wait_for
 #: A statement is in the text cache on its second run, and has a cached fast-path plan on its third.
 _TIMES = 3
 _NOT_PREPARABLE = 1295
+_INVALID_DATE = re.compile(r"Incorrect (date|time|datetime) value: '.*'")
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,7 +165,9 @@ class PreparedPath(ExecutionPath):
         reads = self._effects.only_reads(sql)
         text, values = with_parameters(sql) if reads or self._effects.only_writes_rows(sql) else (sql, [])
         found = observe_prepared(self.connection, text, values, times=2 if reads else 1)
-        if found.error == _NOT_PREPARABLE:
+        # MySQL too treats an invalid date in a comparison differently if it is a parameter.
+        has_invalid_date = values and not found.error and any(map(_INVALID_DATE.fullmatch, found.messages or ()))
+        if found.error == _NOT_PREPARABLE or (has_invalid_date and (reads or not found.affected)):
             return self._send_unchanged(sql)
         self.taken += 1
         return found

@@ -156,3 +156,7 @@ CREATE TABLE seen (id INT PRIMARY KEY, at TIMESTAMP NULL);
 INSERT INTO seen VALUES (1, '2024-06-01'), (2, '2024-01-01'), (3, '2024-06-01');
 SELECT at, COUNT(*) AS n FROM seen GROUP BY at ORDER BY at;
 SET time_zone = DEFAULT;
+-- An invalid date for a placeholder is compared as NULL.
+PREPARE s FROM 'SELECT COUNT(*) FROM log WHERE at > ?';
+SET @a = 'soon';
+EXECUTE s USING @a;
