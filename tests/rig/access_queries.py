@@ -21,6 +21,8 @@ _TABLES = (
     "CREATE VIEW v AS SELECT id, k, n + 1 AS n, s, at FROM a WHERE n <> 3",
     "CREATE VIEW w AS SELECT a.id, a.k, b.n, b.s FROM a JOIN b ON b.id = a.id",
     "CREATE VIEW g AS SELECT k, MIN(id) AS id, COUNT(*) AS n FROM a WHERE id < 30 GROUP BY k",
+    "CREATE VIEW u AS SELECT id, k, s FROM a UNION ALL SELECT k, k, s FROM a UNION SELECT id, k, s FROM a WHERE n = 1",
+    "CREATE VIEW r AS SELECT k, id, s, ROW_NUMBER() OVER (PARTITION BY k ORDER BY id) AS n FROM a",
 )
 #: The kind of each column. The first two columns have an index.
 _COLUMNS = {
@@ -30,6 +32,8 @@ _COLUMNS = {
     "v": "id:id k:key n:small s:text at:time",
     "w": "id:id k:key n:small s:text",
     "g": "id:id k:key n:small",
+    "u": "id:id k:key s:text",
+    "r": "k:key id:id s:text n:small",
 }
 #: The seed chooses one of these for the primary key of the table `d`.
 _KEY_TYPES = (
@@ -138,7 +142,7 @@ class AccessQueries:
 
     def _make_source(self) -> tuple[str, list[Column]]:
         self._aliases += 1
-        name, alias = self._form.choice("aaaabbbccddvwg"), f"t{self._aliases}"
+        name, alias = self._form.choice("aaaaabbbccddvvwgur"), f"t{self._aliases}"
         pairs = [column.split(":") for column in self._columns[name].split()]
         if name != "g" and self._form.random() < 0.1:
             inner = [Column(*pair) for pair in pairs]

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.sql.bind.conversions import cast, to_datetime, to_int, to_text, to_time, udf
+from aurora_mysql.sql.bind.conversions import cast, to_datetime, to_double, to_int, to_text, to_time, udf
 from aurora_mysql.sql.bind.nodes import call, constant, make_opcode, python, require, share
 from aurora_mysql.sql.bind.site import Site
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.expressions import tree, types
+from aurora_mysql.sql.expressions.builder import date_rules
 from aurora_mysql.sql.expressions.tree import Expr
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.functions.scalar.intervals import unit_name
@@ -70,10 +73,16 @@ def make_shift_opcode(unit: str, sign: int) -> tree.Opcode:
     return make_opcode("date", name, sign * size)
 
 
-def shift(site: Site, unit: str, sign: int) -> Expr:
-    """Bind the addition of an interval."""
-    (value, amount), unit, t = site.values, unit.upper().removeprefix("SQL_TSI_"), site.type
-    require(amount.type.integral or (amount.type.kind == "string" and unit != "SECOND"))
+def shift(site: Site, unit: str, sign: int, *, has_interval: bool = False) -> Expr:
+    """Bind the addition of an interval. The amount is the first operand if the node `has_interval`."""
+    value, amount = site.values[::-1] if has_interval else site.values
+    unit, t = unit.upper().removeprefix("SQL_TSI_"), site.type
+    is_simple = amount.type.integral or (amount.type.kind == "string" and unit != "SECOND")
+    if value.type.kind == "time" or not is_simple or "_" in unit:
+        require(t.kind == value.type.kind != "date" and t.temporal and (is_simple or unit == "SECOND"))
+        require(amount.type.kind in ("int", "string", "decimal") and amount.type.display_scale is None)
+        add = udf("my_time_add" if t.kind == "time" else "my_date_add", unit, sign, warns=True)
+        return tree.PythonCall(t, (value if t.kind == "time" else to_datetime(value), to_text(amount)), function=add)
     if amount.type.kind == "string":
         amount = cast(types.INT, amount, "int")
     result = call(types.datetime(t.scale), make_shift_opcode(unit, sign), _check_date(value), amount)
@@ -94,7 +103,8 @@ def shift(site: Site, unit: str, sign: int) -> Expr:
 
 def _bind_date_add(site: Site, sign: int) -> Expr:
     step = site.node.expressions[1]
-    return shift(site, step.args["unit"].name if isinstance(step, exp.Interval) else "DAY", sign)
+    has_interval = isinstance(step, exp.Interval)
+    return shift(site, step.args["unit"].name if has_interval else "DAY", sign, has_interval=has_interval)
 
 
 def _bind_difference(site: Site) -> Expr:
@@ -119,7 +129,51 @@ def _extract(site: Site, field: str) -> Expr:
 
 def _bind_extract(site: Site) -> Expr:
     require(site.values[0].type.kind != "time")  # EXTRACT keeps its sign
-    return _extract(site, site.node.name.lower())
+    if site.node.name.lower() != "year_month":
+        return _extract(site, site.node.name.lower())
+    hundreds = call(site.type, make_opcode("arithmetic", "multiply", "signed"), _extract(site, "year"), constant(100))
+    return share(
+        site.values, call(site.type, make_opcode("arithmetic", "add", "signed"), hundreds, _extract(site, "month"))
+    )
+
+
+def _bind_str_to_date(site: Site) -> Expr:
+    require(site.type.kind != "time" and all(value.type.kind == "string" for value in site.values))
+    parse = udf("my_str_to_date", date_rules(site.translator.builder).bits, warns=True)
+
+    def parse_real_date(run: tree.Run, text: str | None, pattern: str | None) -> Any:
+        if isinstance(result := parse.call(run, text, pattern), str):
+            raise tree.RestartInDuckDB  # a zero date
+        return result
+
+    parsed = tree.PythonCall(types.datetime(6), tuple(site.values), function=tree.PythonFunction(parse_real_date))
+    return cast(site.type, parsed, "date") if site.type.kind == "date" else parsed
+
+
+def _to_clamped_time(site: Site, seconds: Expr) -> Expr:
+    return tree.PythonCall(site.type, (seconds,), function=udf("my_clamp_time", warns=True))
+
+
+def _bind_sec_to_time(site: Site) -> Expr:
+    require(site.values[0].type.integral)
+    return _to_clamped_time(site, to_double(site.values[0]))
+
+
+def _bind_timediff(site: Site) -> Expr:
+    require({value.type.kind for value in site.values} in ({"time"}, {"datetime"}))
+    operands = tuple(value if value.type.kind == "time" else to_datetime(value) for value in site.values)
+    subtract = python(lambda end, start: (end - start).total_seconds())
+    return _to_clamped_time(site, tree.PythonCall(types.DOUBLE, operands, function=subtract))
+
+
+def _bind_addtime(site: Site, sign: int) -> Expr:
+    value, addend = site.values
+    require(value.type.kind in ("time", "datetime") and addend.type.kind == "time")
+    if value.type.kind == "time":
+        add = python(lambda start, more: (start + sign * more).total_seconds())
+        return _to_clamped_time(site, tree.PythonCall(types.DOUBLE, (value, addend), function=add))
+    amount = tree.PythonCall(types.INT, (addend,), function=python(lambda more: more // dt.timedelta(microseconds=1)))
+    return call(site.type, make_shift_opcode("MICROSECOND", sign), value, amount)
 
 
 def _format(site: Site, value: Expr, pattern: Expr) -> Expr:
@@ -166,6 +220,11 @@ RULES: dict[str, Callable[[Site], Expr]] = {
     "timestampadd": lambda site: shift(site, site.node.expressions[0].name, 1),
     "timestampdiff": _bind_difference,
     "datediff": _bind_datediff,
+    "timediff": _bind_timediff,
+    "addtime": partial(_bind_addtime, sign=1),
+    "subtime": partial(_bind_addtime, sign=-1),
+    "sec_to_time": _bind_sec_to_time,
+    "str_to_date": _bind_str_to_date,
     "extract": _bind_extract,
     "date_format": lambda site: _format(site, *site.values),
     "dayname": lambda site: _format(site, site.values[0], constant("%W")),

@@ -53,6 +53,7 @@ _CONVERSIONS: dict[parameters.Parameter, Callable[[Expr], Expr]] = {
     parameters.JSON_VALUE: to_json,
     parameters.DOCUMENT: conversions.to_document,
 }
+_PLAIN_KINDS = {"BIGINT": "int"}
 #: The functions whose opcode takes the same arguments as their Python body.
 _OPCODES: dict[str, tree.Opcode] = {
     **{name: {"string": name} for name in ("concat", "concat_ws", "length", "char_length", "lower", "upper", "left")},
@@ -63,7 +64,7 @@ _OPCODES: dict[str, tree.Opcode] = {
     "json_quote": {"json": "quote"},
 }
 #: These DuckDB hooks only add a faster form, so the Python body gives the same result.
-_PLAIN_HOOKS = ("bit_count", "regexp_like", "regexp_instr", "regexp_substr", "regexp_replace", "yearweek")
+_PLAIN_HOOKS = ("bit_count", "yearweek")
 
 
 def bind_call(site: Site, function: Function) -> Expr:
@@ -92,11 +93,13 @@ def _get_function(site: Site) -> Function:
 def _convert_arguments(site: Site) -> list[Expr]:
     function, values = _get_function(site), site.values
     wanted = function.parameters(len(values))
-    require(len(wanted) == len(values) and all(parameter in _CONVERSIONS for parameter in wanted))
+    require(len(wanted) == len(values))
     # A function of strings works on the bytes of a binary one.
     pairs = list(zip(wanted, values, strict=True))
     require(all(parameter is not parameters.STRING or value.type.kind != "binary" for parameter, value in pairs))
-    return [_CONVERSIONS[parameter](value) for parameter, value in pairs]
+    # The other parameters have rules of their own only for other types.
+    require(all(one in _CONVERSIONS or _PLAIN_KINDS.get(one.duckdb_type) == value.type.kind for one, value in pairs))
+    return [_CONVERSIONS[parameter](value) if parameter in _CONVERSIONS else value for parameter, value in pairs]
 
 
 def _find_body(site: Site) -> PythonFunction | None:
@@ -121,7 +124,7 @@ def _find_body(site: Site) -> PythonFunction | None:
             raise tree.RestartInDuckDB  # a zero date
         return result
 
-    return PythonFunction(call_body, is_slow=function.slow or function.names[0].startswith(("regexp", "st_")))
+    return PythonFunction(call_body, is_slow=function.slow or function.names[0].startswith("st_"))
 
 
 def _read_constant(sql: str) -> Any:
@@ -183,7 +186,31 @@ def _bind_week(site: Site) -> Expr:
     return tree.PythonCall(site.type, (value, *(mode or [default])), function=udf("my_week"))
 
 
+def _bind_regexp(site: Site) -> Expr:
+    require(all(e.type.kind != "json" for e in site.args))
+    function, values = _get_function(site), _convert_arguments(site)
+    evaluate, count, variables = (
+        function.evaluate,
+        len(function.args),
+        site.translator.builder.plan_ctx.services.variables,
+    )
+    assert evaluate is not None
+    omitted = function.defaults[len(function.defaults) - count + len(values) :] if len(values) < count else ()
+    defaults, case = list(map(_read_constant, omitted)), "" if parameters.is_case_sensitive(site.args) else "i"
+
+    def search(run: Run, *arguments: Any) -> Any:
+        if None in arguments:
+            return None
+        *leading, flags = *arguments, *defaults
+        limit = variables.get("regexp_time_limit", run.ctx, "global")
+        return evaluate(*leading, case + flags, limit, warning_token(run.ctx, None))
+
+    return tree.PythonCall(site.type, tuple(values), function=PythonFunction(search, is_slow=True))
+
+
 def _bind_hex(site: Site) -> Expr:
+    if site.values[0].type.integral:
+        return tree.PythonCall(site.type, (conversions.to_bits(site.values[0]),), function=python("{:X}".format))
     require(site.values[0].type.kind in ("string", "binary"))
     return call(site.type, {"string": "hex"}, conversions.to_bytes(site.values[0]))
 
@@ -320,6 +347,7 @@ _RULES: dict[str, Callable[[Site], Expr]] = {
     "replace": lambda site: call(site.type, {"string": "replace"}, *_list_texts(site)),
     "repeat": _bind_repeat,
     "hex": _bind_hex,
+    **dict.fromkeys(("regexp_like", "regexp_instr", "regexp_substr", "regexp_replace"), _bind_regexp),
     "ascii": lambda site: call(site.type, {"string": "ascii"}, conversions.to_bytes(site.values[0])),
     "week": _bind_week,
     "field": _bind_field,

@@ -38,6 +38,8 @@ BIT_OPERATORS: dict[type, str] = {
     exp.BitwiseLeftShift: "shift_left",
     exp.BitwiseRightShift: "shift_right",
 }
+#: Only DuckDB checks the size of a longer result before it builds it.
+_MAX_PADDED_BYTES = 4096
 _OVERFLOWS = {
     kind: failure(1690, name, "expression")
     for kind, name in (("int", "BIGINT"), ("uint", "BIGINT UNSIGNED"), ("double", "DOUBLE"))
@@ -58,7 +60,8 @@ def bind_arithmetic(site: Site) -> Expr:
     node, t = site.node, site.type
     for interval in (node.expression, node.this):
         if isinstance(interval, exp.Interval) and interval.args.get("unit") is not None:
-            return dates.shift(site, interval.args["unit"].name, -1 if isinstance(node, exp.Sub) else 1)
+            sign = -1 if isinstance(node, exp.Sub) else 1
+            return dates.shift(site, interval.args["unit"].name, sign, has_interval=True)
     opcode = make_opcode("arithmetic", _ARITHMETIC[type(node)], get_signedness(t))
     return call(t, opcode, *to_operands(site.values, t), fallback=_OVERFLOWS.get(t.kind))
 
@@ -155,6 +158,8 @@ def bind_cast(site: Site) -> Expr:
     (value,) = site.values
     if t.kind in ("int", "uint"):
         number = value if value.type.integral else conversions.to_int(value)
+        if t.kind == "uint" and value.type.kind == "string" and not conversions.get_members(value.type):
+            return tree.PythonCall(t, (value,), function=conversions.udf("my_uint", warns=True))
         require(t.kind == "int" or value.type.integral)
         return cast(t, number, get_signedness(t))
     if t.kind == "decimal":
@@ -168,9 +173,15 @@ def bind_cast(site: Site) -> Expr:
         if value.type.kind == "string":
             return tree.PythonCall(t, (value,), function=conversions.udf("my_json_normal"))
         return conversions.to_json(value)
-    require(not target.expressions)
+    require(t.kind in ("string", "binary"))
+    length = int(target.expressions[0].name) if target.expressions else None
     if t.kind == "binary":
-        return tree.Relabel(t, (conversions.to_bytes(value),))
+        data = conversions.to_bytes(value)
+        if length is None:
+            return tree.Relabel(t, (data,))
+        require(length <= _MAX_PADDED_BYTES)
+        return tree.PythonCall(t, (data,), function=conversions.udf("my_binary_cast", length, warns=True))
     if t.charset in (None, "utf8mb4") and value.type.kind != "binary":
-        return conversions.to_text(value)
+        text, cut = conversions.to_text(value), conversions.udf("my_char_cast", warns=True)
+        return text if length is None else call(t, {"string": "limit_length"}, text, constant(length), fallback=cut)
     raise NoRowFormError

@@ -26,6 +26,8 @@ from aurora_mysql.sql.udf.like import like_bytes
 
 _NEGATED = {"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
 #: The character sets in whose collations the sort key of a string starts with that of each of its prefixes.
+#: A pattern with one of these escape characters is rewritten for the backslash.
+_PLAIN_ESCAPES = "!#$&*+/:=@^|~"
 _PREFIX_CHARSETS = ("utf8mb4", "utf8mb3", "latin1", "ascii")
 
 
@@ -158,6 +160,9 @@ def _match_text(site: Site, e: TypedSql, pattern: TypedSql, escape: str) -> Expr
     collation = operators.collation_of(search_operand(e), pattern) or connection_collation(site.translator.builder)
     operands, fallback = (to_text(get_bound(e)), to_text(get_bound(pattern))), udf("my_like_in", escape, collation)
     opcode = make_opcode("string", "like", is_ci(collation))
+    if len(escape) == 1 and escape in _PLAIN_ESCAPES:
+        operands = operands[0], call(operands[1].type, {"string": "like_escape"}, operands[1], constant(escape))
+        escape, fallback = "\\", udf("my_like_in", "\\", collation)
     if escape != "\\" or is_language_collation(collation) or collation.partition("_")[0] not in _PREFIX_CHARSETS:
         return tree.PythonCall(types.BOOL, operands, function=fallback)
     if e.origin is not None and _can_search_prefix(site, collation, e, operands[1]):

@@ -177,6 +177,8 @@ class Cte:
     #: Its bound query, or while a recursive CTE is being defined, its current row.
     bound: Query | CurrentRow = UNSUPPORTED_QUERY
     readers: list[DerivedSource] = field(default_factory=list)
+    #: Returns another bound tree, which a further reader can merge, or None if the readers must share one.
+    bind_again: Callable[[], Query | None] | None = None
 
 
 @dataclass

@@ -46,7 +46,7 @@ def _describe_type(column: ResultColumn) -> Data:
     code = column.type_code
     if code == WireType.YEAR:
         return "Year"
-    require(not column.flags & ZEROFILL and column.byte_codec in (None, "utf-8"), PythonReason.DATA_TYPE)
+    require(not column.flags & ZEROFILL, PythonReason.DATA_TYPE)
     if code in _INTEGER_BYTES:
         return {"Unsigned" if column.flags & UNSIGNED else "Signed": _INTEGER_BYTES[code]}
     if code == WireType.NEWDECIMAL:

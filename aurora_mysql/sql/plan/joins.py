@@ -10,6 +10,7 @@ from aurora_mysql.sql.expressions.query_tree import CurrentRow, DerivedSource, S
 from aurora_mysql.sql.expressions.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Query, Source, TableSource
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, resolve
 from aurora_mysql.sql.plan.merging import Flattener, Nest
+from aurora_mysql.sql.plan.pushdown import push_conditions
 from aurora_mysql.sql.plan.restrictions import RestrictionFinder
 from aurora_mysql.sql.plan.searches import Search, Wish, choose_search, rank_search
 
@@ -19,12 +20,16 @@ _MAX_EQUALITIES = 64
 
 @dataclass(slots=True)
 class Loop:
-    """Reads a source, or runs the `optional` side of an outer join, and then tests `filters`."""
+    """Reads a source, or runs the `optional` side of an outer join, and then tests `filters`.
+
+    `query` fills a derived table, and may have more conditions than that table's own query.
+    """
 
     source: Source | None
     search: Search | None = None
     optional: Loops | None = None
     filters: list[Expr] = field(default_factory=list)
+    query: Query | None = None
 
 
 @dataclass(slots=True)
@@ -121,17 +126,18 @@ class AccessPlanner:
 
     def __init__(self) -> None:
         self.dependencies = Dependencies()
-        self._plans: dict[tree.Block, BlockPlan] = {}
+        self._plans: dict[tuple[tree.Block, tuple[Expr, ...]], BlockPlan] = {}
 
     def plan(self, select: Select) -> BlockPlan:
         """Return the plan of a block, which doesn't depend on its `input_order`."""
-        if select.block not in self._plans:
+        key = select.block, select.where
+        if key not in self._plans:
             flattener = Flattener(self.dependencies)
             nest = flattener.flatten(select)
             orderer = _LoopOrderer(self.dependencies, flattener, *_find_wanted_order(select, flattener.merged))
             loops = orderer.order(nest, set(nest.list_sources()))
-            self._plans[select.block] = BlockPlan(loops, flattener.merged, flattener.roots)
-        return self._plans[select.block]
+            self._plans[key] = BlockPlan(loops, flattener.merged, flattener.roots)
+        return self._plans[key]
 
     def plan_extremes(self, select: Select) -> list[tree.Scalar] | None:
         """Return subqueries that read each MIN and MAX from an end of an index, if there are no other aggregates."""
@@ -200,6 +206,8 @@ class _LoopOrderer:
             else:
                 pending.discard(member)
                 loop, satisfied = Loop(member, search), set() if search is None else search.list_satisfied()
+                if isinstance(member, DerivedSource):
+                    loop.query = push_conditions(member, searchable, self._merged, self._dependencies)
                 untested = [condition for condition in untested if condition not in satisfied]
             loop.filters = self._take_ready(untested, pending, is_last=not members)
             result.loops.append(loop)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
-from aurora_mysql.sql.expressions import tree
+from aurora_mysql.sql.expressions import tree, types
 from aurora_mysql.sql.expressions.query_tree import DerivedSource, Join, Select
-from aurora_mysql.sql.expressions.tree import ColumnRef, Expr, Source
+from aurora_mysql.sql.expressions.tree import ColumnRef, Expr, Source, TableSource
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, resolve
 from aurora_mysql.sql.plan.restrictions import split_conjuncts
 
@@ -74,10 +74,9 @@ class Flattener:
             return None
         if query.groups or query.having or query.windows or query.distinct or query.limit or query.offset:
             return None
-        # A row without a match must have NULL in every column, also in one that is computed.
-        if is_optional and not all(map(_is_stored_column, query.items)):
+        if VOLATILE in self._dependencies.find_all(query.items):
             return None
-        return None if VOLATILE in self._dependencies.find_all(query.items) else query
+        return _guard_items(query) if is_optional and not all(map(_is_stored_column, query.items)) else query
 
     def _simplify(self, nest: Nest) -> None:
         """Turn an outer join into an inner one if a condition rejects its row of NULLs."""
@@ -97,6 +96,20 @@ class Flattener:
             elif isinstance(condition, tree.InList | tree.PrefixMatch):
                 operands.append(condition.operands[0])
         return {one.source for operand in operands if isinstance(one := resolve(operand, self.merged), ColumnRef)}
+
+
+def _guard_items(query: Select) -> Select | None:
+    """Return the query with computed items that are NULL in an outer join's row without a match, if possible."""
+    first = query.sources
+    while isinstance(first, Join):
+        first = first.left
+    if not isinstance(first, TableSource):
+        return None
+    position, null = first.table.key_positions[0], tree.Constant(types.NULL, value=None)
+    key = ColumnRef(types.from_column_type(first.table.columns[position].type), source=first, position=position)
+    is_absent = tree.Comparison(types.BOOL, (key, null), operator="<=>")
+    items = (item if _is_stored_column(item) else tree.Case(item.type, (is_absent, null, item)) for item in query.items)
+    return replace(query, items=tuple(items))
 
 
 def _is_stored_column(item: Expr) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.sql.expressions.tree import Expr, TableSource
 from aurora_mysql.sql.plan.indexes import TableIndex, describe_indexes, has_stored_order
 from aurora_mysql.sql.plan.restrictions import Alternative, Restriction
@@ -14,6 +14,7 @@ from aurora_mysql.sql.plan.restrictions import Alternative, Restriction
 ColumnOrder = Sequence[tuple[int, bool]]
 #: Columns of these types have few values, so an equality selects many rows.
 _COARSE_TYPES = ("tinyint", "bit", "enum", "set")
+_MAX_CODE_CHARS = 30
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,10 +172,15 @@ def _weigh(table: Table, searched: Range) -> float:
         if one.role == "null_safe" and one.values[0].type.kind == "null":
             weight += 0.2
         else:
-            weight += (0.6 if table.columns[one.position].type.name in _COARSE_TYPES else 1) - 0.1 * (
-                not one.is_one_value
-            )
+            weight += _weigh_type(table.columns[one.position].type) - 0.1 * (not one.is_one_value)
     return weight
+
+
+def _weigh_type(t: ColumnType) -> float:
+    """Return more for a type whose values usually select fewer rows. A short string is often a status or a kind."""
+    if t.name in _COARSE_TYPES:
+        return 0.6
+    return 0.8 if t.name in ("char", "varchar") and (t.length or 1) <= _MAX_CODE_CHARS else 1
 
 
 def _match(index: TableIndex, restrictions: Alternative) -> Range:

@@ -14,6 +14,9 @@ from aurora_mysql.sql.result import Ok, ResultColumn, Value
 
 
 def counts_all_rows(ast: exp.Expression) -> bool:
+    """Return True if the query, or the first branch of a set operation, has SQL_CALC_FOUND_ROWS."""
+    while isinstance(ast, exp.SetOperation):
+        ast = ast.this.unnest()
     return any(str(modifier).upper() == "SQL_CALC_FOUND_ROWS" for modifier in ast.args.get("operation_modifiers") or [])
 
 

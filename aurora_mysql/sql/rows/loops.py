@@ -7,7 +7,7 @@ from contextlib import nullcontext
 from functools import partial
 
 from aurora_mysql.sql.expressions.query_tree import CurrentRow, DerivedSource, SuppliedSource
-from aurora_mysql.sql.expressions.tree import ROW_NUMBER, Expr, Source
+from aurora_mysql.sql.expressions.tree import ROW_NUMBER, Expr, Query, Source
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
 from aurora_mysql.sql.rows.assembler import Buffer, Register
 from aurora_mysql.sql.rows.expressions import ExpressionCompiler
@@ -80,7 +80,7 @@ class LoopCompiler:
                 code.emit("Jump", start)
         elif isinstance(loop.source, DerivedSource | SuppliedSource):
             number, *registers = self._registers[loop.source]
-            buffer = self._fill(loop.source)
+            buffer = self._fill(loop.source, loop.query)
             code.emit("Copy", number, code.add_constant(0))
             with code.scan(buffer, registers):
                 code.emit("Increment", number, 1)
@@ -88,13 +88,15 @@ class LoopCompiler:
         else:
             raise NeedsDuckDB
 
-    def _fill(self, source: DerivedSource | SuppliedSource) -> Buffer:
+    def _fill(self, source: DerivedSource | SuppliedSource, query: Query | None) -> Buffer:
         compiler, code = self._compiler, self._code
         is_correlated = isinstance(source, DerivedSource) and compiler.planner.dependencies.find(source.query)
         with nullcontext() if is_correlated else code.once():
             buffer = code.make_buffer()
             if isinstance(source, DerivedSource):
-                compiler.emit_query(source.query, lambda compile_row: code.emit("Append", buffer, compile_row()))
+                compiler.emit_query(
+                    query or source.query, lambda compile_row: code.emit("Append", buffer, compile_row())
+                )
             else:
                 code.needs_python = True
                 code.emit("Load", buffer, code.add_call(source.load))

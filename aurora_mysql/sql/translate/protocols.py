@@ -8,6 +8,7 @@ from typing import Protocol
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import View
+from aurora_mysql.sql.expressions import tree
 from aurora_mysql.sql.expressions.builder import Builder
 from aurora_mysql.sql.expressions.expression import TypedSql
 from aurora_mysql.sql.expressions.scope import RelationColumn, Scope
@@ -51,6 +52,8 @@ class QueryTranslator(Protocol):
     def derived_query(self, node: exp.Expression, parent: Scope | None) -> Query: ...
 
     def fork(self, builder: Builder, given: Mapping[int, TypedSql]) -> ExpressionTranslator: ...
+
+    def try_bind_again(self, node: exp.Expression, parent: Scope) -> tree.Query | None: ...
 
     def ordered_query(self, node: exp.Expression, parent: Scope | None) -> Query: ...
 

@@ -36,6 +36,7 @@ from aurora_mysql.sql.expressions.scope import (
 )
 from aurora_mysql.sql.functions import column_coercion
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window, is_aggregate
+from aurora_mysql.sql.plan.dependencies import VOLATILE
 from aurora_mysql.sql.plan.joins import AccessPlanner, covers
 from aurora_mysql.sql.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.rows.queries import compile_query
@@ -82,6 +83,8 @@ from aurora_mysql.sql.translate.translator import Translator
 
 #: A key in the meta of a query with SQL_CALC_FOUND_ROWS: its LIMIT and OFFSET clauses, which DuckDB must not apply.
 COUNTED_LIMITS = "counted_limits"
+#: Without a limit, a chain of CTEs that each read the previous one twice would take exponential time.
+_MAX_CTE_COPIES = 8
 _ORDERED_AGGREGATES = ("group_concat", "json_arrayagg", "json_objectagg")
 _BARE_LITERAL = re.compile(r"\(*(?:[A-Za-z]+|-?[0-9.][-+\w.]*|'(?:[^']|'')*+')\)*")
 
@@ -106,6 +109,7 @@ class SelectTranslator:
         self.optional_sort: OptionalSort | None = None
         #: How many aggregations consume all rows of the query that is being translated.
         self._consumers = 0
+        self._cte_copies_left = _MAX_CTE_COPIES
         #: The innermost view, derived table or CTE that is being translated.
         self._derived: exp.Expression | None = None
 
@@ -179,6 +183,17 @@ class SelectTranslator:
         """Translate the query of a view, derived table or CTE. Its text may select hidden sort keys as well."""
         mark_merged(node)
         return self.ordered_query(node, parent)
+
+    def try_bind_again(self, node: exp.Expression, parent: Scope) -> tree.Query | None:
+        """Return a second bound tree of a CTE, unless it has effects or the statement has used up its copies."""
+        builder, warnings = self.builder, self.builder.plan_ctx.ctx.warnings
+        has_effects = builder.calls or builder.stored_calls or builder.sleeps or self.translator.has_assignment
+        if has_effects or builder.relations or builder.found_names is not None or not self._cte_copies_left:
+            return None
+        self._cte_copies_left -= 1
+        warning_count, bound = len(warnings), self.derived_query(node, parent).bound
+        del warnings[warning_count:]
+        return None if VOLATILE in self.planner.dependencies.find(bound) else bound
 
     def ordered_query(self, node: exp.Expression, parent: Scope | None) -> Query:
         """Translate a query that also selects the keys of its order."""

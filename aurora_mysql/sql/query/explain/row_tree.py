@@ -91,7 +91,11 @@ class _TreeWriter:
         source, search = loop.source, loop.search
         assert source is not None
         if search is None or (access := classify_search(search, plan)) == "ALL":
-            inner = _nest("Materialize", self.describe(source.query)) if isinstance(source, DerivedSource) else []
+            inner = (
+                _nest("Materialize", self.describe(loop.query or source.query))
+                if isinstance(source, DerivedSource)
+                else []
+            )
             return _nest(f"Table scan on {source.alias}", inner)
         names = [column.name for column in search.table.columns]
         title = f"{_READS[access]} on {source.alias} using {', '.join(index.name for index, _ in search.scans)}"

@@ -134,7 +134,7 @@ class StepLister:
             if isinstance(source, DerivedSource) and not source.alias and not source.width:
                 steps.pop()  # it carries the condition of PARTITION
             elif isinstance(source, DerivedSource):
-                derived.append((source.query, inner := next(self._numbers)))
+                derived.append((loop.query or source.query, inner := next(self._numbers)))
                 step.name = f"<derived{inner}>"
             self._describe_read(step, loop, plan)
             step.extras += ["Recursive"] if isinstance(source, CurrentRow) else []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
 from sqlglot import exp
 
@@ -32,7 +33,7 @@ def with_clause(selects: QueryTranslator, with_: exp.Expression, parent: Scope |
             raise mysql_error(1066, name)
         column_names = [c.name for c in alias.args.get("columns") or []]
         sql_name = selects.builder.alias("cte")
-        body = cte.this
+        body, bind_again = cte.this, None
         if with_.args.get("recursive") and _references(body, name):
             rows_name = selects.builder.alias("cte")
             rows = _translate_recursive(selects, body, name, column_names, rows_name, scope)
@@ -42,6 +43,8 @@ def with_clause(selects: QueryTranslator, with_: exp.Expression, parent: Scope |
             query.bound = UNSUPPORTED_QUERY if body.args.get("limit") else rows.bound
         else:
             query = selects.derived_query(body, scope)
+            earlier = Scope(parent=parent, database=selects.database, ctes=dict(scope.ctes))
+            bind_again = None if query.materialized else partial(selects.try_bind_again, body, earlier)
         scope.ctes[name.lower()] = Cte(
             sql_name,
             _columns(query, column_names),
@@ -50,6 +53,7 @@ def with_clause(selects: QueryTranslator, with_: exp.Expression, parent: Scope |
             order=query.order,
             determined_outputs=query.determined_outputs,
             bound=query.bound,
+            bind_again=bind_again,
         )
         definitions.append(f"{sql_name} AS ({query.sql})")
     return scope, definitions

@@ -231,6 +231,8 @@ class FromClause:
                 relation.determined_outputs = cte.determined_outputs
                 if isinstance(cte.bound, CurrentRow):
                     relation.source = cte.bound
+                elif cte.readers and cte.bind_again and (again := cte.bind_again()):
+                    relation.source = DerivedSource(alias, again, len(columns))
                 else:
                     relation.source = DerivedSource(alias, cte.bound, len(columns), cte.readers)
                     cte.readers.append(relation.source)

@@ -42,7 +42,7 @@ def order_terms(
             position = matches[0] if matches else None
         if position is None:
             e = translator.expr(node, scope)
-            if e.is_literal:
+            if e.is_literal or isinstance(node.unnest(), exp.Boolean | exp.Null):
                 continue
             same = [i for i, (x, _) in enumerate(items) if x.sql == e.sql]
             position = same[0] if same else None

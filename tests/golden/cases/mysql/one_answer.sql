@@ -160,3 +160,16 @@ SET time_zone = DEFAULT;
 PREPARE s FROM 'SELECT COUNT(*) FROM log WHERE at > ?';
 SET @a = 'soon';
 EXECUTE s USING @a;
+-- Conditions reach into views and CTEs.
+CREATE VIEW counted AS SELECT grp, COUNT(*) AS n FROM term GROUP BY grp;
+CREATE VIEW numbered AS SELECT id, grp, ROW_NUMBER() OVER (PARTITION BY grp ORDER BY id) AS n FROM term;
+CREATE VIEW labelled AS SELECT id, CONCAT_WS('-', 'x', name) AS label FROM term;
+SELECT n FROM counted WHERE grp = 5;
+SELECT n FROM numbered WHERE id = 2 AND grp = 5;
+SELECT x FROM (SELECT id AS x FROM term UNION SELECT grp FROM term) u WHERE x IN (1, 7) ORDER BY x;
+SELECT t.id, v.label FROM term t LEFT JOIN labelled v ON v.id = t.id + 3 ORDER BY t.id;
+WITH term AS (SELECT id + 1 AS id FROM term) SELECT a.id, b.id FROM term a, term b WHERE a.id = 2 AND b.id = 5;
+SELECT SQL_CALC_FOUND_ROWS id FROM term WHERE id < 2 UNION SELECT 77 LIMIT 1;
+SELECT FOUND_ROWS();
+SELECT id FROM term ORDER BY TRUE, id DESC;
+SELECT id FROM page WHERE name LIKE 'r!_%' ESCAPE '!' OR name LIKE '\\%' ESCAPE '!' OR name LIKE 'R!o%' ESCAPE '!' ORDER BY id;

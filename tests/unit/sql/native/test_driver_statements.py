@@ -96,3 +96,30 @@ def test_session_statements_stay_in_the_core(twins: Twins) -> None:
         twins.compare("SHOW VARIABLES WHERE variable_name IN ('autocommit', 'transaction_isolation')")
     twins.compare("START TRANSACTION READ ONLY")
     assert not twins.compare("UPDATE t SET x = 3 WHERE id = 2")
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT at + INTERVAL 1 DAY, DATE_SUB(at, INTERVAL id MONTH), INTERVAL '2' HOUR + at FROM t WHERE id = 1",
+        "SELECT id FROM t WHERE at > NOW() - INTERVAL 1 DAY",
+        "SELECT CAST(id AS CHAR(20)), EXTRACT(YEAR_MONTH FROM at) FROM t WHERE id = 1",
+        "SELECT s FROM wide WHERE s LIKE '77!_%' ESCAPE '!'",
+        "SELECT n FROM (SELECT k, COUNT(*) AS n FROM wide GROUP BY k) d WHERE k = 7",
+        "SELECT n FROM (SELECT k, RANK() OVER (PARTITION BY k ORDER BY id) AS n FROM wide) d WHERE k = 7",
+        "SELECT * FROM (SELECT id FROM wide UNION SELECT k FROM wide) d WHERE id IN (7, 8)",
+        "SELECT d.n FROM t LEFT JOIN (SELECT id, k + 1 AS n FROM wide) d ON d.id = t.id",
+        "WITH c AS (SELECT id, k FROM wide) SELECT b.k FROM c a JOIN c b ON b.id = a.k WHERE a.id = 70",
+        "SELECT id FROM wide WHERE state = 'paid' AND k = 7",
+    ],
+)
+def test_usual_forms_search_an_index(twins: Twins, sql: str) -> None:
+    numbers = "WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 79)"
+    twins.set_up(
+        *_SCHEMA,
+        "CREATE TABLE wide (id INT PRIMARY KEY, k INT, s VARCHAR(9) CHARACTER SET latin1, state VARCHAR(9),"
+        " KEY (state), KEY (k, s), KEY (s))",
+        f"INSERT INTO wide {numbers} SELECT a.i * 80 + b.i, a.i * 10, CONCAT(a.i, '_'), 'paid' FROM n a, n b",
+        "SELECT id FROM wide WHERE id = 1",
+    )
+    assert any([twins.compare(sql) for _ in range(_WARM_UP_RUNS + 2)])

@@ -42,6 +42,19 @@ fn skip_char(text: &[u8]) -> &[u8] {
     &text[(1..text.len()).find(|&at| text[at] & 0xc0 != 0x80).unwrap_or(text.len())..]
 }
 
+/// Returns the same pattern for the backslash as its escape character.
+pub fn change_escape(mut pattern: &[u8], escape: u8) -> Option<Vec<u8>> {
+    let mut changed = Vec::with_capacity(pattern.len());
+    while let [first, rest @ ..] = pattern {
+        let is_escaped = *first == escape || *first == b'\\';
+        let (byte, rest) = if *first == escape { rest.split_first()? } else { (first, rest) };
+        changed.extend(is_escaped.then_some(b'\\'));
+        changed.push(*byte);
+        pattern = rest;
+    }
+    Some(changed)
+}
+
 /// Returns the text with which every match starts.
 pub fn read_prefix(mut pattern: &[u8]) -> Vec<u8> {
     let mut prefix = Vec::new();

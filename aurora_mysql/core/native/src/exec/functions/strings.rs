@@ -34,6 +34,7 @@ pub enum Function {
     Locate(bool),
     FindInSet(bool),
     LikeBytes,
+    LikeEscape,
     LikePrefix,
     /// These three take or return bytes.
     Ascii,
@@ -111,6 +112,9 @@ pub fn call<'a>(function: Function, arguments: &[Value<'a>], environment: &Envir
         (Like(folds), &[Text(text), Text(pattern)]) => Int(like::match_text(text, pattern, folds)?.into()),
         (LikeBytes, &[Text(data) | Value::Bytes(data), Text(pattern) | Value::Bytes(pattern)]) => {
             Int(like::match_bytes(data, pattern)?.into())
+        }
+        (LikeEscape, &[Text(pattern), Text(&[escape])]) => {
+            environment.make_text(like::change_escape(pattern, escape)?)?
         }
         (LikePrefix, &[Text(pattern) | Value::Bytes(pattern)]) => environment.make_text(like::read_prefix(pattern))?,
         (Locate(folds), &[Text(needle @ [_, ..]), Text(text), Int(start)]) => {
