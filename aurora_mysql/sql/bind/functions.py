@@ -53,7 +53,6 @@ _CONVERSIONS: dict[parameters.Parameter, Callable[[Expr], Expr]] = {
     parameters.JSON_VALUE: to_json,
     parameters.DOCUMENT: conversions.to_document,
 }
-_PLAIN_KINDS = {"BIGINT": "int"}
 #: The functions whose opcode takes the same arguments as their Python body.
 _OPCODES: dict[str, tree.Opcode] = {
     **{name: {"string": name} for name in ("concat", "concat_ws", "length", "char_length", "lower", "upper", "left")},
@@ -63,8 +62,6 @@ _OPCODES: dict[str, tree.Opcode] = {
     "substr": {"string": "substring"},
     "json_quote": {"json": "quote"},
 }
-#: These DuckDB hooks only add a faster form, so the Python body gives the same result.
-_PLAIN_HOOKS = ("bit_count", "yearweek")
 
 
 def bind_call(site: Site, function: Function) -> Expr:
@@ -74,7 +71,8 @@ def bind_call(site: Site, function: Function) -> Expr:
     if name in _OPCODES:
         require(name not in ("lower", "upper") or not is_language_collation(site.type.collation))
         return _call_opcode(site, _OPCODES[name])
-    require(function.duckdb_hook is None or name in _PLAIN_HOOKS or _is_udf_call(site, function))
+    # The DuckDB hook of BIT_COUNT only adds a faster form.
+    require(function.duckdb_hook is None or name == "bit_count" or _is_udf_call(site, function))
     return _call_python(site)
 
 
@@ -93,13 +91,11 @@ def _get_function(site: Site) -> Function:
 def _convert_arguments(site: Site) -> list[Expr]:
     function, values = _get_function(site), site.values
     wanted = function.parameters(len(values))
-    require(len(wanted) == len(values))
+    require(len(wanted) == len(values) and all(parameter in _CONVERSIONS for parameter in wanted))
     # A function of strings works on the bytes of a binary one.
     pairs = list(zip(wanted, values, strict=True))
     require(all(parameter is not parameters.STRING or value.type.kind != "binary" for parameter, value in pairs))
-    # The other parameters have rules of their own only for other types.
-    require(all(one in _CONVERSIONS or _PLAIN_KINDS.get(one.duckdb_type) == value.type.kind for one, value in pairs))
-    return [_CONVERSIONS[parameter](value) if parameter in _CONVERSIONS else value for parameter, value in pairs]
+    return [_CONVERSIONS[parameter](value) for parameter, value in pairs]
 
 
 def _find_body(site: Site) -> PythonFunction | None:
@@ -180,10 +176,12 @@ def _bind_search(site: Site, name: str) -> Expr:
     return call(site.type, make_opcode("string", "locate", is_ci(collation)), needle, text, start, fallback=fallback)
 
 
-def _bind_week(site: Site) -> Expr:
-    value, *mode = _convert_arguments(site)
-    default = constant(site.translator.builder.plan_ctx.settings.default_week_format)
-    return tree.PythonCall(site.type, (value, *(mode or [default])), function=udf("my_week"))
+def _bind_week(site: Site, name: str) -> Expr:
+    value, *given = site.values
+    default = site.translator.builder.plan_ctx.settings.default_week_format if name == "week" else 0
+    require(all(mode.type.kind == "int" for mode in given))
+    mode = tree.Coalesce(types.INT, (*given, constant(0))) if given else constant(default)
+    return tree.PythonCall(site.type, (conversions.to_datetime(value), mode), function=udf(f"my_{name}"))
 
 
 def _bind_regexp(site: Site) -> Expr:
@@ -349,7 +347,7 @@ _RULES: dict[str, Callable[[Site], Expr]] = {
     "hex": _bind_hex,
     **dict.fromkeys(("regexp_like", "regexp_instr", "regexp_substr", "regexp_replace"), _bind_regexp),
     "ascii": lambda site: call(site.type, {"string": "ascii"}, conversions.to_bytes(site.values[0])),
-    "week": _bind_week,
+    **{name: partial(_bind_week, name=name) for name in ("week", "yearweek")},
     "field": _bind_field,
     "elt": _bind_elt,
     "strcmp": _bind_strcmp,

@@ -6,7 +6,7 @@ For example, ``SELECT a FROM t`` becomes ``SELECT r1."a" AS c1 FROM t7 AS r1 ORD
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -22,9 +22,8 @@ from aurora_mysql.sql.context.required_privileges import STARRED
 from aurora_mysql.sql.expressions import operators, tree, types
 from aurora_mysql.sql.expressions.builder import Builder, SystemTableUse
 from aurora_mysql.sql.expressions.comparison_keys import group_key, is_ci, needs_group_key
-from aurora_mysql.sql.expressions.duckdb_forms import is_random
 from aurora_mysql.sql.expressions.expression import TypedSql
-from aurora_mysql.sql.expressions.order_terms import order_by_first_row, split_term
+from aurora_mysql.sql.expressions.order_terms import split_term
 from aurora_mysql.sql.expressions.parameters import ConvertedParam, limit_value
 from aurora_mysql.sql.expressions.query_tree import Groups, Select
 from aurora_mysql.sql.expressions.scope import (
@@ -37,12 +36,12 @@ from aurora_mysql.sql.expressions.scope import (
 from aurora_mysql.sql.functions import column_coercion
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window, is_aggregate
 from aurora_mysql.sql.plan.dependencies import VOLATILE
-from aurora_mysql.sql.plan.joins import AccessPlanner, covers
+from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.rows.queries import compile_query
 from aurora_mysql.sql.syntax.column_names import MAX_COLUMN_NAME_LENGTH
 from aurora_mysql.sql.syntax.parentheses import row_items, unwrap
-from aurora_mysql.sql.translate.clauses import row_order
+from aurora_mysql.sql.translate.clauses import row_order, select_order
 from aurora_mysql.sql.translate.clauses.cte import with_clause
 from aurora_mysql.sql.translate.clauses.derived_order import export_order
 from aurora_mysql.sql.translate.clauses.from_clause import FromClause
@@ -303,7 +302,7 @@ class SelectTranslator:
         if not has_clauses and not any(has_list(translator, item) for item in node.expressions):
             query.row = [text.removesuffix(f" AS c{number}") for number, text in enumerate(item_sqls, 1)]
         hidden: list[str] = []
-        explicit = self._translate_order(node, scope, expressions, groups, hidden if distinct else None)
+        explicit = select_order.translate_order(self, node, scope, expressions, groups, hidden if distinct else None)
         bound_items = tuple(bind_item(e, column) for (e, _), column in zip(expressions, columns, strict=True))
         limits = node.meta.get(COUNTED_LIMITS, node.args)
         bound = replace(
@@ -318,7 +317,7 @@ class SelectTranslator:
             limit=self.bind_count(limits.get("limit")),
             counts_all_rows=COUNTED_LIMITS in node.meta,
         )
-        query.bound, ties = self._break_ties(node, scope, bound)
+        query.bound, ties = select_order.break_ties(self, node, scope, bound, is_derived=node is self._derived)
         terms, sort_keys = list(explicit.terms), ""
         if distinct and ties:
             terms += [add_hidden_key(key, hidden) + direction for key, direction in map(split_term, ties)]
@@ -350,7 +349,7 @@ class SelectTranslator:
             early = try_sort_before_projection(item_sqls, [e for e, _ in expressions], rest, terms, scope.relations)
             if early is not None:
                 query.sql, terms = early, []
-        if terms and query.sql == sql and (page := self._try_qualify_page(node, scope, item_sqls, terms)):
+        if terms and query.sql == sql and (page := select_order.try_qualify_page(self, node, scope, item_sqls, terms)):
             query.sql += f"{page} ORDER BY {', '.join(terms)}"
             return query
         if terms:
@@ -359,86 +358,6 @@ class SelectTranslator:
                 self.optional_sort = row_order.find_optional_sort(self.planner.plan(bound), clause)
         query.sql += self.limit(node)
         return query
-
-    def _try_qualify_page(self, node: exp.Select, scope: Scope, item_sqls: list[str], terms: list[str]) -> str:
-        """Return a clause that applies LIMIT before the subqueries of the select list run, which may fail."""
-        limit, offset = node.args.get("limit"), node.args.get("offset")
-        if limit is None or scope.parent or scope.window_calls or node.args.get("distinct"):
-            return ""
-        if not any(item.find(exp.Query) for item in node.expressions):
-            return ""
-        pairs = [(item_sqls[int(key) - 1].removesuffix(f" AS c{key}") if key.isdigit() else key, direction)
-                 for key, direction in map(split_term, terms)]  # fmt: skip
-        if any("SELECT " in key or is_random(key) for key, _ in pairs):
-            return ""
-        place = f"row_number() OVER (ORDER BY {', '.join(key + direction for key, direction in pairs)})"
-        skipped = 0 if offset is None else self.row_count(offset)
-        return f" QUALIFY {place} - {skipped} BETWEEN 1 AND {self.row_count(limit)}"
-
-    def _translate_order(
-        self,
-        node: exp.Select,
-        scope: Scope,
-        items: list[tuple[TypedSql, str]],
-        groups: list[str],
-        hidden: list[str] | None,
-    ) -> Order:
-        """Return the order of ORDER BY, or the one that ROLLUP, a window or a full-text search implies."""
-        group, order = scope.group, node.args.get("order")
-        if order is not None:
-            scope.clause = "order clause"
-            if group is not None and group.implicit:
-                group.strict = False  # a single row needs no sort, but the names must resolve
-                order_terms(self.translator, order, scope, items, None if hidden is None else [])
-                return Order()
-            return order_terms(self.translator, order, scope, items, hidden)
-        if hidden is not None:
-            return Order()
-        if group is not None and group.rollup:
-            terms = tuple(f"{part} NULLS FIRST" for key in groups for part in (f"GROUPING({key})", key))
-            return Order(row_order.sort_totals(scope.block, [output for _, output in group.nodes]), terms)
-        if group is None and scope.window_order:
-            return Order(scope.window_terms, tuple(scope.window_order))
-        is_shown = not node.meta.get(NAMELESS) or node.args.get("limit")
-        return Order(terms=tuple(scope.relevance)) if group is None and is_shown else Order()
-
-    def _break_ties(self, node: exp.Select, scope: Scope, bound: Select) -> tuple[Select, Sequence[str]]:
-        """Return the block with its complete order, and the DuckDB terms that follow those of its ORDER BY."""
-        group, is_visible = scope.group, self.keeps_order(node)
-        has_ordered_values = bool(bound.windows) or any(isinstance(one.function, dict) for one in scope.aggregates)
-        has_ordered_values |= group is not None and not group.strict
-        if not (is_visible or node is self._derived or has_ordered_values):
-            return bound, ()
-        if group is not None and not group.nodes and not has_ordered_values:
-            return bound, ()
-        natural = row_order.find_input_order(self.translator, scope.relations, bound)
-        bound, terms = replace(bound, input_order=natural.bound), natural.terms
-        if bound.distinct and (
-            covers(bound.order, bound.distinct) or not (is_visible or bound.order or self.exports_order(node))
-        ):
-            return bound, ()
-        if group is None or bound.groups is None:
-            return bound, terms
-        if covers(bound.order, bound.groups.keys) or (group.rollup and not node.args.get("order")):
-            return bound, ()
-        if group.rollup:
-            totals = row_order.sort_totals(scope.block, [output for _, output in group.nodes])
-            flags = [f"{part} NULLS FIRST" for key in group.keys for part in (f"GROUPING({key})", key)]
-            return replace(bound, order=(*bound.order, *totals)), flags
-        if len(scope.relations) > 1 or not terms:
-            keys = row_order.sort_by(
-                [self._read_key(e, output, scope) for e, (_, output) in zip(group.values, group.nodes, strict=True)]
-            )
-            return replace(bound, order=(*bound.order, *keys.bound)), keys.terms
-        return bound, order_by_first_row(
-            terms, is_plain_key=natural.bound[0].key.type.integral and scope.relations[0].table is not None
-        )
-
-    def _read_key(self, value: TypedSql, output: TypedSql, scope: Scope) -> TypedSql:
-        """Return the value of a grouping key in a group. DuckDB doesn't group by a column that other keys determine."""
-        if value.origin is None:
-            return output
-        return check_grouping(value, scope, self.builder.plan_ctx.track_temporary(exp.column(value.name)))
 
     def bind_count(self, clause: exp.Expression | None) -> tree.Expr | None:
         """Return the bound number of a LIMIT or OFFSET clause. `row_count` reports an invalid one."""
