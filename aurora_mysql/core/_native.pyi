@@ -213,8 +213,8 @@ class TableWrites:
     def find(self, key: _Row) -> tuple[bool, _Row | None]: ...
     def write(self, change: _Change) -> bool:
         """Record a change. Return False, without one, while the table has batches that are not expanded."""
-    def search(self, index: str | None, low: _Row, high: _Row, limit: int | None) -> list[_Row]:
-        """Return the rows between inclusive bounds of the primary key, or of an index that is up to date."""
+    def search(self, index: str, low: _Row, high: _Row, limit: int | None) -> list[_Row]:
+        """Return the rows between inclusive bounds of an index that is up to date."""
     def update_index(self, index: str, compute_key: Callable[[_Row], _Row | None]) -> bool:
         """Add a slice of the rows that an index lacks, and return True if it is now up to date."""
     def list_rows(self, start: int, count: int) -> list[tuple[_Row, bool]]:

@@ -200,7 +200,7 @@ def _bind_regexp(site: Site) -> Expr:
         if None in arguments:
             return None
         *leading, flags = *arguments, *defaults
-        limit = variables.get("regexp_time_limit", run.ctx, "global")
+        limit = variables.get("regexp_time_limit", run.ctx)
         return evaluate(*leading, case + flags, limit, warning_token(run.ctx, None))
 
     return tree.PythonCall(site.type, tuple(values), function=PythonFunction(search, is_slow=True))

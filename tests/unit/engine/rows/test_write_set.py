@@ -21,13 +21,9 @@ def _compare(rows: WriteSet, chance: random.Random) -> None:
     there = [row for row in rows.read_images().values() if row is not None]
     low = chance.randrange(60)
     high = low + chance.randrange(20)
-    found = rows.between((low,), (high,))
-    assert sorted(found) == sorted(r for r in there if low <= r[0] <= high)
-    if len(found) > 2 and len(rows) > 16:
-        assert rows.between((low,), (high,), 2) == sorted(found)[:2]
     code = chance.choice("abcde")
     assert sorted(rows.having((1,), CODE, CODE((code,)))) == sorted(r for r in there if (r[1] or "").lower() == code)
-    assert sorted(rows.valued(0, low, high)) == sorted(found)
+    assert sorted(rows.valued(0, low, high)) == sorted(r for r in there if low <= r[0] <= high)
     searched, has = chance.choice(_ranges(chance.randrange(9)))
     incoming = rows.handle.find_incoming(ITEMS.id, searched.index, [(searched.start, searched.end)])
     assert incoming is not None

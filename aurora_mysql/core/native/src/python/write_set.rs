@@ -122,16 +122,15 @@ impl TableWrites {
 
     fn search<'py>(
         &self,
-        index: Option<&str>,
+        index: &str,
         low: &Bound<'py, PyTuple>,
         high: &Bound<PyTuple>,
         limit: Option<usize>,
     ) -> PyResult<Tuples<'py>> {
-        let kinds = if index.is_none() { &self.key_kinds[..] } else { &[] };
-        let (start, mut end) = (encode_key(low, kinds)?, encode_key(high, kinds)?);
+        let (start, mut end) = (encode_key(low, &[])?, encode_key(high, &[])?);
         end.push(key::END);
         let rows: Vec<_> = self.read(|writes| {
-            let found = writes.search(index.map(str::as_bytes), &start, &end).filter_map(|(_, change)| change.after());
+            let found = writes.search(Some(index.as_bytes()), &start, &end).filter_map(|(_, change)| change.after());
             found.take(limit.unwrap_or(usize::MAX)).cloned().collect()
         });
         rows.iter().map(|row| to_tuple(low.py(), Values(row))).collect()
