@@ -11,6 +11,7 @@ import json
 import re
 import zoneinfo
 from collections.abc import Callable
+from dataclasses import replace
 from decimal import Decimal
 from functools import lru_cache
 from typing import Any
@@ -22,8 +23,13 @@ from aurora_mysql.catalog.type_names import BINARY_TYPES
 from aurora_mysql.catalog.values.conversion_errors import ConversionReporter
 from aurora_mysql.catalog.values.converters import MAX_FLOAT, Converter, Warn, converter
 from aurora_mysql.catalog.values.json_tags import strip_tags
-from aurora_mysql.catalog.values.logged_converters import PARSED_TYPES, UNUSUAL_CHARACTER, logged_converter
-from aurora_mysql.catalog.values.string_converters import to_column_string
+from aurora_mysql.catalog.values.logged_converters import (
+    PARSED_TYPES,
+    UNUSUAL_CHARACTER,
+    is_latin1_text,
+    logged_converter,
+)
+from aurora_mysql.catalog.values.string_converters import TEXT_BYTES, to_column_string
 from aurora_mysql.catalog.values.text_format import format_datetime, format_time
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, DateRules, ZeroDate, decode_zero_date, encode_zero_date
 
@@ -76,10 +82,13 @@ def build_conversion_sql(old: Column, new: Column, zone: str, today: dt.date) ->
     source_sql, source_type = conversion_source(old, new.type)
     if new.type.name in PARSED_TYPES:
         source_sql = _mask_unusual_characters(source_sql, source_type, new.type)
-    spec = conversion_spec(source_type, new, zone, today).replace("'", "''")
+    target = replace(new, type=replace(new.type, name="longtext")) if is_latin1_text(new.type) else new
+    spec = conversion_spec(source_type, target, zone, today).replace("'", "''")
     sql = f"mysql_convert({source_sql}, '{spec}')"
     if new.type.name == "char":
         sql = f"rtrim({sql}, ' ')"
+    elif target is not new:
+        sql = f"left({sql}, {TEXT_BYTES[new.type.name]})"
     elif new.type.name == "float":
         sql = f"replace({sql}, 'inf', '{MAX_FLOAT!r}')"
     return _cast_result(sql, new.type)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
@@ -240,6 +240,19 @@ class Table:
             ):
                 return index
         return None
+
+    @cached_property
+    def unique_indexes(self) -> tuple[Index, ...]:
+        """The indexes that a written row must be unique in, `key_index` first.
+
+        Rows are identified by the whole values of a primary key, so a further index enforces its prefix lengths. That
+        index's name ends with a space, which no other can.
+        """
+        key, others = self.key_index, [one for one in self.indexes if one.unique and one is not self.key_index]
+        if key is None:
+            return tuple(others)
+        has_prefix = any(part.length is not None for part in key.parts)
+        return key, *([replace(key, name=f"{key.name} ")] if has_prefix else []), *others
 
     @cached_property
     def key_columns(self) -> tuple[str, ...]:

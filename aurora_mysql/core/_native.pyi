@@ -439,6 +439,10 @@ class Execution:
     def answer(self, rows: Sequence[tuple[Any, ...]], work: int) -> None:
         """Answer the last request, whose cost counts as `work`. A value is one row with one column."""
 
+    def remove_work_limit(self) -> None: ...
+    def recover(self) -> bool:
+        """Continue with the program's other form of an operation that has failed. Return False if it has none."""
+
     @property
     def found_rows(self) -> int: ...
 

@@ -58,8 +58,8 @@ class TableKeys:
             self.row_key = lambda row: of_values(values_of_row(row))
         self.unique: dict[str, Callable[[Row], Key | None]] = {
             index.name: unique_key_function(table, index)
-            for index in table.indexes
-            if index.unique and index is not table.key_index
+            for index in table.unique_indexes
+            if index is not table.key_index
         }
 
 

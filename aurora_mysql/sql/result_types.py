@@ -167,7 +167,7 @@ def column_type_of(column: ResultColumn) -> ColumnType:
     if code in (250, 251, 252, 253, 254) and column.collation_id == BINARY_COLLATION_ID:
         return ColumnType("longblob")
     if code in (250, 251, 252, 253, 254, 247, 248):
-        return ColumnType("longtext", charset="utf8mb4", collation="utf8mb4_0900_ai_ci")
+        return make_string_type()
     if code == 246:
         digits = max(column.length_bytes - (1 if column.decimals else 0) - (0 if unsigned else 1), 1)
         return ColumnType("decimal", min(digits, 65), column.decimals, unsigned)
@@ -183,3 +183,8 @@ def column_type_of(column: ResultColumn) -> ColumnType:
     if code == 16:
         return ColumnType("bit", length=64)
     return ColumnType(names.get(code, "longtext"))
+
+
+def make_string_type(collation: str = "utf8mb4_0900_ai_ci") -> ColumnType:
+    """Return the type of an internal column that holds any string. Its length tells it from a table's LONGTEXT."""
+    return ColumnType("longtext", TEXT_BYTES["longtext"], charset="utf8mb4", collation=collation)

@@ -1,9 +1,10 @@
 """The conversions of logged schema changes, which must give the same rows whenever and wherever they are applied.
 
-They differ from `converters` in four ways: numbers and dates may have Unicode digits, spaces and punctuation, a CHAR is
-not trimmed again after it is cut, a FLOAT(M,D) may overflow to infinity, and JSON keys have no limit. A new schema
-change avoids these cases through the SQL that :func:`aurora_mysql.catalog.column_conversion.build_conversion_sql`
-writes around its call, so that appliers of every release compute the same rows from it.
+They differ from `converters` in five ways: numbers and dates may have Unicode digits, spaces and punctuation, a CHAR is
+not trimmed again after it is cut, a latin1 TEXT is measured in UTF-8, a FLOAT(M,D) may overflow to infinity, and JSON
+keys have no limit. A new schema change avoids these cases through the SQL that
+:func:`aurora_mysql.catalog.column_conversion.build_conversion_sql` writes around its call, so that appliers of every
+release compute the same rows from it.
 """
 
 from __future__ import annotations
@@ -13,11 +14,11 @@ import re
 from dataclasses import replace
 from typing import Any
 
-from aurora_mysql.catalog.model import Column
+from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.type_names import INTEGER_BITS
 from aurora_mysql.catalog.values.conversion_errors import Converter, Warn
 from aurora_mysql.catalog.values.converters import converter
-from aurora_mysql.catalog.values.string_converters import json_converter
+from aurora_mysql.catalog.values.string_converters import TEXT_BYTES, json_converter
 from aurora_mysql.catalog.values.text_format import to_text
 
 #: The types for which a string is parsed as a number, a date or a time.
@@ -36,6 +37,12 @@ def logged_converter(column: Column, **options: Any) -> Converter:
         to_string = converter(replace(column, type=replace(kind, name="longtext")), **options)
         length = 1 if kind.length is None else kind.length
         return lambda value, row, warn: to_string(value, row, warn).rstrip(" ")[:length]
+    if is_latin1_text(kind):
+        unlimited, size = (
+            converter(replace(column, type=replace(kind, name="longtext")), **options),
+            TEXT_BYTES[kind.name],
+        )
+        return lambda value, row, warn: unlimited(value, row, warn).encode()[:size].decode(errors="ignore")
     if kind.name not in PARSED_TYPES:
         return converter(column, **options)
     is_sized_float = kind.name == "float" and kind.length is not None and kind.scale is not None
@@ -48,6 +55,10 @@ def logged_converter(column: Column, **options: Any) -> Converter:
         return ctypes.c_float(stored).value if is_sized_float else stored
 
     return parse
+
+
+def is_latin1_text(kind: ColumnType) -> bool:
+    return kind.charset == "latin1" and kind.name in ("tinytext", "text", "mediumtext")
 
 
 def _to_ascii(match: re.Match[str]) -> str:

@@ -80,8 +80,6 @@ def text_converter(column: Column, strict: bool) -> Converter:
     check = _make_charset_check(column)
     ascii_is_fine = check is not None
     codec = _get_codec(column)
-    # Logged schema changes measured latin1 values in UTF-8, and must replay the same.
-    size_codec = "utf-8" if column.type.charset == "latin1" else codec
 
     def slow(value: Any, row: int, warn: Warn) -> str:
         text = value if type(value) is str else to_column_string(value, codec, reporter, row, warn)
@@ -102,10 +100,10 @@ def text_converter(column: Column, strict: bool) -> Converter:
                     reporter.note(row, warn)
                 text = text[:characters].rstrip(" ") if is_char else text[:characters]
         elif max_bytes is not None and len(text) > fits:
-            raw = text.encode(size_codec, "surrogatepass")
+            raw = text.encode(codec, "surrogatepass")
             if len(raw) > max_bytes:
                 reporter.too_long(row, warn)
-                text = raw[:max_bytes].decode(size_codec, "ignore")
+                text = raw[:max_bytes].decode(codec, "ignore")
         return text
 
     if is_char:

@@ -126,6 +126,16 @@ async def run_query(
         return await call_duckdb(tx, cursor, run)
 
 
+async def query_value(tx: Transaction, sql: str, params: Sequence[Any]) -> Any:
+    """Return the value of a query without tables, which may run while the transaction streams another result."""
+
+    def run(cursor: duckdb.DuckDBPyConnection) -> Any:
+        cursor.execute(*prepare_query(cursor, sql, params))
+        return convert_fetched(cursor.fetchall(), describe(cursor)[1])[0][0]
+
+    return await with_cursor(tx, run)
+
+
 async def query_columns(
     tx: Transaction,
     sql: str,

@@ -130,7 +130,9 @@ class PostgresqlServer:
                 user = await authenticate(self._server, channel, request.user, address)
                 self._logins.pop(channel, None)
                 self._check_limits(user, connection_id)
-                ctx = SessionContext(connection_id, user, request.user, host, found_rows_flag=True)
+                ctx = SessionContext(
+                    connection_id, user, request.user, host, found_rows_flag=True, sorts_foreign_keys=False
+                )
                 connection = self._register(channel, ctx, cleanup)
                 session = await self._open_session(channel, ctx, request, cleanup)
             except (PgError, MySQLError) as error:

@@ -64,7 +64,7 @@ def _infer_arbiters(target: Target, node: Node) -> list[Index]:
             raise PgError("42809", "constraint in ON CONFLICT clause has no associated index")
         return [index for index in target.unique if index == scope.relation.constraints[node["constraint"]]]
     if not elements:
-        return target.unique
+        return list(target.unique)
     if any(element["infercollid"] or element["inferopclass"] for element in elements):
         raise unsupported("a collation or operator class in ON CONFLICT", "Name only the columns.")
     codecs = [scope.codecs.get(element["expr"].get("varattno")) for element in elements]

@@ -14,6 +14,7 @@ from aurora_mysql.sql.bind.site import Site
 from aurora_mysql.sql.expressions import tree
 from aurora_mysql.sql.expressions.operators import COMPARISONS
 from aurora_mysql.sql.expressions.tree import Expr, PythonFunction
+from aurora_mysql.sql.functions import column_coercion
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate_name
 from aurora_mysql.sql.functions.builtins import FUNCTIONS, find_function
 from aurora_mysql.sql.functions.registry import Volatility
@@ -69,6 +70,8 @@ def _apply_rule(site: Site) -> Expr:
         return _bind_literal(site)
     if (rule := _RULES.get(type(node))) is not None:
         return rule(site)
+    if isinstance(node, exp.Anonymous) and column_coercion.is_internal_call(node):
+        return operators.bind_column_coercion(site)
     name = call_name(node)
     if name == "exists":
         return predicates.bind_exists(site)

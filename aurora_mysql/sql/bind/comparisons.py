@@ -17,6 +17,7 @@ from aurora_mysql.sql.bind.conversions import (
     udf,
 )
 from aurora_mysql.sql.bind.nodes import call, constant, get_bound, make_opcode, require, share
+from aurora_mysql.sql.bind.variables import to_unrounded
 from aurora_mysql.sql.expressions import parameters, tree, types
 from aurora_mysql.sql.expressions.builder import Builder, date_rules
 from aurora_mysql.sql.expressions.coercibility import common_collation, connection_collation
@@ -117,7 +118,7 @@ def _to_numeric(builder: Builder, operator: str, e: TypedSql, other: TypedSql) -
         fallback = _convert_literal(parameters.literal_number, parameters.number_warning)
         return cast(types.decimal(38, 0), value, "number", fallback=fallback)
     require(t.kind != "wide" or e.type.numeric)
-    return value if e.type.numeric else to_number(value)
+    return to_number(value) if not e.type.numeric else value if t.integral else to_unrounded(value)
 
 
 def compare_rows(builder: Builder, operator: str, pairs: Sequence[tuple[TypedSql, TypedSql]]) -> Expr:

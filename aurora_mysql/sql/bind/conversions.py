@@ -5,8 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from aurora_mysql.catalog.values.json_format import json_number_text
 from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
 from aurora_mysql.sql.bind.nodes import NoRowFormError, call, constant, make_opcode, python, relabel, require
+from aurora_mysql.sql.bind.variables import to_unrounded
 from aurora_mysql.sql.expressions import tree, types
 from aurora_mysql.sql.expressions.expression import CONNECTION_COLLATION
 from aurora_mysql.sql.expressions.tree import Expr, OrderTerm, PythonFunction
@@ -58,11 +60,15 @@ def to_number(value: Expr) -> Expr:
             return tree.PythonCall(types.UINT, (value,), function=udf("my_set_number", ",".join(members)))
         return call(types.INT, {"convert": "member_number"}, value, *map(constant, members))
     require(t.kind in ("string", "binary") and not isinstance(value, tree.DateString))
-    return cast(types.DOUBLE, to_text(value), "double", fallback=udf("my_num", warns=True))
+    return cast(types.DOUBLE, to_text(value), "double", fallback=_parse_number("my_num", t))
+
+
+def _parse_number(name: str, t: SqlType) -> PythonFunction:
+    return udf(name, warns=True) if t.warns_as_number else udf(name, 0)
 
 
 def to_double(value: Expr) -> Expr:
-    number = value if value.type.kind == "wide" else to_number(value)
+    number = value if value.type.kind == "wide" else to_number(to_unrounded(value))
     return number if number.type.kind == "double" else cast(types.DOUBLE, number, "double")
 
 
@@ -73,7 +79,7 @@ def _is_numeric_text(value: Expr) -> bool:
 def to_int(value: Expr) -> Expr:
     """Convert to the nearest BIGINT, or a string to its leading integer."""
     if _is_numeric_text(value):
-        return cast(types.INT, value, "int", fallback=udf("my_int", warns=True))
+        return cast(types.INT, value, "int", fallback=_parse_number("my_int", value.type))
     require(value.type.kind != "binary" or isinstance(value, tree.Constant))
     number = to_number(value)
     return number if number.type.kind == "int" else cast(types.INT, number, "int")
@@ -164,7 +170,7 @@ def convert(value: Expr, t: SqlType) -> Expr:
         case "int" | "uint" | "bit" | "bool" if value.type.integral:
             return value
         case "decimal":
-            return round_to_scale(to_number(value), t)
+            return round_to_scale(to_number(to_unrounded(value)), t)
         case "double":
             return to_double(value)
         case "float":
@@ -178,6 +184,15 @@ def convert(value: Expr, t: SqlType) -> Expr:
         case "json":
             return to_json(value)
     raise NoRowFormError
+
+
+def convert_for_column(value: Expr, target: str) -> Expr:
+    """Convert a value that `needs_conversion` for a column of the kind `target`."""
+    if value.type.kind == "json" and target not in ("string", "binary"):
+        return tree.PythonCall(types.STRING, (value,), function=python(json_number_text))
+    if target in types.NUMERIC:
+        return to_number(value)
+    return to_bytes(value) if value.type.kind == "string" else to_text(value)
 
 
 def conform(value: Expr, t: SqlType) -> Expr:

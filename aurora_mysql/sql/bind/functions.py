@@ -33,6 +33,7 @@ from aurora_mysql.sql.expressions.parameters import warning_token
 from aurora_mysql.sql.expressions.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.functions import parameters
 from aurora_mysql.sql.functions.registry import Function, Volatility
+from aurora_mysql.sql.functions.scalar.information import store_insert_id
 from aurora_mysql.sql.functions.scalar.string_search import (
     find_locate_collation,
     find_search_collation,
@@ -43,6 +44,7 @@ from aurora_mysql.sql.udf.registry import find_udf
 _CONVERSIONS: dict[parameters.Parameter, Callable[[Expr], Expr]] = {
     parameters.STRING: to_text,
     parameters.BYTES: conversions.to_bytes,
+    parameters.SHAPE: conversions.to_bytes,
     parameters.INT: to_int,
     parameters.UNSIGNED: conversions.to_bits,
     parameters.DOUBLE: to_double,
@@ -71,8 +73,9 @@ def bind_call(site: Site, function: Function) -> Expr:
     if name in _OPCODES:
         require(name not in ("lower", "upper") or not is_language_collation(site.type.collation))
         return _call_opcode(site, _OPCODES[name])
-    # The DuckDB hook of BIT_COUNT only adds a faster form.
-    require(function.duckdb_hook is None or name == "bit_count" or _is_udf_call(site, function))
+    # The DuckDB hooks of these functions only add a faster form, or call the body by its name.
+    is_plain = function.duckdb_hook is None or name == "bit_count" or site.result.sql.startswith("my_spatial_")
+    require(is_plain or _is_udf_call(site, function))
     return _call_python(site)
 
 
@@ -120,7 +123,7 @@ def _find_body(site: Site) -> PythonFunction | None:
             raise tree.RestartInDuckDB  # a zero date
         return result
 
-    return PythonFunction(call_body, is_slow=function.slow or function.names[0].startswith("st_"))
+    return PythonFunction(call_body, is_slow=function.slow)
 
 
 def _read_constant(sql: str) -> Any:
@@ -131,7 +134,7 @@ def _read_constant(sql: str) -> Any:
 
 def _call_python(site: Site) -> Expr:
     function, body = _get_function(site), _find_body(site)
-    require(body is not None and not site.type.is_geometry and site.type.kind not in ("decimal", "wide", "float"))
+    require(body is not None and site.type.kind not in ("decimal", "wide", "float"))
     assert body is not None
     is_volatile = function.volatility_with(len(site.args)) is Volatility.VOLATILE
     return tree.PythonCall(site.type, tuple(_convert_arguments(site)), function=body, is_volatile=is_volatile)
@@ -292,6 +295,16 @@ def _bind_coalesce(site: Site) -> Expr:
     return tree.Coalesce(site.type, tuple(convert(value, site.type) for value in site.values))
 
 
+def _bind_last_insert_id(site: Site) -> Expr:
+    def store(run: Run, value: int | None) -> int | None:
+        return store_insert_id(run.ctx, value)
+
+    (value,) = site.values
+    return tree.PythonCall(
+        site.type, (value if value.type.integral else to_int(value),), function=PythonFunction(store), is_stateful=True
+    )
+
+
 # -- JSON -------------------------------------------------------------------------------------------------------------
 
 
@@ -359,6 +372,7 @@ _RULES: dict[str, Callable[[Site], Expr]] = {
     "sign": lambda site: call(site.type, {"arithmetic": "sign"}, conversions.to_number(site.values[0])),
     "mod": bind_modulo,
     "rand": _bind_rand,
+    "last_insert_id": _bind_last_insert_id,
     "greatest": partial(_bind_extreme, operator=">"),
     "least": partial(_bind_extreme, operator="<"),
     "coalesce": _bind_coalesce,

@@ -23,10 +23,12 @@ from aurora_mysql.sql.bind.nodes import (
     share,
 )
 from aurora_mysql.sql.bind.site import Site
+from aurora_mysql.sql.bind.variables import to_unrounded
 from aurora_mysql.sql.expressions import tree, types
 from aurora_mysql.sql.expressions.parameters import warning_token
 from aurora_mysql.sql.expressions.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.expressions.types import SqlType
+from aurora_mysql.sql.functions import column_coercion
 from aurora_mysql.sql.syntax.sql_mode import SqlMode
 from aurora_mysql.sql.udf.diagnostics import division_by_zero
 
@@ -53,6 +55,7 @@ def get_signedness(t: SqlType) -> str:
 def to_operands(values: Sequence[Expr], t: SqlType) -> list[Expr]:
     """Convert the operands of an operation whose result has the type `t`."""
     require(t.kind in ("int", "uint", "decimal", "double"))
+    values = values if t.integral else list(map(to_unrounded, values))
     return [to_double(value) if t.kind == "double" else to_number(value) for value in values]
 
 
@@ -152,12 +155,28 @@ def bind_introducer(site: Site) -> Expr:
     return relabel(value, site.type)
 
 
+def bind_column_coercion(site: Site) -> Expr:
+    """Bind the conversion of a value for its column, or of a program's variable to its declared type."""
+    (value,), t, target = site.values, site.type, column_coercion.target_of(site.node)
+    if target is None:
+        if t.temporal:
+            return dates.convert(site, value)
+        require(t.kind == value.type.kind and t.kind in ("int", "string"))
+        return value
+    return conversions.convert_for_column(value, target)
+
+
+def _warn_always(value: Expr) -> Expr:
+    """Return the operand of CAST, which warns about a TEXT value too."""
+    return value if value.type.warns_as_number else relabel(value, value.type.without_declaration())
+
+
 def bind_cast(site: Site) -> Expr:
     target, t = site.node.to, site.type
     require(site.operands and not t.is_geometry and target.this != exp.DataType.Type.YEAR)
     (value,) = site.values
     if t.kind in ("int", "uint"):
-        number = value if value.type.integral else conversions.to_int(value)
+        number = value if value.type.integral else conversions.to_int(_warn_always(value))
         if t.kind == "uint" and value.type.kind == "string" and not conversions.get_members(value.type):
             return tree.PythonCall(t, (value,), function=conversions.udf("my_uint", warns=True))
         require(t.kind == "int" or value.type.integral)

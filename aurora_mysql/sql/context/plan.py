@@ -93,7 +93,7 @@ class PlanContext:
 
     @property
     def uses_row_store(self) -> bool:
-        """True if plans may use the row store and row evaluator instead of DuckDB (aurora_memory_plans)."""
+        """True if plans may use the row executor instead of DuckDB (aurora_memory_plans)."""
         return self.settings.aurora_memory_plans
 
     @property

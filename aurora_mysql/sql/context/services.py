@@ -21,12 +21,15 @@ from aurora_mysql.sql.context.statement_stats import StatementTimes
 from aurora_mysql.storage.buckets.access import BucketAccess
 
 if TYPE_CHECKING:
+    from sqlglot import exp
+
+    from aurora_mysql.catalog.model import Table
     from aurora_mysql.engine.engine import Engine
     from aurora_mysql.engine.transaction.transaction import Transaction
     from aurora_mysql.sql.context.binary_log import BinaryLog
     from aurora_mysql.sql.context.read_offload import ReadOffloader
     from aurora_mysql.sql.context.replica_control import ReplicaControl
-    from aurora_mysql.sql.context.session import SessionContext
+    from aurora_mysql.sql.context.session import RowFunction, SessionContext
     from aurora_mysql.sql.context.system_variables import SystemVariables
     from aurora_mysql.sql.result import Result
     from aurora_mysql.sql.syntax.statement import Statement
@@ -38,6 +41,11 @@ class RunInner(Protocol):
     services: InstanceServices
 
     async def __call__(self, ctx: SessionContext, statement: Statement, tx: Transaction | None) -> Result: ...
+
+    @property
+    def compile_function(self) -> Callable[[exp.Expression, Table, SessionContext], RowFunction | None]:
+        """Compiles an expression over a row of a table, or returns None if only a query can evaluate it."""
+        ...
 
 
 class Certificate(Protocol):

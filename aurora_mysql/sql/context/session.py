@@ -13,12 +13,13 @@ from aurora_mysql.catalog.model import Catalog, User
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.locks.manager import next_session_id
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
-from aurora_mysql.redo.record import TableChange
+from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.context.variable_definitions import VARIABLES
+from aurora_mysql.sql.result import Value
 from aurora_mysql.util.redaction import mask_passwords
 
 if TYPE_CHECKING:
@@ -67,6 +68,7 @@ class SessionContext:
         stored_calls: results of the stored functions called by the query that is being bound.
         prepared_sql: the statements made by the SQL statement PREPARE, by lower-case name.
         found_rows_flag: CLIENT_FOUND_ROWS was negotiated: UPDATE counts matched rows, not changed ones.
+        sorts_foreign_keys: they act in the order of their names, as in InnoDB, instead of that of their tables.
         multi_statements: CLIENT_MULTI_STATEMENTS is on.
         local_infile: CLIENT_LOCAL_FILES is on.
         program_name, client_library: taken from the client's connection attributes.
@@ -114,6 +116,7 @@ class SessionContext:
     warnings: list[Warning_] = field(default_factory=list)
     prepared_sql: dict[str, StatementSource] = field(default_factory=dict)
     found_rows_flag: bool = False
+    sorts_foreign_keys: bool = field(default=True, kw_only=True)
     multi_statements: bool = False
     local_infile: bool = False
     wire_format: Literal["", "text", "binary"] = ""
@@ -227,3 +230,8 @@ class SessionContext:
         self.killed = self.killed or whole_connection
         for callback in list(self.on_kill):
             callback()
+
+
+#: Computes a value from a row, the literals of a statement and the session. Raises RestartInDuckDB instead of waiting,
+#: warning or failing.
+RowFunction = Callable[[Row, Sequence[Value], SessionContext], Value]

@@ -26,6 +26,7 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.dml.insert import InsertPlan
+from aurora_mysql.sql.expressions.parameters import diagnostics
 from aurora_mysql.sql.query.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.row_query import through_duckdb
@@ -70,8 +71,10 @@ class SelectResult:
     rows: list[tuple[Value, ...]] | ColumnRows
 
 
-async def run_select(run: DdlRun, text: str) -> SelectResult:
+async def run_select(run: DdlRun, text: str, *, is_strict: bool = False) -> SelectResult:
     """Run the query `text` in the session's open transaction, or else on the latest committed state.
+
+    If it `is_strict`, as a write is in strict mode, the warnings of its expressions are errors.
 
     Raises:
         MySQLError: the errors of a SELECT, including 1142 for a missing privilege.
@@ -98,6 +101,7 @@ async def run_select(run: DdlRun, text: str) -> SelectResult:
         if tables:
             plan = MaterializingPlan(tables, plan)
     transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=ctx.transaction is None)
+    diagnostics(ctx).strict = is_strict
     try:
         reading = ctx.transaction or transaction
         if isinstance(plan, SelectPlan):
@@ -111,6 +115,7 @@ async def run_select(run: DdlRun, text: str) -> SelectResult:
         else:
             rows = [tuple(row) async for batch in result.rows for row in batch]
     finally:
+        diagnostics(ctx).strict = False
         await transaction.rollback()
     return SelectResult(outputs, rows)
 

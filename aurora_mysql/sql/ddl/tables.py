@@ -73,7 +73,7 @@ async def create_table(run: DdlRun, spec: TableSpec) -> Result:
             substitute_engine(run, spec.options)
             apply_implicit_timestamps(run, spec.columns)
             if spec.select:
-                selected = await run_select(run, spec.select)
+                selected = await run_select(run, spec.select, is_strict=run.strict and not spec.ignore_rows)
                 spec = add_selected_columns(spec, selected)
             keep_text_defaults(run, spec.columns)
             spec = add_functional_columns(run, add_generated_key(run, spec), database)

@@ -60,7 +60,7 @@ async def create_temporary(run: DdlRun, spec: TableSpec) -> Result:
     apply_implicit_timestamps(run, spec.columns)
     selected = None
     if spec.select:
-        selected = await run_select(run, spec.select)
+        selected = await run_select(run, spec.select, is_strict=run.strict and not spec.ignore_rows)
         spec = add_selected_columns(spec, selected)
     empty_catalog = Catalog(next_table_id=next_temporary_id())
     if spec.like is not None:

@@ -28,11 +28,11 @@ from aurora_mysql.sql.dml.rows.one_row import OneRowDelete
 from aurora_mysql.sql.dml.rows.row_changes import delete_row
 from aurora_mysql.sql.dml.rows.some_rows import SomeRowsDelete
 from aurora_mysql.sql.dml.rows.table_writer import is_ignorable
+from aurora_mysql.sql.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.dml.target_check import is_write_source
-from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.expressions.tree import Run
 from aurora_mysql.sql.query.read_locks.statements import plan_change_locks
 from aurora_mysql.sql.query.read_locks.table_reads import ReadLocks
-from aurora_mysql.sql.query.sequential.writes import SequentialWrite, plan_sequential_write
 from aurora_mysql.sql.query.side_effects import Effects
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.routines.triggers import TableTriggers, check_not_busy
@@ -56,7 +56,7 @@ class DeletePlan:
         #: The locks on joined tables, subqueries and scans with a LIMIT.
         self.read_locks: ReadLocks | None = None
         #: Set if the statement assigns user variables.
-        self.sequential: SequentialWrite | None = None
+        self.stateful: StatefulWrite | None = None
         self.cacheable = True
         #: True if no per-row work is needed, so the delete can be vectorized.
         self.can_vectorize = False
@@ -105,8 +105,8 @@ class DeletePlan:
                     tx.rollback_to_mark(savepoint)
                 matches = list(await self.query.in_key_order(await convert_to_rows(tx, matches)))
             rows = matches
-            if self.sequential is not None:
-                row_filter = await self.sequential.begin_filter(rows, self.query, ctx, tx, params)
+            if self.stateful is not None:
+                row_filter = await self.stateful.begin_filter(rows, Run(ctx, tx, params))
                 rows = [row for row in rows if await row_filter.matches(row)]
         affected = 0
         time_slice = TimeSlice(ctx)
@@ -159,9 +159,8 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     if not is_write_source(source):
         raise unsupported("DELETE from this source")
     plan = DeletePlan(plan_ctx, ignore=bool(ast.meta.get("ignore")))
-    extras: list[exp.Expression] = []
-    if (effects := Effects.try_find(ast, plan_ctx)) is not None:
-        plan.sequential, _ = plan_sequential_write(ast, source, [], effects, extras, plan_select)
+    effects = Effects.try_find(ast, plan_ctx)
+    state = None if effects is None else begin_stateful_write(ast, source, effects)
     joins = source.args.get("joins") or []
     where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
     unrestricted = affects_others = False
@@ -177,7 +176,10 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         names = [source.alias_or_name]
     inner = source.copy()
     inner.set("joins", None)
-    query = translate_rows_query(inner, where, order, limit, extras, plan_ctx, joins=joins, targets=names, with_=with_)
+    query = translate_rows_query(
+        inner, where, order, limit, [], plan_ctx, joins=joins, targets=names, with_=with_, state=state
+    )
+    plan.stateful = None if state is None else StatefulWrite(state, query, 0, plan_ctx)
     program = query.program if unrestricted and query.cacheable else None
     if program is not None and program.key is not None:
         plan.keys = program.key

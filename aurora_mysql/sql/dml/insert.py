@@ -21,7 +21,6 @@ from aurora_mysql.sql.dml.rows.on_duplicate import ProposedRow
 from aurora_mysql.sql.dml.rows.one_row import OneRowInsert
 from aurora_mysql.sql.dml.rows.row_expression import RowExpression
 from aurora_mysql.sql.dml.rows.row_inserter import BATCH_ROWS, DEFAULT, InsertRules, RowInserter
-from aurora_mysql.sql.dml.rows.row_template import RowTemplate
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter, build_generated_error
 from aurora_mysql.sql.expressions.result_coercion import convert_rows, find_converters
 from aurora_mysql.sql.functions.column_coercion import for_column
@@ -76,8 +75,6 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         plan.rows = [[_compile_value(node, table, plan_ctx) for node in row] for row in rows]
         if plan.writer.generated:
             plan.drop_generated_values()
-        if plan.params_per_row:
-            plan.uniform_rows = _plan_uniform_rows(rows[0], plan.rows[0], table, plan_ctx)
     elif isinstance(source, exp.Query):
         query: Any = source
         plan_ctx.stores_values = True
@@ -141,25 +138,6 @@ def _compile_value(node: exp.Expression, table: Table, plan_ctx: PlanContext) ->
     return None if is_default(node) else RowExpression(node, table, plan_ctx)
 
 
-def _plan_uniform_rows(
-    row: list[exp.Expression], sources: list[Any], table: Table, plan_ctx: PlanContext
-) -> RowTemplate | None:
-    """Return per-row plans for expressions with pinned literals, or None if the first row's plan fits every row."""
-    computed = [node for node, source in zip(row, sources, strict=True) if isinstance(source, RowExpression)]
-    used_params = {inner.meta.get("param") for node in computed for inner in node.walk()}
-    pinned = sorted(
-        at
-        for at in {*plan_ctx.pinned_params, *plan_ctx.sized_params, *(plan_ctx.inlined_params or ())}
-        if at in used_params
-    )
-    if not pinned:
-        return None
-    # Values for generated columns are ignored.
-    nodes = [exp.var("DEFAULT") if source is None else node for node, source in zip(row, sources, strict=True)]
-
-    return RowTemplate(nodes, pinned, lambda node, plan_ctx: _compile_value(node, table, plan_ctx))
-
-
 def is_default(node: exp.Expression) -> bool:
     """Return True if the value is the bare keyword DEFAULT."""
     return isinstance(node, exp.Var | exp.Column) and node.name.upper() == "DEFAULT" and not node.args.get("table")
@@ -213,7 +191,6 @@ class InsertPlan:
         self.rows: list[list[Any]] = []
         #: Number of literals per row, and in ON DUPLICATE KEY UPDATE; the latter follow the first row's.
         self.params_per_row = self.tail_params = 0
-        self.uniform_rows: RowTemplate | None = None
         self.query: Plan | None = None
         self.update: list[tuple[int, RowExpression | None]] | None = None
         self.extra_columns = 0
@@ -364,7 +341,7 @@ class InsertPlan:
         ):
             await self._insert_values_by_row(inserter, params, range(count))
             return
-        evaluator = ValuesEvaluator(self.rows[0], self.uniform_rows, params, step, inserter.plan_ctx)
+        evaluator = ValuesEvaluator(self.rows[0], params, step, inserter.plan_ctx)
         first, size = 0, count
         while first < count:
             rows = range(first, min(first + size, count))
@@ -386,12 +363,7 @@ class InsertPlan:
         for number in numbers:
             shift = number * step
             row_params = params[shift : shift + step] if step else params
-            for position, first in enumerate(self.rows):
-                sources = (
-                    first
-                    if self.uniform_rows is None or not number
-                    else self.uniform_rows.compile_row(row_params, inserter.plan_ctx)
-                )
+            for position, sources in enumerate(self.rows):
                 for column in self.explicit_generated[position] if self.explicit_generated else ():
                     inserter.ctx.warn("Warning", 3105, build_generated_error(column, self.table).message)
                 values: list[Any] = []

@@ -18,7 +18,6 @@ from aurora_mysql.sql.dml.target_check import is_write_source
 from aurora_mysql.sql.dml.update import stored_values
 from aurora_mysql.sql.dml.view_definition import FlattenedView, build_table_node, flatten_view, resolve_assignable
 from aurora_mysql.sql.expressions.scope import RelationColumn, ResolvedNames, Scope
-from aurora_mysql.sql.query.sequential.names import aliased
 from aurora_mysql.sql.translate.select import translate_select
 
 
@@ -99,7 +98,11 @@ def _resolve_names(tree: exp.Expression, source: exp.Expression, plan_ctx: PlanC
     values = stored_values(tree)
     clauses = {key: tree.args[key] for key in ("with_", "where") if tree.args.get(key)}
     places = [(node, node.parent, node.arg_key, node.index) for node in (source, *values, *clauses.values())]
-    items = [aliased(value, f"value {number}") for number, value in enumerate([*values, exp.Null()])]
+    # sqlglot's helper would give a subquery an alias of its own instead.
+    items = [
+        exp.Alias(this=value, alias=exp.to_identifier(f"value {at}", quoted=True))
+        for at, value in enumerate([*values, exp.Null()])
+    ]
     select = exp.Select(expressions=items, from_=exp.From(this=source), **clauses)
     names = ResolvedNames()
     try:

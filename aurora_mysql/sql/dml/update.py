@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from functools import partial
 
 import duckdb
 from sqlglot import exp
@@ -20,34 +19,33 @@ from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import FastWrite, Plan, PlanContext, make_runtime_context
-from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.dml.bulk.constraints import BulkConstraintChecker
 from aurora_mysql.sql.dml.bulk.update import BulkUpdate, ColumnAssignment
+from aurora_mysql.sql.dml.earlier_assignments import EarlierAssignments
 from aurora_mysql.sql.dml.privileges import filter_stored_relations
 from aurora_mysql.sql.dml.rows import foreign_keys
 from aurora_mysql.sql.dml.rows.large_json import decline_large_json, is_large_json, parse_json_in_thread
 from aurora_mysql.sql.dml.rows.locked_rows import find_and_lock_rows
 from aurora_mysql.sql.dml.rows.one_row import KeySources, OneRowUpdate, changes_no_others
 from aurora_mysql.sql.dml.rows.row_changes import replace_row
-from aurora_mysql.sql.dml.rows.row_expression import find_column_positions, set_last_insert_id, unwrap_last_insert_id
-from aurora_mysql.sql.dml.rows.row_template import substitute_literals
+from aurora_mysql.sql.dml.rows.row_expression import RowExpression, set_last_insert_id, unwrap_last_insert_id
 from aurora_mysql.sql.dml.rows.some_rows import SomeRowsUpdate
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter, is_ignorable, is_strict
+from aurora_mysql.sql.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.dml.target_check import is_write_source
 from aurora_mysql.sql.dml.view_checks import substitute_new_values
-from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB, RowFunction, compile_row_expression
+from aurora_mysql.sql.expressions.tree import Run
 from aurora_mysql.sql.functions.column_coercion import for_column
-from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.read_locks.statements import plan_change_locks
 from aurora_mysql.sql.query.read_locks.table_reads import ReadLocks
-from aurora_mysql.sql.query.sequential.steps import Step
-from aurora_mysql.sql.query.sequential.writes import SequentialWrite, plan_sequential_write
-from aurora_mysql.sql.query.side_effects import COMPUTED_AT, Effects
+from aurora_mysql.sql.query.side_effects import Effects
 from aurora_mysql.sql.query.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.query.system_table_scan import load_system_tables
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.routines.triggers import check_not_busy
 from aurora_mysql.sql.rows.program import RowProgram
+from aurora_mysql.sql.syntax.parser import substitute_literals
 from aurora_mysql.sql.translate.clauses.from_clause import lookup_relation, partition_condition, resolve_table
 from aurora_mysql.sql.translate.lock_ranges import SearchedRanges
 from aurora_mysql.sql.translate.target_rows import RowsSql, translate_rows_query
@@ -57,19 +55,17 @@ from aurora_mysql.sql.translate.target_rows import RowsSql, translate_rows_query
 class _Assignment:
     """One SET item.
 
-    `fast` computes the value from the row as changed so far. Otherwise the value is query column `extra`, or, if it
-    is dynamic, `step` applied to the query's extra items and then the row as changed so far. `default` marks DEFAULT
-    and `sets_insert_id` marks ``LAST_INSERT_ID(value)``.
+    `expression` computes the value from the row as changed so far. Otherwise the value is query column `extra`, or the
+    statement's `stateful` value with that number. `default` marks DEFAULT and `sets_insert_id` marks
+    ``LAST_INSERT_ID(value)``.
     """
 
     position: int
-    fast: RowFunction | None = None
+    expression: RowExpression | None = None
     extra: int = -1
-    step: Step | None = None
+    stateful: int = -1
     default: bool = False
     sets_insert_id: bool = False
-    #: The positions of the columns that `fast` reads.
-    reads: tuple[int, ...] = ()
 
 
 @dataclass(slots=True)
@@ -96,7 +92,7 @@ class UpdatePlan:
         #: The locks on joined tables, subqueries and scans with a LIMIT.
         self.read_locks: ReadLocks | None = None
         #: Set if the statement assigns user variables or calls a function with side effects.
-        self.sequential: SequentialWrite | None = None
+        self.stateful: StatefulWrite | None = None
         self.cacheable = True
         #: CHECK OPTIONs as (view name, index of the query column that must be true for a changed row).
         self.view_checks: list[tuple[str, int]] = []
@@ -106,8 +102,6 @@ class UpdatePlan:
         self.bulk_update: BulkUpdate | None = None
         #: The syntax tree, kept if a large update may be replanned so that DuckDB computes the new values.
         self.statement: exp.Expression | None = None
-        #: The syntax tree, kept for replanning if a Python assignment may raise `FallbackToDuckDB`.
-        self.fallback_statement: exp.Expression | None = None
 
     @property
     def at_once(self) -> FastWrite | None:
@@ -120,20 +114,6 @@ class UpdatePlan:
             fast_result = self.one_row.inside(ctx, tx, params)
             if fast_result is not None:
                 return fast_result
-        if self.fallback_statement is None:
-            return await self._run(ctx, tx, params)
-        savepoint, warnings = tx.statement_mark(), len(ctx.warnings)
-        try:
-            return await self._run(ctx, tx, params)
-        except FallbackToDuckDB:
-            tx.rollback_to_mark(savepoint)
-            del ctx.warnings[warnings:]
-        plan_ctx = make_runtime_context(self._services, ctx, params)
-        return await plan_update(substitute_literals(self.fallback_statement, params), plan_ctx, exact_only=True).run(
-            ctx, tx, params
-        )
-
-    async def _run(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result:
         for target in self.targets:
             check_not_busy(target.writer.table, ctx)
         plan_ctx = make_runtime_context(self._services, ctx)
@@ -166,9 +146,8 @@ class UpdatePlan:
         time_slice = TimeSlice(ctx)
         lenient = self.ignore or not is_strict(ctx)
         matches_row = None
-        if self.sequential is not None and self.sequential.conditions:
-            assert self.query is not None
-            row_filter = await self.sequential.begin_filter(rows, self.query, ctx, tx, params)
+        if self.stateful is not None and self.stateful.has_conditions:
+            row_filter = await self.stateful.begin_filter(rows, Run(ctx, tx, params))
             if len(self.targets) == 1:
                 matches_row = row_filter.matches  # each test sees the effects of the rows before it
             else:
@@ -258,12 +237,10 @@ class UpdatePlan:
             column = writer.columns[position]
             if assignment.default:
                 value = await writer.compute_default(column, tuple(new), ctx, tx, self.ignore)
-            elif assignment.fast is not None:
-                value = assignment.fast(tuple(new), params, ctx)
-            elif assignment.step is not None:
-                assert self.sequential is not None and self.query is not None
-                operands = [*row[self.query.extra_start :], *new]
-                value = await assignment.step(operands, self.sequential.begin(ctx, tx, params))
+            elif assignment.expression is not None:
+                value = await assignment.expression.evaluate(tuple(new), params, ctx, tx)
+            elif self.stateful is not None and assignment.stateful >= 0:
+                value = await self.stateful.compute_value(assignment.stateful, row, tuple(new), Run(ctx, tx, params))
             else:
                 value = row[assignment.extra]
             if assignment.sets_insert_id:
@@ -303,9 +280,9 @@ def _plan_fast_path(
     """Return the fast path for a key lookup or row store access, or None if the update can affect other rows."""
     assignments: list[tuple[int, RowFunction, bool]] = []
     for assignment in target.assignments:
-        if assignment.fast is None or assignment.default:
+        if assignment.expression is None or assignment.expression.fast is None:
             return None
-        fast = decline_large_json(target.writer.columns[assignment.position], assignment.fast)
+        fast = decline_large_json(target.writer.columns[assignment.position], assignment.expression.fast)
         assignments.append((assignment.position, fast, assignment.sets_insert_id))
     if not changes_no_others(target.writer, plan_ctx.engine, target.assigned):
         return None
@@ -320,16 +297,17 @@ def _plan_bulk_update(target: _Target, *, ordered: bool, joined: bool) -> BulkUp
     is_simple = not any(a.default or a.sets_insert_id for a in assigned)
     if not is_simple or writer.triggers or writer.generated or writer.table.temporary:
         return None
-    assignments = [ColumnAssignment(a.position, a.fast, a.reads, a.extra) for a in assigned]
+    assignments = [
+        ColumnAssignment(a.position, extra=a.extra)
+        if a.expression is None
+        else ColumnAssignment(a.position, a.expression.fast, a.expression.reads)
+        for a in assigned
+    ]
     return BulkUpdate(target.writer, assignments, ordered=ordered, joined=joined)
 
 
-def plan_update(
-    ast: exp.Expression, plan_ctx: PlanContext, *, exact_only: bool = False, in_query: bool = False
-) -> Plan:
-    """Plan an UPDATE.
-
-    `exact_only` leaves to DuckDB any assignment that Python cannot compute for all values; `in_query` leaves it all.
+def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = False) -> Plan:
+    """Plan an UPDATE. With `in_query`, the query that finds the rows also computes all their new values.
 
     Raises:
         MySQLError: 1054, 1146, 1288, 1235 and expression errors.
@@ -340,9 +318,7 @@ def plan_update(
         raise unsupported("UPDATE of this target")
     extras: list[exp.Expression] = []
     effects = Effects.try_find(ast, plan_ctx)
-    sequential, steps = None, None
-    if effects is not None:
-        sequential, steps = plan_sequential_write(ast, source, stored_values(ast), effects, extras, plan_select)
+    state = None if effects is None else begin_stateful_write(ast, source, effects)
     joins = source.args.get("joins") or []
     nodes = [source, *(join.this for join in joins)]
     stored = filter_stored_relations(ast, nodes)
@@ -355,10 +331,10 @@ def plan_update(
     derived = {node.alias_or_name.lower() for node in nodes} - {name.lower() for name in tables}
     single = not joins and source.args.get("partition") is None
     targets: dict[str, _Target] = {}
-    earlier: dict[tuple[str, str], exp.Expression] = {}
+    earlier = plan_ctx.track_temporary(EarlierAssignments(ast, tables, effects, plan_ctx))
     #: `reads_assigned`: some value reads a column that an earlier SET item assigned.
-    may_fall_back = reads_assigned = False
-    for item in ast.expressions:
+    reads_assigned = False
+    for item in earlier.items:
         if item.this.text("table").lower() in derived:
             raise mysql_error(1288, item.this.text("table"), "UPDATE")
         alias, table = _find_owner(item.this, tables)
@@ -371,9 +347,7 @@ def plan_update(
             if partition is not None:
                 targets[alias].writer.add_partition_check(partition_condition(table, partition), plan_ctx)
         target = targets[alias]
-        reads_assigned = reads_assigned or any(
-            (alias.lower(), c.name.lower()) in earlier for c in item.expression.find_all(exp.Column)
-        )
+        reads_assigned = reads_assigned or earlier.is_read_by(alias, item.expression)
         assignment = _Assignment(table.position[column.name.lower()])
         value, assignment.sets_insert_id = unwrap_last_insert_id(item.expression)
         if _is_default(value):
@@ -381,56 +355,54 @@ def plan_update(
         else:
             target.writer.refuse_generated(column)
             value = plan_ctx.track_temporary(for_column(value, column, table if single else None))
-            is_dynamic = effects is not None and effects.is_dynamic(value)
-            if (single and not in_query and not is_dynamic) or isinstance(value, exp.HexString | exp.BitString):
+            is_stateful = effects is not None and effects.is_stateful(value)
+            if (single and not in_query and not is_stateful) or isinstance(value, exp.HexString | exp.BitString):
                 unqualified = plan_ctx.track_temporary(_strip_qualifier(value, source.alias_or_name))
-                assignment.fast = compile_row_expression(unqualified, table, plan_ctx)
-                if assignment.fast is None and not exact_only and not target.writer.triggers and effects is None:
-                    assignment.fast = compile_row_expression(unqualified, table, plan_ctx, no_fallback=False)
-                    may_fall_back = may_fall_back or assignment.fast is not None
-                if assignment.fast is not None:
-                    assignment.reads = find_column_positions(unqualified, table)
-            if assignment.fast is None:
-                # The query sees the old row, so substitute the expressions of earlier assignments.
-                substitute = partial(_substitute_earlier, alias=alias, earlier=earlier, table=table, effects=effects)
-                value = plan_ctx.track_temporary(value.transform(substitute))
-                if effects is not None and steps is not None and effects.is_dynamic(value):
-                    assignment.step = steps.compile(value)
+                assignment.expression = RowExpression.try_compile(unqualified, table, plan_ctx)
+            if assignment.expression is None:
+                value = earlier.substitute(alias, value)
+                if state is not None and state.is_stateful(value):
+                    assignment.stateful = len(state.values)
+                    state.values.append(value)
                 else:
                     assignment.extra = len(extras)
                     extras.append(value)
-        earlier[alias.lower(), column.name.lower()] = item.expression
+        earlier.add(alias, column.name, item.expression)
         target.assignments.append(assignment)
         target.assigned.add(assignment.position)
     plan = UpdatePlan(plan_ctx, list(targets.values()), ignore=bool(ast.meta.get("ignore")))
-    plan.sequential = sequential
-    plan.fallback_statement = plan_ctx.track_temporary(ast.copy()) if may_fall_back else None
-    if (
-        single
-        and not in_query
-        and sequential is None
-        and any(a.fast is not None for t in targets.values() for a in t.assignments)
-    ):
-        plan.statement = plan.fallback_statement or plan_ctx.track_temporary(ast.copy())
+    if single and not in_query and state is None and any(a.expression for t in targets.values() for a in t.assignments):
+        plan.statement = plan_ctx.track_temporary(ast.copy())
     for view, condition in ast.meta.get("view_checks", ()):
         plan.view_checks.append((view, len(extras)))
-        extras.append(substitute_new_values(condition, earlier, tables))
+        extras.append(substitute_new_values(condition, earlier.list_new_values(), tables))
     plan_ctx.stores_values = True
     where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
     if joins and (order is not None or limit is not None):
         raise mysql_error(1221, "UPDATE", "LIMIT" if order is None else "ORDER BY")
-    is_plain = single and not extras and sequential is None
+    is_plain = single and not extras and state is None
     names = list(targets)
     query = translate_rows_query(
-        _strip_joins(source), where, order, limit, extras, plan_ctx, joins=joins, targets=names, with_=with_
+        _strip_joins(source),
+        where,
+        order,
+        limit,
+        extras,
+        plan_ctx,
+        joins=joins,
+        targets=names,
+        with_=with_,
+        state=state,
     )
+    if state is not None:
+        plan.stateful = StatefulWrite(state, query, max(len(one.table.columns) for one in query.targets), plan_ctx)
     program = query.program if is_plain and limit is None and query.cacheable else None
     if program is not None and program.key is not None:
         plan.keys = program.key
         if not plan.ignore:
             plan.one_row = _plan_fast_path(next(iter(targets.values())), plan.keys, plan_ctx)
     else:
-        plan.query, plan.cacheable = query, query.cacheable and sequential is None
+        plan.query, plan.cacheable = query, query.cacheable and state is None
         plan.read_locks = plan_change_locks(ast, source, query, plan_ctx)
         if program is not None and len(program.tables) == 1 and not (order or plan.read_locks or plan.ignore):
             plan.one_row = _plan_fast_path(next(iter(targets.values())), program, plan_ctx, query.searched)
@@ -441,7 +413,7 @@ def plan_update(
                 if assignment.extra >= 0:
                     assignment.extra += query.extra_start
         plan.view_checks = [(view, at + query.extra_start) for view, at in plan.view_checks]
-        needs_rows = plan.view_checks or plan.ignore or sequential is not None or (in_query and reads_assigned)
+        needs_rows = plan.view_checks or plan.ignore or state is not None or (in_query and reads_assigned)
         if len(targets) == 1 and not needs_rows:
             plan.bulk_update = _plan_bulk_update(
                 next(iter(targets.values())), ordered=query.ordered, joined=bool(joins)
@@ -496,20 +468,3 @@ def _strip_qualifier(node: exp.Expression, alias: str) -> exp.Expression:
         return inner
 
     return node.transform(strip)
-
-
-def _substitute_earlier(
-    node: exp.Expression,
-    alias: str,
-    earlier: dict[tuple[str, str], exp.Expression],
-    table: Table,
-    effects: Effects | None,
-) -> exp.Expression:
-    if isinstance(node, exp.Column) and (not node.table or node.table.lower() == alias.lower()):
-        value = earlier.get((alias.lower(), node.name.lower()))
-        if value is not None:
-            if effects is not None and effects.is_dynamic(value):  # evaluating it again would give a different value
-                node.meta[COMPUTED_AT] = table.position[node.name.lower()] - len(table.columns)
-                return node
-            return exp.Paren(this=value.copy())
-    return node

@@ -47,6 +47,7 @@ class _RecordingRunner:
 
     def __init__(self, executor: Executor) -> None:
         self._executor, self.services = executor, executor.services
+        self.compile_function = executor.compile_function
 
     async def __call__(self, ctx: SessionContext, statement: Statement, tx: Transaction | None) -> Result:
         running = self.services.statements.begin(ctx, "Event", statement.text)

@@ -11,16 +11,18 @@ from time import perf_counter
 from typing import Any
 
 import duckdb
+from sqlglot import exp
 
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.interruption import is_transaction_outcome
-from aurora_mysql.sql.context.plan import Plan
+from aurora_mysql.sql.context.plan import Plan, make_runtime_context
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
-from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statement_stats import counter_of
@@ -37,6 +39,7 @@ from aurora_mysql.sql.execution.prepared_plans import bind_any, record_source, u
 from aurora_mysql.sql.execution.session_operations import SessionOperations
 from aurora_mysql.sql.execution.text_cache import KnownStatement, KnownStatements, cut, nulls_of
 from aurora_mysql.sql.expressions.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.query.compiled_expression import try_compile_expression
 from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
 from aurora_mysql.sql.routines.call import is_stored_call
 from aurora_mysql.sql.routines.interpreter import call
@@ -173,6 +176,10 @@ class Executor(SessionOperations):
             raise mysql_error(1317) from None
         except duckdb.Error as error:
             raise map_duckdb_error(error) from None
+
+    def compile_function(self, node: exp.Expression, table: Table, ctx: SessionContext) -> RowFunction | None:
+        compiled = try_compile_expression(node, table, make_runtime_context(self.services, ctx))
+        return None if compiled is None or compiled.may_wait else compiled.compute
 
     async def _run_in_transaction(self, ctx: SessionContext, statement: Statement, tx: Transaction) -> Result:
         if statement.type in verbs.KEYWORDS:

@@ -122,6 +122,8 @@ class Builder:
     recursive: bool = False
     #: Allow fast forms that may need a retry: 64-bit products in sums, and bytewise string comparison.
     optimistic: bool = False
+    #: Only the bound tree is used, so no result column needs the value of a literal.
+    is_for_rows_only: bool = False
     #: Some decimal arithmetic uses fewer digits than its type and may overflow.
     narrowed: bool = False
     #: The statement has a set operation.

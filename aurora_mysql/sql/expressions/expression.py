@@ -270,12 +270,12 @@ def as_number(e: TypedSql) -> TypedSql:
                 )
             if e.is_date_string:
                 return TypedSql(f"my_date_digits({e.sql}, {WARN})", types.DOUBLE)
-            return TypedSql(duckdb_forms.string_to_double(e.sql, f"my_num({e.sql}, {WARN})"), types.DOUBLE)
+            return TypedSql(duckdb_forms.string_to_double(e.sql, f"my_num({e.sql}, {_get_token(e)})"), types.DOUBLE)
         case "binary":
             if _is_number(e):
                 assert isinstance(e.value, bytes)
                 return TypedSql(f"CAST({int.from_bytes(e.value, 'big')} AS UBIGINT)", types.UINT)
-            return TypedSql(f"my_num(my_btext({e.sql}), {WARN})", types.DOUBLE)
+            return TypedSql(f"my_num(my_btext({e.sql}), {_get_token(e)})", types.DOUBLE)
         case "date":
             if e.type.zero:
                 return TypedSql(f"CAST({zero_dates.number(e.sql, 'date')} AS BIGINT)", types.INT)
@@ -304,6 +304,11 @@ def as_number(e: TypedSql) -> TypedSql:
     return e if e.type.declared is None or not e.type.declared.zerofill else TypedSql(e.sql, e.type.without_zerofill())
 
 
+def _get_token(e: TypedSql) -> str:
+    """Return the token through which the conversion of a string to a number warns, or 0 for no session."""
+    return WARN if e.type.warns_as_number else "0"
+
+
 def as_double(e: TypedSql) -> str:
     n = as_number(e)
     if n.type.kind == "wide":
@@ -324,7 +329,7 @@ def as_integer(e: TypedSql) -> str:
         return as_number(e).sql
     if e.type.textual:
         # A string converts to its leading integer.
-        return duckdb_forms.string_to_integer(as_string(e), f"my_int({as_string(e)}, {WARN})")
+        return duckdb_forms.string_to_integer(as_string(e), f"my_int({as_string(e)}, {_get_token(e)})")
     n = as_number(e)
     if n.type.kind != "double" and types.decimal_digits(n.type)[0] <= _SAFE_BIGINT_DIGITS:
         return f"CAST({n.sql} AS BIGINT)"

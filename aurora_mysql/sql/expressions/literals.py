@@ -103,7 +103,8 @@ def _try_number_parameter(builder: Builder, node: exp.Literal, index: int) -> Ty
     while isinstance(user, exp.Neg | exp.Paren):
         user = user.parent
     clause = node.find_ancestor(exp.Where, exp.Join, exp.Query)
-    if builder.pinning or not isinstance(user, _PLAIN_OPERATIONS) or isinstance(clause, exp.Query):
+    is_plain = isinstance(user, _PLAIN_OPERATIONS) and not isinstance(clause, exp.Query)
+    if builder.pinning or not (is_plain or builder.is_for_rows_only):
         return None
     t = types.DOUBLE
     if not isinstance(value, float):
@@ -211,12 +212,8 @@ def _changing_variable(builder: Builder, key: str, t: SqlType) -> TypedSql:
     def read(ctx: SessionContext, _: object) -> str | bytes | None:
         value = ctx.user_variables.get(key)
         if t.kind == "binary":
-            return value if value is None or isinstance(value, bytes) else str(value).encode()
-        if isinstance(value, dt.timedelta):
-            return format_time(value, 6 if value.microseconds else 0)
-        if isinstance(value, bytes | float):
-            return double_text(value) if isinstance(value, float) else value.decode(errors="replace")
-        return None if value is None else f"{value:f}" if isinstance(value, Decimal) else str(value)
+            return value if value is None or isinstance(value, bytes) else format_variable(value).encode()
+        return None if value is None else format_variable(value)
 
     text = bound_value(builder, b"" if t.kind == "binary" else "", read)
     if not t.numeric:
@@ -226,6 +223,15 @@ def _changing_variable(builder: Builder, key: str, t: SqlType) -> TypedSql:
     t = types.decimal(min(_VARIABLE_DIGITS + t.scale, types.MAX_DIGITS), t.scale) if t.kind == "decimal" else t
     exact, rounded = (f"TRY_CAST({sql} AS {types.duckdb_type(t)})" for sql in (text.sql, as_double(text)))
     return TypedSql(f"COALESCE({exact}, {rounded})", t)
+
+
+def format_variable(value: Value) -> str:
+    """Return the text of a user variable's value."""
+    if isinstance(value, dt.timedelta):
+        return format_time(value, 6 if value.microseconds else 0)
+    if isinstance(value, bytes | float):
+        return double_text(value) if isinstance(value, float) else value.decode(errors="replace")
+    return f"{value:f}" if isinstance(value, Decimal) else str(value)
 
 
 def value_type(value: Any) -> types.SqlType:

@@ -36,10 +36,16 @@ class DerivedSource(Source):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class SuppliedSource(Source):
-    """A system table, whose rows Python returns."""
+    """Rows that Python returns for `arguments`: those of a system table, or of another query.
+
+    If the source `is_batched`, each call returns further rows, and none after the last. It is only as wide as needed.
+    """
 
     load: PythonFunction
     width: int
+    arguments: tuple[Expr, ...] = ()
+    is_stateful: bool = False
+    is_batched: bool = False
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -29,6 +29,8 @@ class Run(NamedTuple):
     ctx: SessionContext
     tx: Transaction | None
     params: Sequence[Value]
+    #: Returns the next input rows of a stateful query.
+    read_batch: Callable[[], Any] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +41,8 @@ class PythonFunction:
     may_wait: bool = False
     #: A call may take long, so it runs in a thread.
     is_slow: bool = False
+    #: A call runs statements in the transaction.
+    runs_query: bool = False
 
 
 class RestartInDuckDB(Exception):
@@ -132,8 +136,16 @@ class PrefixMatch(Call):
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class PythonCall(Expr):
+    """A call that `is_stateful` has an effect on later rows, or depends on that of earlier ones."""
+
     function: PythonFunction
     is_volatile: bool = False
+    is_stateful: bool = False
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class RoundedVariable(Call):
+    """A user variable that was an integer when the statement began, and may have gained a fraction."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -102,6 +102,12 @@ class SqlType:
     def is_timestamp(self) -> bool:
         return self.declared is not None and self.declared.name == "timestamp"
 
+    @property
+    def warns_as_number(self) -> bool:
+        """False for the value of a TEXT or BLOB column, which MySQL reads as a number without a warning."""
+        declared = self.declared
+        return declared is None or declared.length is not None or not declared.name.endswith(("text", "blob"))
+
     def as_subquery_result(self) -> SqlType:
         """Return the type as the result of a scalar subquery, where ENUM and SET values are ordinary strings."""
         return replace(self, declared=None) if self.declared is not None and self.declared.values else self

@@ -8,7 +8,6 @@ from aurora_mysql.sql.expressions.expression import TypedSql
 from aurora_mysql.sql.expressions.scope import Grouping, Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
-from aurora_mysql.sql.functions.compiled import CompiledExpr, Compiler
 from aurora_mysql.sql.functions.registry import first_length, special
 
 
@@ -30,11 +29,6 @@ def any_value(translator: ExpressionTranslator, node: exp.Anonymous, scope: Scop
     if reads_rows:
         return TypedSql(f"first({e.sql})", e.type)
     return TypedSql(e.sql, e.type, collated=e.collated)
-
-
-@any_value.row
-def _compile_any_value(_: Compiler, args: list[CompiledExpr]) -> CompiledExpr:
-    return args[0]
 
 
 def _find_strict_groups(scope: Scope | None) -> list[Grouping]:

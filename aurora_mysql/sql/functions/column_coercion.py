@@ -46,8 +46,6 @@ def for_column(node: exp.Expression, column: Column, table: Table | None = None)
         return node
     if isinstance(node, exp.Introducer) and str(node.this).lower() == "_binary":
         return node
-    if node.find(exp.Parameter) is not None:
-        return node  # The evaluator of user variable assignments doesn't know the internal calls.
     variable = type_of(node) if isinstance(node, exp.Anonymous) else None
     if variable is not None and (variable.name == "float" or variable.zerofill):
         return node  # MySQL stores the number, not its displayed form.

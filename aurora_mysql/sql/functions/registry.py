@@ -6,7 +6,7 @@ To add a function, write it in Python in the module for its theme in `scalar/`:
     def substring_index(value: str, delimiter: str, count: int) -> str: ...
 
 The translator then emits a call of the UDF `my_substring_index`, which is registered from the same Python function, and
-the row evaluator calls the function directly. Python defaults make arguments optional. A UDF costs microseconds per
+the row executor calls the function directly. Python defaults make arguments optional. A UDF costs microseconds per
 row, so common functions also have a native DuckDB form: an `sql` template, or a `@substring_index.duckdb` hook.
 A function that only DuckDB evaluates is declared with `@native`.
 
@@ -38,7 +38,6 @@ from aurora_mysql.sql.expressions.expression import TypedSql, blob_literal, text
 from aurora_mysql.sql.expressions.scope import UNBOUNDED_CHARS, Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.compiled import CompiledExpr, Compiler
 from aurora_mysql.sql.functions.parameters import STRING, Implicit, Parameter
 from aurora_mysql.sql.syntax.keywords import word_set
 from aurora_mysql.sql.udf.registry import udf
@@ -75,11 +74,8 @@ ReturnRule = Callable[[Sequence[SqlType]], SqlType]
 LengthRule = Callable[[Sequence[int], Sequence[int]], int]
 #: Returns SQL of the declared result type, SQL with its own type, or None for the template or else the UDF.
 DuckDbHook = Callable[[ExpressionTranslator, list[TypedSql]], str | TypedSql | None]
-#: Returns the compiled call, or None to have it compiled from `evaluate`. May raise `UnsupportedExpression`.
-RowHook = Callable[[Compiler, list[CompiledExpr]], CompiledExpr | None]
-#: These two receive the call's syntax tree instead of its translated or compiled arguments.
+#: Receives the call's syntax tree instead of its translated arguments.
 DuckDbSyntaxHook = Callable[[ExpressionTranslator, Any, Scope], TypedSql]
-RowSyntaxHook = Callable[[Compiler, Any], CompiledExpr]
 
 _Hook = TypeVar("_Hook", bound=Callable[..., Any])
 
@@ -145,8 +141,6 @@ class Function:
     evaluate: Callable[..., Any] | None = None
     #: `evaluate` receives NULL arguments. Otherwise a NULL argument makes the result NULL.
     handles_null: bool = False
-    #: `evaluate` never raises and is fast even for long strings, so it may run where there is no fallback to DuckDB.
-    infallible: bool = False
     #: `evaluate` may take long even for short arguments, so it never runs on the event loop.
     slow: bool = False
     #: A DuckDB form for all arguments, as a `str.format` template over the coerced arguments.
@@ -158,22 +152,10 @@ class Function:
 
     duckdb_hook: DuckDbHook | None = None
     duckdb_syntax_hook: DuckDbSyntaxHook | None = None
-    row_hook: RowHook | None = None
-    row_syntax_hook: RowSyntaxHook | None = None
 
     def duckdb(self, hook: _Hook) -> _Hook:
         """Decorate the function's `DuckDbHook`."""
         self.duckdb_hook = hook
-        return hook
-
-    def row(self, hook: _Hook) -> _Hook:
-        """Decorate the function's `RowHook`."""
-        self.row_hook = hook
-        return hook
-
-    def row_syntax(self, hook: _Hook) -> _Hook:
-        """Decorate the function's `RowSyntaxHook`."""
-        self.row_syntax_hook = hook
         return hook
 
     def accepts(self, count: int) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from aurora_mysql.sql.expressions import query_tree, tree
-from aurora_mysql.sql.expressions.query_tree import DerivedSource, Select
+from aurora_mysql.sql.expressions.query_tree import DerivedSource, Select, SuppliedSource
 from aurora_mysql.sql.expressions.tree import ROW_NUMBER, Block, ColumnRef, Expr, OrderTerm, Query, Source
 
 #: A column, or a value that the groups or windows of a block compute.
@@ -13,6 +13,8 @@ Input = tuple[Source | Block, int]
 Inputs = frozenset[Input]
 #: The input of the functions that may return another value for each call.
 VOLATILE: Input = (Block(), 0)
+#: The input of the expressions that have effects on later rows, or depend on those of earlier rows.
+STATE: Input = (Block(), 0)
 #: The derived tables whose tables a query reads directly.
 Merged = Mapping[Source, Select]
 
@@ -20,17 +22,19 @@ _NONE: Inputs = frozenset()
 
 
 class Dependencies:
-    """Remembers the inputs of the nodes of one statement."""
+    """Remembers the inputs of the nodes of one statement. The `replaced` nodes are read from columns instead."""
 
-    def __init__(self) -> None:
-        self._known: dict[Expr | Query, Inputs] = {}
+    def __init__(self, replaced: Mapping[Expr, ColumnRef] | None = None) -> None:
+        self.replaced = replaced or {}
+        self._known: dict[Expr | Query, Inputs] = {node: self.find(column) for node, column in self.replaced.items()}
 
     def find(self, node: Expr | Query) -> Inputs:
         """Return the inputs of a node from outside itself."""
         if isinstance(node, ColumnRef):
+            node = self.replaced.get(node, node)
             return frozenset(((node.source, node.position),))
         if isinstance(node, tree.Constant | tree.Parameter):
-            return _NONE
+            return self._known.get(node, _NONE)
         inputs = self._known.get(node)
         if inputs is None:
             inputs = self._known[node] = self._of_expr(node) if isinstance(node, Expr) else self._of_query(node)
@@ -45,30 +49,46 @@ class Dependencies:
         return inputs
 
     def _of_expr(self, expr: Expr) -> Inputs:
-        if isinstance(expr, tree.Subquery):
-            return self.find(expr.query)
+        inputs = self.find_all(list_parts(expr))
         if isinstance(expr, tree.Aggregate | tree.WindowCall | tree.RollupKey):
-            return self.find_all(_list_arguments(expr)) | {(expr.block, 0)}
-        if isinstance(expr, tree.Random | tree.Unsupported) or (isinstance(expr, tree.PythonCall) and expr.is_volatile):
-            return self.find_all(expr.operands) | {VOLATILE}
-        return self.find_all(expr.operands)
+            return inputs | {(expr.block, 0)}
+        if isinstance(expr, tree.PythonCall) and (expr.is_stateful or expr.is_volatile):
+            return inputs | {VOLATILE, STATE} if expr.is_stateful else inputs | {VOLATILE}
+        return inputs | {VOLATILE} if isinstance(expr, tree.Random | tree.Unsupported) else inputs
 
     def _of_query(self, query: Query) -> Inputs:
-        parts: list[Expr | Query] = []
-        own: set[Source | Block] = set()
-        if isinstance(query, Select):
-            sources = list(query_tree.list_sources(query.sources))
-            parts += [source.query for source in sources if isinstance(source, DerivedSource)]
-            parts += [*query_tree.list_join_conditions(query.sources), *query.where, *query.list_later_expressions()]
-            own = {query.block, *(source for source in sources if not isinstance(source, query_tree.CurrentRow))}
-        elif isinstance(query, query_tree.SetOperation):
-            parts += query.branches
-        elif isinstance(query, query_tree.Recursion):
-            parts, own = [query.seed, *query.steps], {query.row}
-        inputs = {one for one in self.find_all(parts) if one[0] not in own}
-        if isinstance(query, Select):
-            inputs |= {(one, 0) for one in sources if isinstance(one, query_tree.CurrentRow)}
-        return frozenset(inputs)
+        inputs = self.find_all(list_parts(query))
+        if isinstance(query, query_tree.Recursion):
+            return frozenset(one for one in inputs if one[0] is not query.row)
+        if not isinstance(query, Select):
+            return inputs
+        sources = list(query_tree.list_sources(query.sources))
+        own = {query.block, *(source for source in sources if not isinstance(source, query_tree.CurrentRow))}
+        outer = {one for one in inputs if one[0] not in own}
+        outer |= {(one, 0) for one in sources if isinstance(one, query_tree.CurrentRow)}
+        if any(isinstance(source, SuppliedSource) and source.is_stateful for source in sources):
+            outer |= {VOLATILE, STATE}
+        return frozenset(outer)
+
+
+def list_parts(node: Expr | Query) -> Iterable[Expr | Query]:
+    """Return the nodes that `node` evaluates."""
+    if isinstance(node, Expr):
+        if isinstance(node, tree.Aggregate | tree.WindowCall):
+            return _list_arguments(node)
+        return (node.query,) if isinstance(node, tree.Subquery) else node.operands
+    if isinstance(node, Select):
+        sources = list(query_tree.list_sources(node.sources))
+        return [
+            *(source.query for source in sources if isinstance(source, DerivedSource)),
+            *(value for source in sources if isinstance(source, SuppliedSource) for value in source.arguments),
+            *query_tree.list_join_conditions(node.sources),
+            *node.where,
+            *node.list_later_expressions(),
+        ]
+    if isinstance(node, query_tree.Recursion):
+        return node.seed, *node.steps
+    return node.branches if isinstance(node, query_tree.SetOperation) else ()
 
 
 def _list_arguments(expr: Expr) -> Iterator[Expr]:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from aurora_mysql.sql.expressions import tree, types
-from aurora_mysql.sql.expressions.query_tree import CurrentRow, DerivedSource, Select
+from aurora_mysql.sql.expressions.query_tree import CurrentRow, DerivedSource, Select, SuppliedSource
 from aurora_mysql.sql.expressions.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Query, Source, TableSource
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, resolve
 from aurora_mysql.sql.plan.merging import Flattener, Nest
@@ -55,6 +55,8 @@ class Loops:
                 yield from loop.optional.list_expressions()
             if isinstance(loop.source, DerivedSource):
                 yield loop.source.query
+            if isinstance(loop.source, SuppliedSource):
+                yield from loop.source.arguments
             for one in (one for each in (loop.search.ranges if loop.search else ()) for one in each.restrictions):
                 yield from one.values if one.query is None else (one.query,)
 
@@ -124,8 +126,8 @@ def covers(order: Sequence[OrderTerm], values: Sequence[OrderTerm]) -> bool:
 class AccessPlanner:
     """Plans the blocks of one statement, each of them once."""
 
-    def __init__(self) -> None:
-        self.dependencies = Dependencies()
+    def __init__(self, dependencies: Dependencies | None = None) -> None:
+        self.dependencies = dependencies or Dependencies()
         self._plans: dict[tuple[tree.Block, tuple[Expr, ...]], BlockPlan] = {}
 
     def plan(self, select: Select) -> BlockPlan:

@@ -29,6 +29,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.query.side_effects import Effects, assigned_names, pending_nodes
 from aurora_mysql.sql.result import Result, ResultSet, Value
+from aurora_mysql.sql.result_types import make_string_type
 from aurora_mysql.sql.syntax.parentheses import unwrap
 from aurora_mysql.sql.translate.column_names import ColumnNames
 from aurora_mysql.sql.translate.output import OutputColumn
@@ -136,7 +137,7 @@ def plan_materialized_subqueries(
 def materialize(select: exp.Select, plan_ctx: PlanContext, planner: Planner) -> MaterializedSubquery:
     """Plan `select` as a query of its own, and mark it so that its statement reads the rows of that query."""
     query = plan_ctx.track_temporary(select.copy())
-    if (with_ := _visible_ctes(select)) is not None:
+    if (with_ := list_visible_ctes(select)) is not None:
         query.set("with_", with_)
     outputs = [
         OutputColumn(output.name, types.from_column_type(_storage_type(output.type)))
@@ -199,7 +200,7 @@ def _runs_before_statement(select: exp.Select, variables: set[str], plan_ctx: Pl
     return Effects.try_find(select, plan_ctx, has_rows=has_rows) is not None or (is_branch and any(reads))
 
 
-def _visible_ctes(select: exp.Select) -> exp.With | None:
+def list_visible_ctes(select: exp.Select) -> exp.With | None:
     """Return a WITH clause with copies of all CTEs that `select` can name, or None if there are none."""
     ctes: list[exp.Expression] = []
     is_recursive = False
@@ -221,7 +222,7 @@ def _storage_type(t: types.SqlType) -> ColumnType:
     if t.declared is not None and t.declared.values:
         return t.declared
     if t.kind in ("null", "string"):
-        return ColumnType("longtext", charset="utf8mb4", collation=t.collation or "utf8mb4_0900_ai_ci")
+        return make_string_type(t.collation or "utf8mb4_0900_ai_ci")
     if t.kind == "binary":
         return ColumnType("longblob")
     if t.kind == "decimal" and t.declared is None:

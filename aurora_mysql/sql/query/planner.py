@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence, Sized
+from functools import partial
 
 from sqlglot import exp
 
@@ -12,6 +13,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.query.literal_variants import LiteralVariants
 from aurora_mysql.sql.query.locking import LockClause, lock_clause_of, reads_all_rows, rows_to_lock
+from aurora_mysql.sql.query.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.query.named_lock_call import NamedLockCall, try_plan_named_lock
 from aurora_mysql.sql.query.read_locks.planner import has_single_search, plan_read_locks
 from aurora_mysql.sql.query.read_locks.statements import (
@@ -29,14 +31,16 @@ from aurora_mysql.sql.query.result_clauses import (
 )
 from aurora_mysql.sql.query.row_query import RowQuery
 from aurora_mysql.sql.query.select_plan import SelectPlan
-from aurora_mysql.sql.query.sequential.select import try_plan_sequential
-from aurora_mysql.sql.query.side_effects import has_effects
+from aurora_mysql.sql.query.side_effects import Effects, assigned_names, has_effects
 from aurora_mysql.sql.query.skip_locked import restrict_to_locked
+from aurora_mysql.sql.query.stateful_plan import plan_stateful
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.parser import literal_text
+from aurora_mysql.sql.syntax.parentheses import unwrap
+from aurora_mysql.sql.syntax.parser import substitute_literals
 from aurora_mysql.sql.transactions.statements import reads_lock
 from aurora_mysql.sql.translate.output import SelectSql
 from aurora_mysql.sql.translate.select import COUNTED_LIMITS, translate_select
+from aurora_mysql.sql.translate.stateful import StatefulStatement, refuse_form
 from aurora_mysql.sql.translate.subqueries import EXACT
 
 #: A plan that keeps its statement's text must not keep longer literals alive.
@@ -52,8 +56,21 @@ def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool =
     Raises:
         MySQLError: as :func:`aurora_mysql.sql.translate.select.translate_select`.
     """
-    if has_effects(ast, plan_ctx) and (plan := try_plan_sequential(ast, plan_ctx, plan_select, for_write=for_write)):
-        return plan
+    if has_effects(ast, plan_ctx):
+        planner, select = partial(plan_select, for_write=for_write), unwrap(ast)
+        if tables := plan_materialized_subqueries(ast, plan_ctx, planner):
+            return MaterializingPlan(tables, planner(ast, plan_ctx))
+        if not isinstance(select, exp.Select):
+            if assigned_names(select):
+                raise refuse_form()
+        elif effects := Effects.try_find(select, plan_ctx, has_rows=select.args.get("from_") is not None):
+            return plan_stateful(select, effects, partial(_plan_with_locks, select, plan_ctx, for_write), planner)
+    return _plan_with_locks(ast, plan_ctx, for_write, None)
+
+
+def _plan_with_locks(
+    ast: exp.Expression, plan_ctx: PlanContext, for_write: bool, state: StatefulStatement | None
+) -> Plan:
     clause, into = lock_clause_of(ast), take_into_names(ast)
     if into:
         ast.meta[EXACT] = True
@@ -64,14 +81,14 @@ def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool =
         or reads_lock(plan_ctx.services, plan_ctx.ctx)
     )
     if (clause is None and not locks_all) or ast.find(exp.Table) is None:
-        return _plan(ast, plan_ctx, clause, into, for_write=for_write)
+        return _plan(ast, plan_ctx, clause, into, state, for_write=for_write)
     original = plan_ctx.track_temporary(ast.copy())
     if (clause is not None and clause.skip_locked) or has_single_search(ast, plan_ctx):
-        plan = _plan(ast, plan_ctx, clause or LockClause("S", implied=for_write), into, for_write=for_write)
+        plan = _plan(ast, plan_ctx, clause or LockClause("S", implied=for_write), into, state, for_write=for_write)
         if clause is not None or not for_write or not needs_more_than_matching_rows(ast, plan_ctx):
             return plan
     else:
-        plan = _plan(ast, plan_ctx, clause, into, for_write=for_write, latest=locks_all)
+        plan = _plan(ast, plan_ctx, clause, into, state, for_write=for_write, latest=locks_all)
     if isinstance(plan, NamedLockCall) or (isinstance(plan, RowQuery) and plan.lock is not None):
         return plan  # it takes its own lock
     rules = implied_rules(ast, plan_ctx) if clause is None else explicit_rules(ast, clause, locks_subqueries=locks_all)
@@ -84,6 +101,7 @@ def _plan(
     plan_ctx: PlanContext,
     clause: LockClause | None,
     into: list[str],
+    state: StatefulStatement | None,
     *,
     for_write: bool,
     latest: bool = False,
@@ -93,7 +111,7 @@ def _plan(
     With `latest`, it reads the latest committed state of all its tables.
     """
     count_all = counts_all_rows(ast)
-    is_plain = clause is None and not into and not latest
+    is_plain = clause is None and not into and not latest and state is None
     if count_all and is_plain:
         ast.meta[COUNTED_LIMITS] = {name: ast.args.get(name) for name in ("limit", "offset")}
     skipping = clause is not None and clause.skip_locked and isinstance(ast, exp.Select)
@@ -120,7 +138,9 @@ def _plan(
     if simple:
         select, exact = _translate_with_fallback(ast, plan_ctx, for_rows=True)
     else:
-        select, exact = translate_select(ast, plan_ctx, for_rows=True), None
+        if state is not None:
+            state.hidden_items = hidden
+        select, exact = translate_select(ast, plan_ctx, for_rows=True, state=state), None
     program, read_offset = select.program, read_count(ast.args.get("offset"))
     if is_plain:
         select.program = None  # `RowQuery` has tried it before
@@ -187,10 +207,7 @@ def _with_literal_variants(
     catalog, database, services, sql_text = plan_ctx.catalog, plan_ctx.database, plan_ctx.services, plan_ctx.sql_text
 
     def make(ctx: SessionContext, params: Sequence[Value]) -> SelectPlan:
-        tree = ast.copy()
-        for node in tree.find_all(exp.Literal):
-            if node.meta.get("param") is not None:  # a cached plan's tree has no literal values
-                node.set("this", literal_text(params[node.meta["param"]]))
+        tree = substitute_literals(ast, params)  # a cached plan's tree has no literal values
         needs = RequiredPrivileges()
         context = PlanContext(catalog, database, ctx, services.engine, services, sql_text, params, needs=needs)
         select, exact = _translate_with_fallback(tree, context)

@@ -19,6 +19,7 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.read_view import may_have_mixed_states
 from aurora_mysql.engine.transaction.row_reads import duplicates_of, open_table, read_row
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions.tree import PythonFunction, RestartInDuckDB, Run
@@ -67,7 +68,10 @@ async def try_run(
         if views[-1] is None and not fetch and (latest or not use.is_fetched):
             return None
     start_lsn, warning_count, fetched = tx.engine.visible_lsn, len(ctx.warnings), 0
-    attempt, time_slice = _Attempt(program, Run(ctx, tx, params), views, start_lsn), TimeSlice(ctx)
+    attempt, time_slice = (
+        _Attempt(program, Run(ctx, tx, params), _list_literals(params), views, start_lsn),
+        TimeSlice(ctx),
+    )
     try:
         while (request := attempt.step()) is not None:
             target, arguments = request
@@ -75,12 +79,8 @@ async def try_run(
                 row, fetched = await (fetch or _make_reader(tx))(target, arguments), fetched + 1
                 rows = () if row is None else duplicates_of(tx, target, arguments) or (row,)
                 attempt.execution.answer(rows, _CALL_WORK if target.temporary else _WAITING_WORK)
-            elif target.may_wait:
-                attempt.answer(await target.call(attempt.run, *arguments), _WAITING_WORK)
-            elif _is_slow(target, arguments):
-                attempt.answer(await asyncio.to_thread(target.call, attempt.run, *arguments), _WAITING_WORK)
             else:
-                attempt.answer(target.call(attempt.run, *arguments), _CALL_WORK)
+                await attempt.call(target, arguments)
             if time_slice.is_over():
                 await time_slice.yield_now()
         if fetched + len(list(filter(None, views))) > 1 and fetched and may_have_mixed_states(tx, start_lsn):
@@ -96,19 +96,47 @@ def try_run_now(program: RowProgram, run: Run, views: Sequence[TableView]) -> Fo
     """Run a program over open tables, unless that needs a wait or gives a warning. Raises MySQLError."""
     if any(map(_is_too_large, program.tables, views)) or program.native.should_skip():
         return None
-    attempt, warnings = _Attempt(program, run, views, NEWEST), run.ctx.warnings
+    attempt, warnings = _Attempt(program, run, _list_literals(run.params), views), run.ctx.warnings
     warning_count = len(warnings)
     try:
-        while (request := attempt.step()) is not None:
-            target, arguments = request
-            if isinstance(target, Table) or target.may_wait or _is_slow(target, arguments):
-                return None
-            attempt.answer(target.call(run, *arguments), _CALL_WORK)
-        return attempt.found if len(warnings) == warning_count else None
+        found = attempt.finish_now()
+        return found if len(warnings) == warning_count else None
     except RestartInDuckDB:
         return None
     finally:
         del warnings[warning_count:]
+
+
+def compute_now(program: RowProgram, inputs: Row, run: Run) -> Value:
+    """Return the value of a program without tables. Raises RestartInDuckDB if that needs a wait, and MySQLError."""
+    return _Attempt(program, run, inputs, has_own_clock=False).finish_now().rows[0][0]
+
+
+async def compute_waiting(program: RowProgram, inputs: Row, run: Run) -> Value:
+    """Return the value of a program without tables. Raises RestartInDuckDB for a rare value, and MySQLError."""
+    attempt = _Attempt(program, run, inputs, has_own_clock=False)
+    while (request := attempt.step()) is not None:
+        assert isinstance(request[0], PythonFunction)
+        await attempt.call(request[0], request[1])
+    return attempt.found.rows[0][0]
+
+
+async def run_stateful(program: RowProgram, run: Run, inputs: Row = ()) -> Found:
+    """Run a program with effects and without tables, which must not start again. `inputs` follow the literals."""
+    attempt = _Attempt(program, run, _list_literals(run.params) + inputs, has_own_clock=False)
+    attempt.execution.remove_work_limit()
+    time_slice = TimeSlice(run.ctx)
+    while True:
+        try:
+            while (request := attempt.step()) is not None:
+                assert isinstance(request[0], PythonFunction)
+                await attempt.call(request[0], request[1])
+                if time_slice.is_over():
+                    await time_slice.yield_now()
+            return attempt.found
+        except RestartInDuckDB:
+            if not attempt.execution.recover():
+                raise unsupported("this value in a statement that assigns user variables") from None
 
 
 async def predict_duckdb_reason(
@@ -121,6 +149,11 @@ async def predict_duckdb_reason(
         if await _open(tx, use, latest=False) is None and not use.is_fetched:
             return DuckDbReason.FULL_SCAN if use.is_scanned else DuckDbReason.NOT_IN_ROW_STORE
     return None
+
+
+def _list_literals(params: Sequence[Value]) -> Row:
+    """Return the values of a query's first registers. A program requests a list parameter when it needs it."""
+    return tuple([None if value.__class__ is tuple else value for value in params])
 
 
 def _make_reader(tx: Transaction) -> Fetch:
@@ -147,17 +180,49 @@ async def _open(tx: Transaction, use: TableUse, *, latest: bool) -> TableView | 
 
 
 class _Attempt:
-    """One execution. A table without a read view is read at `lsn`, so that a pause doesn't mix two states."""
+    """One execution. A table without a read view is read at `lsn`, so that a pause doesn't mix two states.
 
-    def __init__(self, program: RowProgram, run: Run, views: Sequence[TableView | None], lsn: int) -> None:
-        self._program, self.run, self._views = program, run, views
+    Without `has_own_clock`, the program asks for the statement's time, which it shares with other executions.
+    """
+
+    __slots__ = ("_program", "_views", "execution", "found", "reason", "run")
+
+    found: Found
+
+    def __init__(
+        self,
+        program: RowProgram,
+        run: Run,
+        inputs: Row,
+        views: Sequence[TableView | None] = (),
+        lsn: int = NEWEST,
+        *,
+        has_own_clock: bool = True,
+    ) -> None:
+        self._program, self.run, self._views, self.reason = program, run, views, DuckDbReason.VALUE
         tables = [None if view is None else view.stored.open_for_search(min(view.lsn, lsn)) for view in views]
-        params = tuple([None if value.__class__ is tuple else value for value in run.params])
         variables = run.ctx.variables
         max_bytes = min(variables.get("max_allowed_packet") or _MAX_STRING_BYTES, _MAX_STRING_BYTES)
-        self.execution = Execution(program.native, params, tables, not variables.get("timestamp"), max_bytes)
-        self.found: Found | None = None
-        self.reason = DuckDbReason.VALUE
+        uses_real_time = has_own_clock and not variables.get("timestamp")
+        self.execution = Execution(program.native, inputs, tables, uses_real_time, max_bytes)
+
+    def finish_now(self) -> Found:
+        """Run to the end. Raises RestartInDuckDB, also if a request needs a wait."""
+        while (request := self.step()) is not None:
+            target, arguments = request
+            if isinstance(target, Table) or target.may_wait or _is_slow(target, arguments):
+                raise RestartInDuckDB
+            self.answer(target.call(self.run, *arguments), _CALL_WORK)
+        return self.found
+
+    async def call(self, function: PythonFunction, arguments: Row) -> None:
+        """Answer the request for a function."""
+        if function.may_wait:
+            self.answer(await function.call(self.run, *arguments), _WAITING_WORK)
+        elif _is_slow(function, arguments):
+            self.answer(await asyncio.to_thread(function.call, self.run, *arguments), _WAITING_WORK)
+        else:
+            self.answer(function.call(self.run, *arguments), _CALL_WORK)
 
     def step(self) -> tuple[PythonFunction | Table, Row] | None:
         """Continue. Return the next request, or None once the rows are `found`. Raises RestartInDuckDB."""

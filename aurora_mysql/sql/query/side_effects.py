@@ -9,12 +9,10 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Routine
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.functions.aggregates import is_aggregate
+from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.routines.function import is_pure, user_variables_of
-
-#: A key in a column node's meta: the node refers to the dynamic value at this position of the current row.
-COMPUTED_AT = "computed_at"
+from aurora_mysql.sql.translate.stateful import READS_NEW_VALUE
 
 
 def pending_nodes(node: exp.Expression) -> Iterator[exp.Expression]:
@@ -55,8 +53,14 @@ def impure_functions(nodes: Iterable[exp.Expression], plan_ctx: PlanContext) -> 
     return [routine for routine in called if routine is not None and not is_pure(routine, plan_ctx.catalog)]
 
 
+def _stores_insert_id(node: exp.Expression) -> bool:
+    """Return True for LAST_INSERT_ID() of a value that may differ between rows, of which the last one counts."""
+    return call_name(node) == "last_insert_id" and not all(isinstance(one, exp.Literal) for one in node.expressions)
+
+
 def has_effects(node: exp.Expression, plan_ctx: PlanContext) -> bool:
-    return bool(assigned_names(node) or impure_functions([node], plan_ctx))
+    is_found = any(is_assignment(part) or _stores_insert_id(part) for part in pending_nodes(node))
+    return is_found or bool(impure_functions([node], plan_ctx))
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,21 +78,24 @@ class Effects:
         variables = assigned_names(statement)
         functions = impure_functions(statement.expressions, plan_ctx)
         shared = {name for routine in functions for name in user_variables_of(routine, plan_ctx.catalog)}
-        if not variables and not (functions and (has_rows or shared)):
+        items = statement.expressions if isinstance(statement, exp.Select) else []
+        stores_id = any(_stores_insert_id(part) for item in items for part in pending_nodes(item))
+        if not variables and not stores_id and not (functions and (has_rows or shared)):
             return None
         plan_ctx.assigned_variables |= variables | shared
         return Effects(plan_ctx, frozenset(variables | shared), bool(functions))
 
-    def is_dynamic(self, node: exp.Expression) -> bool:
+    def is_stateful(self, node: exp.Expression) -> bool:
         """Return True if `node`, a value, must be evaluated row by row."""
-        return self.is_dynamic_condition(node) or (
-            self.has_calls and any(called_function(part, self.plan_ctx) for part in pending_nodes(node))
+        return self.is_stateful_condition(node) or any(
+            _stores_insert_id(part) or (self.has_calls and called_function(part, self.plan_ctx))
+            for part in pending_nodes(node)
         )
 
-    def is_dynamic_condition(self, node: exp.Expression) -> bool:
+    def is_stateful_condition(self, node: exp.Expression) -> bool:
         """Return True if `node` depends on a variable that changes. DuckDB handles the calls of other conditions."""
         return any(
             (isinstance(part, exp.Parameter) and part.name.lower() in self.variables)
-            or (isinstance(part, exp.Column) and COMPUTED_AT in part.meta)
+            or (isinstance(part, exp.Column) and READS_NEW_VALUE in part.meta)
             for part in pending_nodes(node)
         )

@@ -1,17 +1,17 @@
-"""Evaluate expressions over local variables and trigger rows in Python, when that gives MySQL's exact result."""
+"""Compiles expressions over local variables and trigger rows for the row executor."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from dataclasses import replace
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.services import RunInner
+from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
-from aurora_mysql.sql.evaluator.compiler import RowFunction, compile_row_expression
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.routines.variable_binding import TRIGGER_ROWS
 from aurora_mysql.sql.syntax.lexer import tokenize
@@ -45,12 +45,12 @@ def try_compile_local(
     ansi_quotes: bool,
     types: Sequence[ColumnType | None],
     ctx: SessionContext,
-    context: Callable[[], PlanContext],
+    run_inner: RunInner,
     target: ColumnType | None = None,
 ) -> RowFunction | None:
     """Compile an expression into a function of the values of :func:`referenced_names`.
 
-    Return None if DuckDB must evaluate the expression. The function can also raise FallbackToDuckDB for specific
+    Return None if a query must evaluate the expression. The function can also raise RestartInDuckDB for specific
     values. `types` has the type of each name, or None for a name without a value. `target` is the type of the result's
     destination.
     """
@@ -59,12 +59,17 @@ def try_compile_local(
     if entry is None:
         if len(_compiled) >= _CACHE_SIZE:
             _compiled.clear()
-        entry = _compiled[key] = (_compile(source, ansi_quotes, types, target, context()), (*types, target))
+        entry = _compiled[key] = (_compile(source, ansi_quotes, types, target, run_inner, ctx), (*types, target))
     return entry[0]
 
 
 def _compile(
-    source: str, ansi: bool, types: Sequence[ColumnType | None], target: ColumnType | None, plan_ctx: PlanContext
+    source: str,
+    ansi: bool,
+    types: Sequence[ColumnType | None],
+    target: ColumnType | None,
+    run_inner: RunInner,
+    ctx: SessionContext,
 ) -> RowFunction | None:
     if ansi:
         return None
@@ -82,12 +87,17 @@ def _compile(
     columns = [
         Column(f"#{n}", ColumnType("int"))
         if kind is None
-        else Column(_row_column_name(row, name) if row else name, kind)
+        else Column(_row_column_name(row, name) if row else name, _as_stored(kind))
         for n, ((row, name), kind) in enumerate(zip(referenced_names(source, ansi), types, strict=True))
     ]
     node, table = tree.expressions[0].unalias(), Table(0, "", "", tuple(columns))
     expression = node if target is None else for_column(node, Column("", target), table)
-    return compile_row_expression(expression, table, plan_ctx, no_fallback=False)
+    return run_inner.compile_function(expression, table, ctx)
+
+
+def _as_stored(kind: ColumnType) -> ColumnType:
+    """Return the type of a column with the same values as a variable, which holds a TIMESTAMP in local time."""
+    return replace(kind, name="datetime") if kind.name == "timestamp" else kind
 
 
 def _row_column_name(row: str, name: str) -> str:

@@ -15,16 +15,15 @@ from aurora_mysql.catalog.values.converters import Converter, Warn, converter
 from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.services import RunInner
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB
 from aurora_mysql.sql.expressions.result_coercion import (
     convert_rows,
     find_converters,
     has_display_format,
     without_json_tags,
 )
+from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.expressions.truth import is_true
 from aurora_mysql.sql.expressions.types import from_column_type
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
@@ -171,9 +170,11 @@ class Variables:
             return variable.value
         ansi_quotes = self._ctx.settings.ansi_quotes
         operands = [self._lookup(name) for name in referenced_names(source, ansi_quotes)]
-        local = try_compile_local(source, ansi_quotes, [kind for kind, _ in operands], self._ctx, self._context, target)
+        local = try_compile_local(
+            source, ansi_quotes, [kind for kind, _ in operands], self._ctx, self._run_inner, target
+        )
         if local is not None:
-            with suppress(FallbackToDuckDB):
+            with suppress(RestartInDuckDB):
                 return local(tuple([value for _, value in operands]), (), self._ctx)
         if target is not None and from_column_type(target).numeric and self.is_member(source):
             source = f"{source} + 0"
@@ -201,9 +202,6 @@ class Variables:
             return kind, None if kind is None or self._rows is None else self._rows.get(row, column)
         variable = self.variable(column)
         return (None, None) if variable is None else (variable.type, variable.value)
-
-    def _context(self) -> PlanContext:
-        return make_runtime_context(self._run_inner.services, self._ctx)
 
     async def _is_true(self, source: str) -> bool:
         return is_true(await self.evaluate(source))

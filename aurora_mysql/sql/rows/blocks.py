@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from aurora_mysql.sql.expressions import tree
 from aurora_mysql.sql.expressions.query_tree import Groups, Select
 from aurora_mysql.sql.expressions.tree import Aggregate, Expr, FrameBound, OrderTerm, WindowCall
-from aurora_mysql.sql.plan.dependencies import VOLATILE, expand_order
+from aurora_mysql.sql.plan.dependencies import STATE, VOLATILE, expand_order
 from aurora_mysql.sql.plan.joins import covers
 from aurora_mysql.sql.rows.assembler import Buffer, Data, Label, Register
 from aurora_mysql.sql.rows.expressions import Consumer, ExpressionCompiler
@@ -47,12 +48,20 @@ class BlockCompiler:
                     code.emit("Increment", counter, 1)
                     self._jump_if(counter, "<=", first, next_row)
                     self._jump_if(counter, ">", None if stops else last, next_row)
-                consume(partial(self._compiler.compile_all, select.items))
+                consume(self._compile_items)
             self._jump_if(counter, ">=", last if stops else None, end)
 
         with code.skippable() as end:
             self._jump_if(counter, ">=", last if stops else None, end)
             self._build_stages()(emit_row)
+
+    def _compile_items(self) -> list[Register]:
+        if self._is_stateful(self._select.items):
+            self._remember(self._select.items)  # a subquery may name an earlier item
+        return self._compiler.compile_all(self._select.items)
+
+    def _is_stateful(self, exprs: Sequence[Expr]) -> bool:
+        return STATE in self._compiler.planner.dependencies.find_all(exprs)
 
     def _add_counts(self, offset: Register, limit: Register) -> Register:
         """Add two row counts. Clients write 18446744073709551615 for all rows, so both are clamped first."""
@@ -98,6 +107,8 @@ class BlockCompiler:
         """Evaluate the expressions that could give another value next time, and keep their values with the row."""
         compiler = self._compiler
         for expr in exprs:
+            while isinstance(expr, tree.Relabel | tree.Cast) and expr not in compiler.planner.dependencies.replaced:
+                expr = expr.operands[0]
             if expr not in compiler.known and VOLATILE in compiler.planner.dependencies.find(expr):
                 compiler.known[expr] = compiler.compile(expr)
                 self._live.append(compiler.known[expr])
@@ -115,7 +126,8 @@ class BlockCompiler:
         previous = code.allocate_list(sorted_terms)
 
         def append() -> None:
-            self._remember([term.value for term in terms])
+            values = [term.value for term in terms]
+            self._remember([*self._select.items, *values] if self._is_stateful(values) else values)
             keys = self._compiler.compile_all(term.key for term in terms)
             if count is not None:
                 with code.skippable() as is_needed:

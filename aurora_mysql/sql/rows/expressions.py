@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from typing import Any
@@ -46,6 +46,8 @@ class ExpressionCompiler(ABC):
         columns: the register of each column of the current rows.
         known: the registers of the values that earlier instructions have computed.
         merged: the queries of the derived tables whose own tables are being read.
+        fallbacks: other forms of some nodes, for a program that can't start again in DuckDB.
+        parameters: the register of each literal that is not in the register with its index.
         parameter_offset: added to the index of each literal, because the rows of an INSERT share one tree.
     """
 
@@ -54,6 +56,8 @@ class ExpressionCompiler(ABC):
         self.columns: dict[tuple[Source | tree.Block, int], Register] = {}
         self.known: dict[Expr, Register] = {}
         self.merged: dict[Source, Select] = {}
+        self.fallbacks: Mapping[Expr, tree.PythonCall] = {}
+        self.parameters: dict[int, Register] = {}
         self.parameter_offset = 0
         self._hoisted: dict[tuple[Expr, int], Register] = {}
         #: The instructions that are being emitted may run more than once.
@@ -67,6 +71,10 @@ class ExpressionCompiler(ABC):
         """Emit the instructions of an expression, and return the register that then has its value."""
         if (register := self.known.get(expr)) is not None:
             return register
+        if (column := self.planner.dependencies.replaced.get(expr)) is not None:
+            return self._compile_column(column)
+        if self.fallbacks:
+            return self._compile_with_fallback(expr)
         if type(expr) in _LEAVES or not self.is_repeated:
             return self._compile_node(expr)
         if self.planner.dependencies.find(expr) or _is_from_literals(expr):
@@ -76,6 +84,25 @@ class ExpressionCompiler(ABC):
             register = self._compile_node(expr)
         self.is_repeated = True
         return register
+
+    def _compile_with_fallback(self, expr: Expr) -> Register:
+        """Compile a node so that each operand is evaluated once, also if the node's fallback is needed."""
+        fallback, handler, code = self.fallbacks.get(expr), _HANDLERS.get(type(expr)), self.code
+        if handler is None:
+            raise NeedsDuckDB
+        if fallback is None:
+            return handler(self, expr)
+        result, failure = code.allocate(), code.make_label()
+        with self.forgetting(), code.skippable() as end:
+            for operand in map(find_origin, fallback.operands):
+                self.known[operand] = self.compile(operand)
+            code.emit("OnFailure", failure)
+            code.emit("Copy", result, handler(self, expr))
+            code.emit("OnFailure", None)
+            code.emit("Jump", end)
+            code.place(failure)
+            code.emit("Copy", result, self.request(fallback.function, self.compile_all(fallback.operands)))
+        return result
 
     @contextmanager
     def forgetting(self) -> Iterator[None]:
@@ -158,7 +185,7 @@ class ExpressionCompiler(ABC):
         self.code.needs_python = True
         with self.code.once():
             buffer = self.code.make_buffer()
-            self.code.emit("Load", buffer, self.code.add_call(PythonFunction(partial(_list_parameter, index))))
+            self.code.emit("Load", buffer, self.code.add_call(PythonFunction(partial(_list_parameter, index))), [])
         return buffer
 
     def _compile_in_list(self, expr: tree.InList) -> Register:
@@ -222,7 +249,7 @@ class ExpressionCompiler(ABC):
 
     def _compile_let(self, expr: tree.Let) -> Register:
         with self.forgetting():
-            for value in expr.operands[:-1]:
+            for value in map(find_origin, expr.operands[:-1]):
                 self.known[value] = self.compile(value)
             return self.compile(expr.operands[-1])
 
@@ -251,6 +278,13 @@ class ExpressionCompiler(ABC):
         return result
 
 
+def find_origin(expr: Expr) -> Expr:
+    """Return the node whose value `expr` only passes on under another type."""
+    while isinstance(expr, tree.Relabel | tree.RoundedVariable):
+        expr = expr.operands[0]
+    return expr
+
+
 def _is_from_literals(expr: Expr) -> bool:
     """Return True for a literal, or a conversion of one."""
     while isinstance(expr, tree.Cast | tree.CollationKey | tree.Relabel):
@@ -260,13 +294,15 @@ def _is_from_literals(expr: Expr) -> bool:
 
 _LEAVES = frozenset((tree.Constant, tree.Parameter, tree.ColumnRef, tree.Relabel, tree.DateString))
 _HANDLERS: dict[type, Callable[[ExpressionCompiler, Any], Register]] = {
-    **dict.fromkeys((tree.Call, tree.Cast, tree.LocalTime, tree.PrefixMatch), ExpressionCompiler._compile_call),
+    **dict.fromkeys(
+        (tree.Call, tree.Cast, tree.LocalTime, tree.PrefixMatch, tree.RoundedVariable), ExpressionCompiler._compile_call
+    ),
     **dict.fromkeys(
         (tree.Relabel, tree.DateString, tree.InQuery), lambda compiler, expr: compiler.compile(expr.operands[0])
     ),
     **dict.fromkeys((tree.And, tree.Or), ExpressionCompiler._compile_connective),
     tree.Constant: lambda compiler, expr: compiler.code.add_constant(expr.value),
-    tree.Parameter: lambda compiler, expr: expr.index + compiler.parameter_offset,
+    tree.Parameter: lambda compiler, expr: compiler.parameters.get(expr.index, expr.index + compiler.parameter_offset),
     tree.Random: lambda compiler, _: compiler.code.compute("Random"),
     tree.ColumnRef: ExpressionCompiler._compile_column,
     tree.RollupKey: ExpressionCompiler._compile_rollup_key,

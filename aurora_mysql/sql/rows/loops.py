@@ -38,7 +38,7 @@ class LoopCompiler:
                 raise NeedsDuckDB
             positions: Sequence[int] = range(1 + max((at for owner, at in used if owner is source), default=-1))
             if isinstance(source, DerivedSource | SuppliedSource):
-                positions = [ROW_NUMBER, *range(source.width)]
+                positions = [ROW_NUMBER, *range(max(source.width, len(positions)))]
             self._registers[source] = self._code.allocate_list(len(positions))
             compiler.columns.update(zip(((source, at) for at in positions), self._registers[source], strict=True))
         self.live = sorted(compiler.columns[one] for one in kept if one[0] in self._registers)
@@ -80,18 +80,23 @@ class LoopCompiler:
                 code.emit("Jump", start)
         elif isinstance(loop.source, DerivedSource | SuppliedSource):
             number, *registers = self._registers[loop.source]
-            buffer = self._fill(loop.source, loop.query)
             code.emit("Copy", number, code.add_constant(0))
-            with code.scan(buffer, registers):
+            start, earlier = code.place(code.make_label()), code.compute("Copy", number)
+            with code.scan(self._fill(loop.source, loop.query), registers):
                 code.emit("Increment", number, 1)
                 emit_rest()
+            if isinstance(loop.source, SuppliedSource) and loop.source.is_batched:
+                code.emit("JumpIf", "True", code.compute("Compare", ">", number, earlier), start)
         else:
             raise NeedsDuckDB
 
     def _fill(self, source: DerivedSource | SuppliedSource, query: Query | None) -> Buffer:
         compiler, code = self._compiler, self._code
-        is_correlated = isinstance(source, DerivedSource) and compiler.planner.dependencies.find(source.query)
-        with nullcontext() if is_correlated else code.once():
+        if isinstance(source, DerivedSource):
+            may_change = bool(compiler.planner.dependencies.find(source.query))
+        else:
+            may_change = bool(source.arguments or source.is_stateful or source.is_batched)
+        with nullcontext() if may_change else code.once():
             buffer = code.make_buffer()
             if isinstance(source, DerivedSource):
                 compiler.emit_query(
@@ -99,7 +104,7 @@ class LoopCompiler:
                 )
             else:
                 code.needs_python = True
-                code.emit("Load", buffer, code.add_call(source.load))
+                code.emit("Load", buffer, code.add_call(source.load), compiler.compile_all(source.arguments))
         return buffer
 
     def _emit_optional(self, nest: Loops, body: Body, wanted: Register | None) -> None:

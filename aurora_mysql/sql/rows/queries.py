@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import tzinfo
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.expressions import tree
 from aurora_mysql.sql.expressions.query_tree import CurrentRow, Recursion, Select, SetOperation
 from aurora_mysql.sql.expressions.tree import Expr, PythonFunction, Query, Run
-from aurora_mysql.sql.plan.dependencies import resolve
+from aurora_mysql.sql.plan.dependencies import Input, resolve
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.rows.assembler import RESULT, Assembler, Buffer, Register
 from aurora_mysql.sql.rows.blocks import BlockCompiler
@@ -17,6 +17,8 @@ from aurora_mysql.sql.rows.expressions import Consumer, ExpressionCompiler
 from aurora_mysql.sql.rows.program import KeySources, NeedsDuckDB, RowProgram
 from aurora_mysql.sql.rows.searches import is_key_lookup
 
+#: See `ExpressionCompiler.fallbacks`.
+Fallbacks = Mapping[Expr, tree.PythonCall]
 _Row = Callable[[], list[Register]]
 
 
@@ -94,16 +96,39 @@ class QueryCompiler(ExpressionCompiler):
                 self.emit_query(step, add)
 
 
-def compile_query(query: Query, planner: AccessPlanner, parameter_count: int, zone: tzinfo) -> RowProgram:
+def compile_query(
+    query: Query, planner: AccessPlanner, parameter_count: int, zone: tzinfo, fallbacks: Fallbacks | None = None
+) -> RowProgram:
     """Return the program of a statement's query. Raises NeedsDuckDB."""
     code = Assembler(parameter_count, zone)
+    compiler = QueryCompiler(code, planner)
+    compiler.fallbacks = fallbacks or {}
     try:
-        QueryCompiler(code, planner).emit_query(
-            query, lambda compile_row: code.emit("Append", RESULT, compile_row()), is_top=True
-        )
+        compiler.emit_query(query, lambda compile_row: code.emit("Append", RESULT, compile_row()), is_top=True)
     except RecursionError:
         raise NeedsDuckDB from None
     return code.finish(key=find_key(query, planner))
+
+
+def compile_function(
+    value: Expr,
+    literals: Sequence[int],
+    columns: Sequence[Input],
+    planner: AccessPlanner,
+    zone: tzinfo,
+    fallbacks: Fallbacks | None = None,
+) -> RowProgram:
+    """Return a program that computes `value` from some literals and columns, in this order. Raises NeedsDuckDB."""
+    code = Assembler(len(literals) + len(columns), zone)
+    compiler = QueryCompiler(code, planner)
+    compiler.fallbacks = fallbacks or {}
+    compiler.parameters = {index: register for register, index in enumerate(literals)}
+    compiler.columns = {column: register for register, column in enumerate(columns, len(literals))}
+    try:
+        code.emit("Append", RESULT, [compiler.compile(value)])
+    except RecursionError:
+        raise NeedsDuckDB from None
+    return code.finish()
 
 
 def find_key(query: Query, planner: AccessPlanner) -> KeySources | None:

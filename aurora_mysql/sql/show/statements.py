@@ -86,7 +86,7 @@ def _describe(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     plan = tables.columns_plan(plan_ctx, name, full=False)
     if pattern is not None:
         matches = like_matcher(pattern)
-        plan.set_filter(lambda row, ctx: matches(str(row[0])))
+        plan.set_like(0, matches)
     return plan
 
 

@@ -28,8 +28,6 @@ TYPED_LITERAL = "typed_literal"
 #: The meta key that holds the character set of a string literal from a connection that doesn't use UTF-8.
 LITERAL_CHARSET = "literal_charset"
 
-#: The key in the meta of a `:=` node that the translator sets to True if the assigned value is a JSON document.
-ASSIGNS_DOCUMENT = "assigns_document"
 
 #: Replaces the name in DEFAULT(column) where the parser would read DEFAULT as a value.
 DEFAULT_OF = "_DEFAULT_OF"

@@ -406,3 +406,13 @@ def _near(text: str, highlight: str, before: str) -> tuple[str, int]:
         if position >= 0:
             return text[position : position + 80], text.count("\n", 0, position) + 1
     return "", text.count("\n") + 1
+
+
+def substitute_literals(node: exp.Expression, values: Sequence[Value]) -> exp.Expression:
+    """Return a copy of `node` with `values` in place of its extracted literals. A long list is left as it is."""
+    copy = node.copy()
+    for inner in copy.walk():
+        index = inner.meta.get("param")
+        if index is not None and not isinstance(values[index], tuple):
+            inner.args["this"] = literal_text(values[index])
+    return copy

@@ -9,7 +9,7 @@ from __future__ import annotations
 import datetime as dt
 import math
 from collections.abc import Sequence
-from decimal import Decimal
+from decimal import Context, Decimal
 from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
@@ -24,7 +24,6 @@ from aurora_mysql.sql.expressions.parameters import (
     number_warning,
     warn_conversion,
 )
-from aurora_mysql.sql.functions.compiled import EXACT
 from aurora_mysql.sql.result import Value
 
 if TYPE_CHECKING:
@@ -104,7 +103,7 @@ class _ValueGroups:
                 raise _UnsupportedValueError
             self._groups.setdefault("double", []).append(repr(float(value)))
         elif t.kind == "decimal":  # a value that the type can't hold never matches
-            quantized = EXACT.quantize(Decimal(value), Decimal(1).scaleb(-t.scale))
+            quantized = Context(prec=2 * types.MAX_DIGITS).quantize(Decimal(value), Decimal(1).scaleb(-t.scale))
             if quantized == value and quantized.copy_abs() < 10 ** (t.precision - t.scale):
                 self._groups.setdefault("exact", []).append(f"{quantized:f}")
         elif (integer := int(value)) == value and integer in _RANGES[t.kind]:

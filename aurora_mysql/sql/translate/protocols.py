@@ -17,12 +17,14 @@ from aurora_mysql.sql.expressions.tree import Expr
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.translate.column_names import ColumnNames
 from aurora_mysql.sql.translate.output import Query
+from aurora_mysql.sql.translate.stateful import StatefulStatement
 
 
 class ScalarTranslator(ExpressionTranslator, Protocol):
     """Translates scalar expressions. :class:`aurora_mysql.sql.translate.translator.Translator` implements it."""
 
     selects: QueryTranslator
+    state: StatefulStatement | None
 
     def condition(self, node: exp.Expression, scope: Scope) -> str: ...
 

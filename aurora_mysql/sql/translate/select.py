@@ -40,8 +40,8 @@ from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.rows.queries import compile_query
 from aurora_mysql.sql.syntax.column_names import MAX_COLUMN_NAME_LENGTH
-from aurora_mysql.sql.syntax.parentheses import row_items, unwrap
-from aurora_mysql.sql.translate.clauses import row_order, select_order
+from aurora_mysql.sql.syntax.parentheses import conjuncts, row_items, unwrap
+from aurora_mysql.sql.translate.clauses import row_order, select_order, stateful_select
 from aurora_mysql.sql.translate.clauses.cte import with_clause
 from aurora_mysql.sql.translate.clauses.derived_order import export_order
 from aurora_mysql.sql.translate.clauses.from_clause import FromClause
@@ -62,6 +62,7 @@ from aurora_mysql.sql.translate.clauses.order import (
 )
 from aurora_mysql.sql.translate.clauses.row_order import Order
 from aurora_mysql.sql.translate.clauses.set_operations import SetOperations, bind_union_all
+from aurora_mysql.sql.translate.clauses.stateful_select import TranslatedBlock
 from aurora_mysql.sql.translate.clauses.window_rewrite import WindowRewrite, try_window_rewrite
 from aurora_mysql.sql.translate.column_names import ColumnNames, named_part
 from aurora_mysql.sql.translate.in_lists import has_list
@@ -76,6 +77,7 @@ from aurora_mysql.sql.translate.output import (
     select_item,
     unify_columns,
 )
+from aurora_mysql.sql.translate.stateful import Condition, StatefulStatement
 from aurora_mysql.sql.translate.subqueries import COMPARED, EXACT, NAMELESS
 from aurora_mysql.sql.translate.system_table_filters import push_down_names
 from aurora_mysql.sql.translate.translator import Translator
@@ -128,6 +130,9 @@ class SelectTranslator:
             query = self._query(unwrap(node), parent)
         finally:
             self.translator.site = site
+        state = self.translator.state
+        if site is not None and state is not None and site.scope is state.scope:
+            query.bound = state.supply(node, query.columns)
         if site is not None:
             site.queries.append((query.bound, [TypedSql("", c.type, collated=c.collated) for c in query.columns]))
         return query
@@ -210,6 +215,7 @@ class SelectTranslator:
             raise mysql_error(1064, "FROM", 1)
         scope = Scope(parent=parent, database=self.database)
         translator = self.translator
+        state = translator.state if node is self.top else None
         source = node.args.get("from_")
         joins = [j for j in node.args.get("joins") or [] if not isinstance(j.this.this, exp.Parameter)]
         aggregating = node.args.get("group") is not None or any(contains_aggregate(n) for n in node.expressions)
@@ -217,6 +223,8 @@ class SelectTranslator:
         self._consumers += ignores_order
         from_sql = FromClause(self, scope).translate(None if source is None else source.this, joins)
         self._consumers -= ignores_order
+        if state is not None:
+            state.scope = scope
         for window in node.args.get("windows") or []:
             scope.windows[window.name.lower()] = window
         conditions, bound_where = [], list[tree.Expr]()
@@ -263,12 +271,12 @@ class SelectTranslator:
         scope.list_read_order = partial(row_order.list_read_terms, translator, scope.relations, grouped)
         scope.aggregates_allowed = True
         item_sqls, columns, expressions = self._items(node, entries, scope)
-        having_sql, bound_having = "", list[tree.Expr]()
+        having_sql, tests, where_sqls = "", list[Condition](), list(conditions)
         if having is not None:
             scope.clause, scope.alias_first = "having clause", True
-            having_sql, bound_condition = translator.bind_condition(having.this, scope)
-            bound_having.append(bound_condition)
-            scope.alias_first = False
+            terms_of_having = [having.this] if state is None else conjuncts(having.this)
+            tests = [Condition(*translator.bind_condition(term, scope)) for term in terms_of_having]
+            having_sql, scope.alias_first = tests[0].sql, False
             if scope.group is None:
                 conditions.append(having_sql)
                 having_sql = ""
@@ -287,8 +295,11 @@ class SelectTranslator:
         rest = f" FROM {from_sql}" if from_sql else ""
         if conditions:
             rest += f" WHERE {' AND '.join(conditions)}"
+        group_sql = (
+            f" GROUP BY {'ROLLUP (' if rollup else ''}{', '.join(groups)}{')' if rollup else ''}" if groups else ""
+        )
         if groups:
-            rest += f" GROUP BY {'ROLLUP (' if rollup else ''}{', '.join(groups)}{')' if rollup else ''}"
+            rest += group_sql
         elif scope.group is not None and not any(_has_aggregate(t) for t in item_sqls):
             rest += " GROUP BY ()"
         if rollup:  # an empty input has no total row
@@ -308,7 +319,7 @@ class SelectTranslator:
         bound = replace(
             reads,
             groups=None if scope.group is None else Groups(keys, tuple(scope.aggregates), rollup),
-            having=tuple(bound_having),
+            having=tuple(test.bound for test in tests),
             windows=tuple(scope.window_calls),
             items=bound_items,
             distinct=tuple(map(make_group_term, bound_items)) if distinct else (),
@@ -318,6 +329,11 @@ class SelectTranslator:
             counts_all_rows=COUNTED_LIMITS in node.meta,
         )
         query.bound, ties = select_order.break_ties(self, node, scope, bound, is_derived=node is self._derived)
+        if state is not None:
+            texts = [text.removesuffix(f" AS c{number}") for number, text in enumerate(item_sqls, 1)]
+            selected = list(zip(texts, columns, strict=True))
+            clauses = from_sql, where_sqls, group_sql, tests, explicit, ties, self.limit(node)
+            return stateful_select.divide(self, state, TranslatedBlock(scope, query.bound, selected, *clauses))
         terms, sort_keys = list(explicit.terms), ""
         if distinct and ties:
             terms += [add_hidden_key(key, hidden) + direction for key, direction in map(split_term, ties)]
@@ -616,18 +632,20 @@ def translate_select(
     optimistic: bool = False,
     names: ResolvedNames | None = None,
     for_rows: bool = False,
+    state: StatefulStatement | None = None,
 ) -> SelectSql:
     """Translate a query. TIMESTAMP values are in the session's time zone.
 
     With `optimistic`, sums may be computed in 64 bits, and the query fails before its first row on overflow. The SQL
     may also rely on the current letter case statistics, which the caller must check again when it runs the query.
-    `names` receives the results of name resolution. `for_rows` also asks for the row executor's program.
+    `names` receives the results of name resolution. `for_rows` also asks for the row executor's program. With
+    `state`, the result is the ordinary query of a stateful statement.
 
     Raises:
         MySQLError: the error that MySQL reports for the query, or 1235 if it is unsupported.
     """
     selects = new_translator(ast, plan_ctx, optimistic=optimistic)
-    selects.builder.found_names = names
+    selects.builder.found_names, selects.translator.state = names, state
     selects.top = unwrap(ast)
     query = selects.query(ast, None)
     if selects.builder.narrowed and selects.builder.has_set_operation:
@@ -661,7 +679,7 @@ def describe_query(ast: exp.Expression, plan_ctx: PlanContext) -> list[OutputCol
 def _try_compile_rows(selects: SelectTranslator, query: Query) -> RowProgram | None:
     builder, plan_ctx = selects.builder, selects.builder.plan_ctx
     has_effects = builder.calls or builder.stored_calls or builder.sleeps or selects.translator.has_assignment
-    if has_effects or not plan_ctx.uses_row_store or plan_ctx.assigned_variables or plan_ctx.single_use:
+    if has_effects or not plan_ctx.uses_row_store or selects.translator.state or plan_ctx.single_use:
         return None
     try:
         return compile_query(query.bound, selects.planner, len(plan_ctx.params), plan_ctx.settings.tzinfo)

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import groupby
 
 import duckdb
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import ZeroDate
-from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.engine.rows.duckdb_values import to_duckdb_param
+from aurora_mysql.engine.transaction.queries import query_value
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bind.binder import is_volatile
 from aurora_mysql.sql.bind.nodes import get_bound
@@ -34,34 +36,40 @@ class _Query:
     sql: str
     sources: Sequence[ParamSource]
     wide_operands: frozenset[int]
+    #: The statement can't start again in DuckDB, so the SQL handles all values.
+    is_final: bool
 
     async def __call__(self, run: tree.Run, *operands: Value) -> Value:
-        assert run.tx is not None
-        if any(isinstance(one, ZeroDate) for one in operands):
-            raise tree.RestartInDuckDB  # the SQL handles these only if the applier had seen one
+        if run.tx is None or (not self.is_final and any(isinstance(one, ZeroDate) for one in operands)):
+            raise tree.RestartInDuckDB  # the SQL handles zero dates only if the applier had seen one
         texts = [f"{one:f}" if at in self.wide_operands and one is not None else one for at, one in enumerate(operands)]
-        values = bind_sources(self.sources, run.ctx, run.tx, [*run.params, *reversed(texts)])
+        values = bind_sources(self.sources, run.ctx, run.tx, [*run.params, *map(to_duckdb_param, reversed(texts))])
         warning_count = len(run.ctx.warnings)
         try:
-            result: Value = (await run_query(run.tx, self.sql, values, tables=[])).rows[0][0]
+            result: Value = await query_value(run.tx, self.sql, values)
         except duckdb.InterruptException:
             raise
         except duckdb.Error as error:
             raise map_duckdb_error(error) from error
-        if len(run.ctx.warnings) > warning_count:
+        if self.is_final:
+            run.ctx.warnings[warning_count:] = [one for one, _ in groupby(run.ctx.warnings[warning_count:])]
+        elif len(run.ctx.warnings) > warning_count:
             raise tree.RestartInDuckDB  # DuckDB repeats the warnings of constants
         return result
 
 
 def compute_in_duckdb(
-    make_translator: Callable[[Builder, Mapping[int, TypedSql]], ExpressionTranslator], site: Site
+    make_translator: Callable[[Builder, Mapping[int, TypedSql]], ExpressionTranslator],
+    site: Site,
+    *,
+    is_final: bool = False,
 ) -> tree.Expr | None:
     """Return the call of DuckDB for a node, or None if the node needs more than its operands."""
     if site.queries or is_volatile(site) or isinstance(site.node, exp.Window) or _reads_list(site):
         return None
     builder = Builder(site.translator.builder.plan_ctx, is_in_condition=site.translator.builder.is_in_condition)
     operands = {id(node): e for node, e in site.operands if not e.is_literal}
-    given = {key: _stand_in(builder, at, e) for at, (key, e) in enumerate(operands.items())}
+    given = {key: read_operand(builder, -1 - at, describe_operand(e)) for at, (key, e) in enumerate(operands.items())}
     warnings = builder.plan_ctx.ctx.warnings
     warning_count, translator = len(warnings), make_translator(builder, given)
     try:
@@ -76,7 +84,7 @@ def compute_in_duckdb(
         f"SELECT {translator.expand_shared(as_number(e).sql if e.type.kind == 'bool' else e.sql)}"
     )
     wide = frozenset(at for at, one in enumerate(operands.values()) if one.type.kind == "wide")
-    function = tree.PythonFunction(_Query(sql, sources, wide), may_wait=True)
+    function = tree.PythonFunction(_Query(sql, sources, wide, is_final), may_wait=True)
     return tree.PythonCall(site.type, tuple(map(get_bound, operands.values())), function=function)
 
 
@@ -86,18 +94,18 @@ def _reads_list(site: Site) -> bool:
     return bool(lists) and any(one.meta.get("param") in lists for one in site.node.find_all(exp.Literal))
 
 
-def _stand_in(builder: Builder, number: int, e: TypedSql) -> TypedSql:
-    placeholder = builder.param(-1 - number)
-    sql = (
-        f"my_wide(CAST({placeholder} AS VARCHAR))"
-        if e.type.kind == "wide"
-        else f"CAST({placeholder} AS {types.duckdb_type(e.type)})"
-    )
-    if e.type.textual:
+def describe_operand(e: TypedSql) -> TypedSql:
+    """Return what another query must know about a value that it receives as a parameter."""
+    t = replace(e.type, irregular=e.type.kind == "string" or e.type.irregular)
+    names = ("name", "explicit", "is_implicit", "is_system_constant", "is_date_string", "may_be_time")
+    return TypedSql("", t, **{name: getattr(e, name) for name in names})
+
+
+def read_operand(builder: Builder, source: ParamSource, described: TypedSql) -> TypedSql:
+    """Translate the parameter `source`, for which `describe_operand` has returned `described`."""
+    placeholder, t = builder.param(source), described.type
+    if t.textual:
         builder.long_strings.add(placeholder)
-    t = replace(e.type, irregular=True) if e.type.kind == "string" else e.type
-    flags = {
-        name: getattr(e, name)
-        for name in ("name", "explicit", "is_implicit", "is_system_constant", "is_date_string", "may_be_time")
-    }
-    return TypedSql(sql, t, **flags)
+    if t.kind == "wide":
+        return replace(described, sql=f"my_wide(CAST({placeholder} AS VARCHAR))")
+    return replace(described, sql=f"CAST({placeholder} AS {types.duckdb_type(t)})")

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from decimal import Decimal
+from functools import partial
 from typing import TYPE_CHECKING
 
 from sqlglot import exp
@@ -12,13 +14,16 @@ from aurora_mysql.catalog.model import Routine, routine_level
 from aurora_mysql.catalog.values.zero_date import decode_zero_date
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.conversions import convert_for_column, to_displayed
+from aurora_mysql.sql.bind.nodes import NoRowFormError, get_bound
 from aurora_mysql.sql.context.required_privileges import get_security_context, require_definer_execute
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.expressions.expression import TypedSql
 from aurora_mysql.sql.expressions.scope import Scope
+from aurora_mysql.sql.expressions.tree import Expr, PythonCall, PythonFunction, Run
 from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.column_coercion import convert_for
+from aurora_mysql.sql.functions.column_coercion import convert_for, needs_conversion
 from aurora_mysql.sql.functions.row_calls import Tables, row_call_sql
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.function import evaluate, is_pure
@@ -81,7 +86,7 @@ def stored_call(translator: ScalarTranslator, called: exp.Anonymous, scope: Scop
     program = routine_program(routine)
     if len(nodes) != len(program.parameters):
         raise mysql_error(1318, "FUNCTION", full_name, len(program.parameters), len(nodes))
-    arguments = [translator.expr(node, scope) for node in nodes]
+    arguments = given = [translator.expr(node, scope) for node in nodes]
     constant = all(e.is_literal for e in arguments)
     kinds = [types.from_column_type(parameter.type).kind for parameter in program.parameters]
     arguments = [e if e.type.numeric else convert_for(e, kind) for e, kind in zip(arguments, kinds, strict=True)]
@@ -90,7 +95,8 @@ def stored_call(translator: ScalarTranslator, called: exp.Anonymous, scope: Scop
     per_row = not is_pure(routine, plan_ctx.catalog) and not once
     source_text = f"{name}({', '.join(n.sql(dialect='mysql') for n in nodes)})"
     date_arguments = tuple(e.type.kind in ("date", "datetime") for e in arguments)
-    builder.stored_calls.append(StoredCall(routine, source_text, per_row, date_arguments))
+    call = StoredCall(routine, source_text, per_row, date_arguments)
+    builder.stored_calls.append(call)
     assert program.returns is not None
     t = types.from_column_type(program.returns.type)
     if t.kind == "string" and t.collation is None:
@@ -102,7 +108,30 @@ def stored_call(translator: ScalarTranslator, called: exp.Anonymous, scope: Scop
     duckdb_type = types.duckdb_type(t)
     returned = duckdb_type if duckdb_type in RESULT_TYPES else "DOUBLE" if duckdb_type == "FLOAT" else "VARCHAR"
     sql = row_call_sql(RESULT_TYPES[returned], builder, arguments)
-    if t.kind == "wide":
-        return TypedSql(f"my_wide({sql})", t)
-    sql = sql if duckdb_type == returned else f"CAST({sql} AS {duckdb_type})"
-    return TypedSql(sql, t)
+    e = TypedSql(
+        f"my_wide({sql})" if t.kind == "wide" else sql if duckdb_type == returned else f"CAST({sql} AS {duckdb_type})",
+        t,
+    )
+    if (state := translator.state) is not None:
+        function = PythonFunction(partial(_call, call, t.kind, plan_ctx.services), may_wait=True, runs_query=True)
+        values = tuple(_bind_argument(*pair) for pair in zip(given, kinds, strict=True))
+        is_stateful = state.has_calls and scope.clause not in _CONDITIONS
+        e.bound = PythonCall(t, values, function=function, is_volatile=True, is_stateful=is_stateful)
+    return e
+
+
+def _bind_argument(e: TypedSql, kind: str) -> Expr:
+    value = to_displayed(get_bound(e))
+    try:
+        return value if e.type.numeric or not needs_conversion(e.type, kind) else convert_for_column(value, kind)
+    except NoRowFormError:
+        return value
+
+
+async def _call(call: StoredCall, kind: str, services: InstanceServices, run: Run, *arguments: Value) -> Value:
+    """Call a function for the row executor. The statement's plan has marked the tables that it may not write."""
+    assert run.tx is not None
+    value = await evaluate(call.routine, call.text, arguments, services, run.ctx, run.tx, ())
+    if isinstance(value, str) and kind in ("decimal", "wide"):
+        return Decimal(value)
+    return decode_zero_date(value) if isinstance(value, str) and kind in ("date", "datetime") else value

@@ -4,25 +4,30 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from operator import itemgetter
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.time_slice import sort_in_slices
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.expressions import tree, types
 from aurora_mysql.sql.expressions.query_tree import Select
 from aurora_mysql.sql.expressions.scope import Relation, Scope
+from aurora_mysql.sql.plan.searches import Search
 from aurora_mysql.sql.translate.clauses.cte import with_clause
 from aurora_mysql.sql.translate.clauses.from_clause import FromClause
 from aurora_mysql.sql.translate.clauses.order import order_terms
 from aurora_mysql.sql.translate.clauses.row_order import Order, find_input_order
+from aurora_mysql.sql.translate.clauses.stateful_select import follows_index
 from aurora_mysql.sql.translate.lock_ranges import SearchedRanges, describe_search, search_under_limit, searched_ranges
 from aurora_mysql.sql.translate.output import OutputColumn, Query, SelectSql, bind_item, select_item
-from aurora_mysql.sql.translate.select import finish_translation, new_translator
+from aurora_mysql.sql.translate.select import bind_query, finish_translation, new_translator
+from aurora_mysql.sql.translate.stateful import StatefulStatement, read_stored_column, refuse_form
+from aurora_mysql.sql.translate.translator import Translator
 
 #: DuckDB refuses a larger LIMIT.
 _MAX_LIMIT = 2**62 - 1
@@ -45,12 +50,12 @@ class RowsSql(SelectSql):
     extra_start: int = 0
     #: The index ranges that the condition searches. None for joins and other sources.
     searched: SearchedRanges | None = None
-    #: The statement specifies the order of the rows.
+    #: The rows come in the order of ORDER BY or of the searched index.
     ordered: bool = False
     keys_only: bool = False
 
     async def in_key_order(self, rows: Sequence[Row]) -> Sequence[Row]:
-        """Sort `rows` by key, the order in which InnoDB would lock them, unless the statement specifies an order."""
+        """Sort `rows` by key, the order in which InnoDB would lock them, unless they are `ordered`."""
         if self.ordered or len(rows) < 2 or not self.targets:
             return rows
         start, table = self.targets[0].start, self.targets[0].table
@@ -75,6 +80,7 @@ def translate_rows_query(
     keys_only: bool = False,
     only: Sequence[str] | None = None,
     offset: exp.Expression | None = None,
+    state: StatefulStatement | None = None,
 ) -> RowsSql:
     """Translate a query for the matching rows of `source` (an exp.Table with its joins, or an exp.From) and `joins`.
 
@@ -83,7 +89,7 @@ def translate_rows_query(
 
     `targets` are table names or aliases, or None for all base tables. A target without a match in an outer join is all
     NULL. `where` is a condition or an exp.Where, `order` an exp.Order and `limit` an exp.Limit. Rows that `offset`
-    skips are included. Only the privileges for reading are recorded.
+    skips are included. Only the privileges for reading are recorded. The inputs of a stateful write come last.
 
     Raises:
         MySQLError: 1109 for a target that is not in FROM, 1288 for one that is not a base table; or as for SELECT.
@@ -128,17 +134,37 @@ def translate_rows_query(
         values.append(bind_item(e, column_))
         items.append(text)
         columns.append(column_)
+    if translator.has_assignment:
+        raise refuse_form()
+    for text, column_ in () if state is None else _bind_stateful(translator, state, scope):
+        items.append(text)
+        columns.append(column_)
     sql = f"{prefix}SELECT {', '.join(f'{t} AS c{i}' for i, t in enumerate(items, 1))} FROM {from_sql}"
     bound = Select(sources=scope.sources, items=tuple(values), limit=selects.bind_count(limit))
     if where is not None:
         scope.clause = "where clause"
         condition, test = translator.bind_condition(where.this if isinstance(where, exp.Where) else where, scope)
         sql, bound = f"{sql} WHERE {condition}", replace(bound, where=(test,))
+    search = None
+    if len(scope.relations) == len(out) == 1 and order is None and limit is None:
+        search = next(selects.planner.plan(bound).loops.list_reads())[1].search
+    # InnoDB changes and locks the rows in the order of the index that finds them.
+    follows_search = (
+        search is not None and len(search.scans) == 1 and not (search.index.is_primary or search.is_one_row)
+    )
     # A row that a join finds several times gets the new values of its first match.
-    if order is not None or limit is not None or (extra_items and len(scope.relations) > 1):
+    if (
+        order is not None
+        or limit is not None
+        or follows_search
+        or ((extra_items or state) and len(scope.relations) > 1)
+    ):
         scope.clause = "order clause"
         explicit = Order() if order is None else order_terms(translator, order, scope, [])
         bound = replace(bound, order=explicit.bound)
+        if state is not None:
+            limited = replace(bound, limit=selects.bind_count(state.limits.get("limit")))
+            state.follows_index = follows_index(selects.planner, scope, limited)
         natural = find_input_order(translator, scope.relations, bound)
         bound, terms = replace(bound, input_order=natural.bound), dict.fromkeys([*explicit.terms, *natural.terms])
         sql += f" ORDER BY {', '.join(terms)}" if terms else ""
@@ -152,8 +178,8 @@ def translate_rows_query(
     elif limit is not None:
         sql += selects.limit(exp.Select(limit=limit))
     if translator.has_assignment:
-        raise unsupported("assigning user variables in this part of a statement")
-    select = finish_translation(selects, Query(sql, columns, bound=bound), for_rows=True)
+        raise refuse_form()
+    select = finish_translation(selects, Query(sql, columns, bound=bound), for_rows=state is None)
     searched = None
     if len(scope.relations) == len(out) == 1:
         reads = {source: loop.search for source, loop in selects.planner.plan(bound).loops.list_reads()}
@@ -177,10 +203,42 @@ def translate_rows_query(
         out,
         extra_start,
         searched if limit is None else search_under_limit(searched),
-        order is not None,
+        order is not None or follows_search or (limit is not None and len(scope.relations) == 1),
         keys_only,
         program=select.program,
     )
+
+
+def find_first_table(
+    source: exp.Expression,
+    joins: Sequence[exp.Join],
+    where: exp.Expression | None,
+    with_: exp.Expression | None,
+    plan_ctx: PlanContext,
+) -> tuple[str, Search] | None:
+    """Return the alias and the search of the table that a join reads first, if it is a table that is read once."""
+    parts = {"from_": exp.From(this=source), "joins": list(joins), "where": where, "with_": with_}
+    select = plan_ctx.track_temporary(exp.Select(expressions=[exp.true()], **parts))
+    bound, planner = bind_query(select, plan_ctx)
+    assert isinstance(bound, Select)
+    (first, loop), *others = planner.plan(bound).loops.list_reads()
+    if loop.search is None or not isinstance(first, tree.TableSource):
+        return None
+    is_read_again = any(isinstance(one, tree.TableSource) and one.table is first.table for one, _ in others)
+    return None if is_read_again else (first.alias, loop.search)
+
+
+def _bind_stateful(translator: Translator, state: StatefulStatement, scope: Scope) -> list[tuple[str, OutputColumn]]:
+    """Set `state.select` to the bound conditions and values of a write, and return their inputs."""
+    translator.state, state.scope = state, scope
+    translated = [translator.expr(node, scope) for node in state.values]
+    values = tuple(bind_item(e, select_item("", e, merged=True)[1]) for e in translated)
+    scope.clause = "where clause"
+    conditions = tuple(translator.bind_condition(node, scope)[1] for node in state.conditions)
+    state.select = Select(where=conditions, items=values)
+    state.add_inputs([*conditions, *values], partial(read_stored_column, scope), is_grouped=False)
+    translator.state, translator.has_assignment = None, False
+    return state.inputs.items
 
 
 def _target(scope: Scope, name: str) -> Relation:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from functools import partial
 from typing import Any
 
 from sqlglot import exp
@@ -20,12 +19,14 @@ from aurora_mysql.sql.bind.conversions import to_condition
 from aurora_mysql.sql.bind.dates import to_local
 from aurora_mysql.sql.bind.nodes import NoRowFormError, get_bound
 from aurora_mysql.sql.bind.site import Site
+from aurora_mysql.sql.bind.variables import bind_assignment, bind_read
 from aurora_mysql.sql.expressions import arithmetic, literals, operators, tree, types
 from aurora_mysql.sql.expressions.builder import Builder, subtracts_signed
 from aurora_mysql.sql.expressions.casts import cast
 from aurora_mysql.sql.expressions.coercibility import apply_collation, check_mix
 from aurora_mysql.sql.expressions.comparison_keys import is_implicit_collation, strip_collation
 from aurora_mysql.sql.expressions.expression import TypedSql, as_boolean, as_number, as_string, text_literal
+from aurora_mysql.sql.expressions.parameters import ConvertedParam
 from aurora_mysql.sql.expressions.scope import RelationColumn, Scope, display_name, record_column_read
 from aurora_mysql.sql.expressions.short_circuit import guard_warnings
 from aurora_mysql.sql.expressions.size_guard import UNCHECKED_LEVELS, guard_memory
@@ -34,7 +35,7 @@ from aurora_mysql.sql.functions import aggregates, column_coercion, windows
 from aurora_mysql.sql.functions.builtins import FUNCTIONS, SYNTAX_FUNCTIONS, find_function
 from aurora_mysql.sql.functions.scalar import bits
 from aurora_mysql.sql.functions.scalar.intervals import translate_interval
-from aurora_mysql.sql.syntax.dialect import ASSIGNS_DOCUMENT, TYPED_LITERAL
+from aurora_mysql.sql.syntax.dialect import TYPED_LITERAL
 from aurora_mysql.sql.syntax.fingerprint import count_digits
 from aurora_mysql.sql.syntax.keywords import BARE_FUNCTIONS
 from aurora_mysql.sql.syntax.parentheses import unwrap
@@ -46,7 +47,8 @@ from aurora_mysql.sql.translate.common_subexpressions import Subexpressions, tak
 from aurora_mysql.sql.translate.metadata.terms import TermBuilder
 from aurora_mysql.sql.translate.placeholder_types import note_numeric_placeholders
 from aurora_mysql.sql.translate.protocols import QueryTranslator
-from aurora_mysql.sql.translate.single_node import compute_in_duckdb
+from aurora_mysql.sql.translate.single_node import compute_in_duckdb, read_operand
+from aurora_mysql.sql.translate.stateful import OUTER_VALUE, READS_NEW_VALUE, StatefulStatement
 from aurora_mysql.sql.translate.stored_functions import stored_call
 
 #: String types of at most 64 KB.
@@ -91,6 +93,8 @@ class Translator:
         self.builder = builder
         self.selects = selects
         self.values = Subexpressions()
+        #: Set if the statement's rows see each other's effects.
+        self.state: StatefulStatement | None = None
         #: Some expression assigns a user variable, which the SQL does not do.
         self.has_assignment = False
         self._translated: dict[int, tuple[exp.Expression, TypedSql]] = {}
@@ -114,6 +118,8 @@ class Translator:
             e = self._translate(site)
         finally:
             self.site = outer
+        if self.state is not None:
+            self.state.record(site, e, self._compute_in_duckdb)
         if outer is not None:
             outer.operands.append((node, e))
         return e
@@ -146,7 +152,7 @@ class Translator:
             note_numeric_placeholders(site)
         self._remaining_nodes -= 1
         if bound is None and self._remaining_nodes >= 0:
-            bound = bind_node(site, partial(compute_in_duckdb, self.selects.fork))
+            bound = bind_node(site, self._compute_in_duckdb)
         if (
             is_call
             and e.type.kind in _STRING_KINDS
@@ -160,6 +166,9 @@ class Translator:
         e = values.finish(e, marked=marked)
         e.bound = bound
         return e
+
+    def _compute_in_duckdb(self, site: Site) -> tree.Expr | None:
+        return compute_in_duckdb(self.selects.fork, site, is_final=self.state is not None)
 
     def expand_shared(self, sql: str) -> str:
         return self.values.expand(sql)
@@ -211,7 +220,7 @@ class Translator:
         if resolved is None:
             if not table and name.lower() in scope.aliases:
                 return scope.aliases[name.lower()]
-            if not table and (item := self._outer_item(name, scope)) is not None:
+            if not table and (item := self._outer_item(node, scope)) is not None:
                 return item
             for relation in scope.relations:
                 if table.lower() in ("", relation.alias.lower()):
@@ -224,18 +233,28 @@ class Translator:
         is_hidden = scope.alias_first and scope.group is not None and not (scope.aggregate_depth or scope.barrier)
         if is_hidden and owner is scope and scope.parent is not None and not _is_listed(column, scope):
             column, owner = self._find(node, scope.parent) or resolved
-        return check_grouping(self.column_sql(column), owner, node)
+        e = check_grouping(self.column_sql(column), owner, node)
+        if self.state is not None and owner is self.state.scope:
+            if owner is not scope:
+                self.state.outer_reads.add(id(node))
+            if READS_NEW_VALUE in node.meta:
+                value = tree.ColumnRef(column.type, source=self.state.new_row, position=column.position)
+                e.bound = replace(e.bound, operands=(value,)) if isinstance(e.bound, tree.LocalTime) else value
+        return e
 
-    def _outer_item(self, name: str, scope: Scope) -> TypedSql | None:
-        """Resolve `name` as an earlier select alias of an enclosing query. Raises 1247 for an aggregate."""
-        outer = scope
+    def _outer_item(self, node: exp.Column, scope: Scope) -> TypedSql | None:
+        """Resolve a name as an earlier select alias of an enclosing query. Raises 1247 for an aggregate."""
+        outer, name = scope, node.name
         while not outer.barrier and outer.parent is not None:
             outer = outer.parent
             item = outer.items.get(name.lower())
             if item is not None:
                 if outer.clause == "field list" and aggregates.contains_aggregate(item):
                     raise mysql_error(1247, name, "reference to group function")
-                return self.expr(item, outer)
+                if self.state is None or outer is not self.state.scope:
+                    return self.expr(item, outer)
+                self.state.outer_reads.add(id(node))
+                return replace(self.state.translated[id(item)])
         return None
 
     def owner_of(self, node: exp.Expression, scope: Scope) -> Scope:
@@ -489,7 +508,21 @@ class Translator:
         return subqueries.exists(self.selects, unwrap(node.this), scope)
 
     def parameter(self, node: exp.Parameter, _: Scope) -> TypedSql:
-        return literals.user_variable(self, node.name)
+        e, name = literals.user_variable(self, node.name), node.name.lower()
+        if name in self.builder.plan_ctx.assigned_variables:
+            e.bound = bind_read(name, e.type, is_stateful=self.state is not None and name in self.state.variables)
+        return e
+
+    def outer_value(self, node: exp.Placeholder, _: Scope) -> TypedSql:
+        """Translate a value from the row of a stateful statement, in a subquery that runs by itself."""
+        if OUTER_VALUE not in node.meta:
+            raise unsupported(node.sql(dialect="mysql")[:64])
+        index, described = node.meta[OUTER_VALUE]
+        convert = "{:f}".format if described.type.kind == "wide" else None
+        source = ConvertedParam(index, lambda value: convert(value) if convert and value is not None else value)
+        e = read_operand(self.builder, source, described)
+        e.bound = tree.PythonCall(e.type, function=tree.PythonFunction(lambda run: run.params[index]))
+        return e
 
     def system_variable(self, node: exp.SessionParameter, _: Scope) -> TypedSql:
         variables, name = self.builder.plan_ctx.services.variables, node.name.lower()
@@ -502,12 +535,12 @@ class Translator:
     def assignment(self, node: exp.PropertyEQ, scope: Scope) -> TypedSql:
         if not isinstance(node.this, exp.Parameter):
             raise mysql_error(1064, ":=", 1)
-        # Only the type is needed here. `query.sequential` computes the value row by row.
-        self.has_assignment = True
-        self.builder.cacheable = False
+        self.has_assignment, self.builder.cacheable = True, False
         e = self.expr(node.expression, scope)
-        node.meta[ASSIGNS_DOCUMENT] = e.type.kind == "json"
-        return TypedSql(e.sql, e.type.without_declaration(), collated=e.collated)
+        # The SQL only stands for the value, and must differ from the operand's.
+        result = TypedSql(f"({e.sql})", e.type.without_declaration(), collated=e.collated)
+        result.bound = bind_assignment(node.this.name.lower(), get_bound(e), result.type)
+        return result
 
 
 Handler = Callable[[Any, Any, Scope], TypedSql]
@@ -561,6 +594,7 @@ _HANDLERS: dict[type, Handler] = {
     exp.SetOperation: Translator.subquery,
     exp.Exists: Translator.exists,
     exp.Parameter: Translator.parameter,
+    exp.Placeholder: Translator.outer_value,
     exp.SessionParameter: Translator.system_variable,
     exp.PropertyEQ: Translator.assignment,
     **dict.fromkeys(SYNTAX_FUNCTIONS, Translator.special),

@@ -33,6 +33,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.conversion import compute_diff_mask, to_storage_rows, try_convert_array
 from aurora_mysql.sql.dml.rows import foreign_keys
 from aurora_mysql.sql.dml.rows.cascaded_rows import is_checked, make_child_converter
+from aurora_mysql.sql.dml.rows.foreign_keys import list_children
 from aurora_mysql.sql.dml.rows.locked_rows import lock_columns
 
 _Result = TypeVar("_Result")
@@ -103,9 +104,7 @@ class BulkConstraintChecker:
 
     async def _stays_unique(self, table: Table, rows: ColumnRows, old: ColumnRows, changing: set[int]) -> bool:
         """Return True if no row has or had any of the new unique values, so that row order does not matter."""
-        unique = [
-            index for index in table.indexes if index.unique and changing & _column_positions(table, index.columns)
-        ]
+        unique = [index for index in table.unique_indexes if changing & _column_positions(table, index.columns)]
         if unique and not (has_whole_table(self._tx, table) or lock_table_now(self._tx, table)):
             return False
         for index in unique:
@@ -120,7 +119,7 @@ class BulkConstraintChecker:
         self, table: Table, old: ColumnRows, new: ColumnRows | None, changing: Collection[int], depth: int
     ) -> bool:
         """Apply the children's foreign key actions before `old` is updated, or deleted if `new` is None."""
-        children = self._plan_ctx.engine.catalog.referencing.get((table.database, table.name), ())
+        children = list_children(self._plan_ctx, self._ctx, table)
         for child, fk in children if checks_parents(self._ctx) else ():
             positions = [table.position[name.lower()] for name in fk.ref_columns]
             if new is not None and not set(positions) & set(changing):

@@ -14,8 +14,9 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.rows.batch_evaluation import try_evaluate_batch
-from aurora_mysql.sql.dml.rows.row_template import are_identical
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.result_types import make_string_type
+from aurora_mysql.sql.syntax.fingerprint import literal_key
 from aurora_mysql.sql.syntax.parser import literal_text
 
 #: The column type for each Python type of literal.
@@ -69,10 +70,15 @@ async def evaluate_columns(
     return None if results is None else list(zip(*results, strict=True))
 
 
+def are_identical(values: Sequence[Value]) -> bool:
+    """Return True if all the literals are written identically; 1.50 differs from 1.5."""
+    return values.count(values[0]) == len(values) and len(set(map(literal_key, values))) == 1
+
+
 def _infer_type(values: Sequence[Value], ctx: SessionContext) -> ColumnType | None:
     """Return the literals' column type, or None for mixed types and for decimals, whose type depends on the value."""
     kinds = set(map(type, values))
     if kinds == {str}:
         collation = ctx.settings.collation_connection
-        return ColumnType("longtext", charset="utf8mb4", collation=collation)
+        return make_string_type(collation)
     return _LITERAL_TYPES.get(kinds.pop()) if len(kinds) == 1 else None

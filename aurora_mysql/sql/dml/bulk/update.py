@@ -1,6 +1,6 @@
 """Vectorized UPDATE. Only the columns that assignments read or write become Python values, one column at a time.
 
-Errors, `FallbackToDuckDB` and warnings in several columns fall back to the row path, so that both paths give the same
+Errors, `RestartInDuckDB` and warnings in several columns fall back to the row path, so that both paths give the same
 rows, warnings and errors.
 """
 
@@ -26,7 +26,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext
+from aurora_mysql.sql.context.session import MAX_WARNINGS, RowFunction, SessionContext
 from aurora_mysql.sql.dml.bulk.constraints import BulkConstraintChecker
 from aurora_mysql.sql.dml.bulk.conversion import (
     compute_diff_mask,
@@ -34,7 +34,7 @@ from aurora_mysql.sql.dml.bulk.conversion import (
     try_convert_array,
 )
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter
-from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB, RowFunction
+from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.result import Value
 
 
@@ -89,7 +89,7 @@ async def compute_column(
     """Evaluate an assignment for every row and return an Arrow array of storage values.
 
     Raises:
-        MySQLError, FallbackToDuckDB, pyarrow.ArrowException: a value needs the row path.
+        MySQLError, RestartInDuckDB, pyarrow.ArrowException: a value needs the row path.
     """
     assert assignment.compute is not None
     column, compute = writer.columns[assignment.position], assignment.compute
@@ -156,7 +156,7 @@ class BulkUpdate:
         warnings, savepoint = len(ctx.warnings), tx.statement_mark()
         try:
             changed = await self._run(matched, ctx, tx, params)
-        except (MySQLError, FallbackToDuckDB, pa.ArrowException) as error:
+        except (MySQLError, RestartInDuckDB, pa.ArrowException) as error:
             if isinstance(error, MySQLError) and ctx.kill_query:
                 raise
             changed = None

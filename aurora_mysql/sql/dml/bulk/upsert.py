@@ -23,7 +23,7 @@ from aurora_mysql.sql.dml.bulk.update import ColumnAssignment, Columns, compute_
 from aurora_mysql.sql.dml.rows.one_row import changes_no_others
 from aurora_mysql.sql.dml.rows.row_expression import RowExpression
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter
-from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB
+from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.result import Value
 
 
@@ -82,7 +82,7 @@ class BulkUpsert:
         )
         try:
             await self._assign(columns, ctx, params)
-        except (MySQLError, FallbackToDuckDB, pa.ArrowException) as error:
+        except (MySQLError, RestartInDuckDB, pa.ArrowException) as error:
             if isinstance(error, MySQLError) and ctx.kill_query:
                 raise
             return None

@@ -7,15 +7,13 @@ from typing import Any
 
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.conversion import Repeated
-from aurora_mysql.sql.dml.bulk.duckdb_expressions import evaluate_columns
+from aurora_mysql.sql.dml.bulk.duckdb_expressions import are_identical, evaluate_columns
 from aurora_mysql.sql.dml.rows.row_expression import RowExpression
 from aurora_mysql.sql.dml.rows.row_inserter import DEFAULT
-from aurora_mysql.sql.dml.rows.row_template import RowTemplate
-from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB
+from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.result import Value
 
 #: Number of values computed between checks of the time slice.
@@ -35,21 +33,8 @@ def uses_only_literals(sources: Sequence[Source]) -> bool:
 class ValuesEvaluator:
     """Computes the columns of a VALUES list. `params` has the literals of all rows, `step` per row."""
 
-    def __init__(
-        self,
-        sources: Sequence[Source],
-        uniform_rows: RowTemplate | None,
-        params: Sequence[Value],
-        step: int,
-        plan_ctx: PlanContext,
-    ) -> None:
-        self._sources, self._uniform_rows, self._params, self._step, self._plan_ctx = (
-            sources,
-            uniform_rows,
-            params,
-            step,
-            plan_ctx,
-        )
+    def __init__(self, sources: Sequence[Source], params: Sequence[Value], step: int, plan_ctx: PlanContext) -> None:
+        self._sources, self._params, self._step, self._plan_ctx = sources, params, step, plan_ctx
 
     async def evaluate(self, rows: range, ctx: SessionContext, tx: Transaction) -> list[Sequence[Value]] | None:
         """Return a list or :class:`Repeated` per column, or None if a value gives an error or a warning."""
@@ -65,24 +50,16 @@ class ValuesEvaluator:
         result: list[Sequence[Value]] = []
         #: Positions of the columns that DuckDB computes, all in one query.
         deferred: list[int] = []
-        sources, varying = self._sources, set[int]()
-        if self._uniform_rows is not None:
-            sources = self._uniform_rows.compile_row(self._get_row_params(rows.start), self._plan_ctx)
-            varying = self._uniform_rows.find_varying(self._params, self._step, rows)
-        for position, source in enumerate(sources):
-            if isinstance(source, RowExpression) and (source.fast is None or not varying.isdisjoint(source.literals)):
+        for position, source in enumerate(self._sources):
+            if isinstance(source, RowExpression) and not self._has_one_program(source, rows):
                 deferred.append(position)
                 result.append(())
                 continue
             try:
                 result.append(await self._evaluate_column(source, rows, ctx, time_slice))
-            except FallbackToDuckDB:
+            except RestartInDuckDB:
                 deferred.append(position)
                 result.append(())
-            except MySQLError:
-                if ctx.kill_query:
-                    raise
-                return None
         expressions = [source for position in deferred if isinstance(source := self._sources[position], RowExpression)]
         nodes = [expression.node for expression in expressions]
         deferred_values: list[list[Value]] = [[] for _ in deferred]
@@ -97,6 +74,9 @@ class ValuesEvaluator:
         for position, column in zip(deferred, deferred_values, strict=True):
             result[position] = column
         return result
+
+    def _has_one_program(self, source: RowExpression, rows: range) -> bool:
+        return source.fast is not None and all(are_identical(self._slice_literals(at, rows)) for at in source.pinned)
 
     async def _evaluate_column(
         self, source: Source, rows: range, ctx: SessionContext, time_slice: TimeSlice

@@ -10,7 +10,7 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
-from aurora_mysql.catalog.model import HIDDEN_KEY, Column, ColumnType, Table
+from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -32,6 +32,7 @@ from aurora_mysql.sql.dml.rows.row_inserter import BATCH_ROWS, DEFAULT, InsertRu
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter, get_implicit_value
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.result import LocalInfile, Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.result_types import make_string_type
 from aurora_mysql.sql.syntax.lexer import TokenCursor
 from aurora_mysql.sql.syntax.parser import parse_one_mysql
 from aurora_mysql.sql.translate.clauses.from_clause import resolve_table
@@ -446,11 +447,7 @@ def _to_bytes_if_invalid(text: str) -> str | bytes:
 
 def _compile_set_clause(load: _LoadStatement, plan_ctx: PlanContext) -> list[RowExpression | None]:
     """Compile the SET clause over a row of the table's columns followed by the variables in field order."""
-    variables = [
-        Column(field, ColumnType("longtext", charset="utf8mb4", collation="utf8mb4_0900_ai_ci"))
-        for field in load.fields
-        if isinstance(field, str)
-    ]
+    variables = [Column(field, make_string_type()) for field in load.fields if isinstance(field, str)]
     names = {column.name for column in variables}
     columns = tuple(c for c in load.table.columns if c.name != HIDDEN_KEY)
     input_table = dataclasses.replace(load.table, columns=(*columns, *variables), indexes=())

@@ -17,8 +17,8 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.select_plan import SelectPlan
-from aurora_mysql.sql.query.sequential.select import SequentialPlan
 from aurora_mysql.sql.query.side_effects import impure_functions
+from aurora_mysql.sql.query.stateful_plan import StatefulPlan
 from aurora_mysql.sql.result import ResultSet, Value
 from aurora_mysql.sql.translate.output import OutputColumn
 
@@ -95,7 +95,7 @@ async def try_evaluate_batch(
     if impure_functions(nodes, plan_ctx):
         return None
     plan = plan_select(query, plan_ctx)
-    inner = plan.source if isinstance(plan, SequentialPlan) else plan
+    inner = plan.source if isinstance(plan, StatefulPlan) else plan
     if not isinstance(inner, SelectPlan) or inner.select.stored_calls:
         return None
     result = await plan.run(ctx, tx, ())

@@ -59,6 +59,14 @@ def has_children(plan_ctx: PlanContext, ctx: SessionContext, table: Table) -> bo
     return checks_parents(ctx) and (table.database, table.name) in plan_ctx.engine.catalog.referencing
 
 
+def list_children(plan_ctx: PlanContext, ctx: SessionContext, table: Table) -> Sequence[tuple[Table, ForeignKey]]:
+    """Return the foreign keys that reference `table`, in the order in which they act."""
+    children = plan_ctx.engine.catalog.referencing.get((table.database, table.name), ())
+    if not ctx.sorts_foreign_keys:
+        return children
+    return sorted(children, key=lambda child: f"{child[0].database}/{child[1].name}")
+
+
 async def require_parents(
     plan_ctx: PlanContext,
     ctx: SessionContext,
@@ -199,7 +207,7 @@ async def cascade_to_children(
         MySQLError: 1451 or 1217 for RESTRICT, NO ACTION, more than 15 nested cascades, or a value that the child's
             column can't hold; 1452, 1216, 1761 or 3819 for a row that a cascade changes.
     """
-    children = plan_ctx.engine.catalog.referencing.get((table.database, table.name))
+    children = list_children(plan_ctx, ctx, table)
     if not children or table.temporary or not checks_parents(ctx):
         return
     path = [*ancestors, (table.id, old)]

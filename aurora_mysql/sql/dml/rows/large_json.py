@@ -9,8 +9,8 @@ from typing import TypeVar
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.json_format import ParsedJson
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.functions.compiled import FallbackToDuckDB, RowFunction
+from aurora_mysql.sql.context.session import RowFunction, SessionContext
+from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.result import Value
 
 #: JSON up to this length parses in a few milliseconds.
@@ -33,14 +33,14 @@ _Source = TypeVar("_Source", int | RowFunction, RowFunction)
 
 
 def decline_large_json(column: Column, source: _Source) -> _Source | RowFunction:
-    """Wrap a parameter index or function for the non-blocking path: large JSON raises `FallbackToDuckDB`."""
+    """Wrap a parameter index or function for the non-blocking path: large JSON raises `RestartInDuckDB`."""
     if column.type.name != "json":
         return source
 
     def value_of(row: Row, params: Sequence[Value], ctx: SessionContext) -> Value:
         value = params[source] if isinstance(source, int) else source(row, params, ctx)
         if is_large_json(column, value):
-            raise FallbackToDuckDB
+            raise RestartInDuckDB
         return value
 
     return value_of

@@ -28,11 +28,11 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import LATER, Later, ResultCallback
-from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.dml.rows.large_json import decline_large_json
 from aurora_mysql.sql.dml.rows.row_expression import set_last_insert_id
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter
-from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB, RowFunction
+from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.result import Ok, Value
 
 
@@ -147,7 +147,7 @@ class OneRowUpdate(OneRowWrite):
                     new[position] = None
                 else:
                     return None
-        except (MySQLError, FallbackToDuckDB, _Judgement):
+        except (MySQLError, RestartInDuckDB, _Judgement):
             return None
         image = tuple(new)
         return writer.apply_on_update(old, image, self._assigned, ctx) if self._stamps else image
@@ -280,7 +280,7 @@ class OneRowInsert(OneRowWrite):
                     row[position] = converters[position](value, 1, _judge)
                 elif not nullable:
                     return None
-        except (MySQLError, FallbackToDuckDB, _Judgement):
+        except (MySQLError, RestartInDuckDB, _Judgement):
             return None
         return row
 
@@ -306,7 +306,7 @@ class OneRowInsert(OneRowWrite):
             if generated and (value := engine.auto_increment.peek(self._table)) == AUTO_INCREMENT_LIMIT:
                 return None
             number = convert(value, 1, _judge)
-        except (MySQLError, FallbackToDuckDB, _Judgement):
+        except (MySQLError, RestartInDuckDB, _Judgement):
             return None
         row[auto] = number
         if generated:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.transaction.locking import enter_gap, wait_for_gap
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys, find_unique
@@ -115,8 +115,14 @@ async def _refuse_duplicates(writer: TableWriter, tx: Transaction, old: Row, new
     """Lock the unique values in which `new` differs from `old`, and raise 1062 if another row has one."""
     for index in writer.unique:
         values = writer.get_index_values(index, new)
-        if values == writer.get_index_values(index, old):
+        if values == writer.get_index_values(index, old) or _keeps_prefixes(writer, index, old, new):
             continue
         conflict = await find_unique(tx, writer.table, index, values, for_insert=True)
         if conflict is not None and conflict != old:
             raise writer.build_duplicate_error(index, new)
+
+
+def _keeps_prefixes(writer: TableWriter, index: Index, old: Row, new: Row) -> bool:
+    """Return True if the row stays in its place of an index, where earlier releases may have put other rows too."""
+    get_value = writer.engine.keys_of(writer.table).unique.get(index.name)
+    return get_value is not None and get_value(old) == get_value(new)

@@ -1,10 +1,10 @@
-"""Evaluate an expression over one row: in Python where that is exact, otherwise in DuckDB."""
+"""Evaluate an expression over one row: in the row executor, or as a query if it reads tables or has a rare value."""
 
 from __future__ import annotations
 
 import contextlib
 import datetime as dt
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from functools import cached_property
@@ -22,40 +22,65 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
-from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.dml.rows.batch_evaluation import assigns_variable, try_evaluate_batch
-from aurora_mysql.sql.dml.rows.row_template import substitute_literals
-from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB, RowFunction, compile_typed_expression
 from aurora_mysql.sql.expressions import types
+from aurora_mysql.sql.expressions.literals import try_literal_bytes
 from aurora_mysql.sql.expressions.parameters import to_session_time
+from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.functions.column_coercion import of_column
-from aurora_mysql.sql.functions.scalar.information import with_defaults
+from aurora_mysql.sql.functions.scalar.information import store_insert_id, with_defaults
 from aurora_mysql.sql.functions.scalar.temporal_conversion import ZERO_DATE_FUNCTION
+from aurora_mysql.sql.query.compiled_expression import CompiledExpression, try_compile_expression
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.read_locks.statements import IS_INSERT_VALUE
 from aurora_mysql.sql.result import ResultSet, Value
+from aurora_mysql.sql.syntax.fingerprint import literal_key, measure_literal
+from aurora_mysql.sql.syntax.parser import substitute_literals
 from aurora_mysql.sql.syntax.statement import to_literal
 from aurora_mysql.sql.translate.select import translate_select
 
+#: An expression keeps its programs for this many combinations of the literals that a program depends on.
+_MAX_VARIANTS = 16
+
 
 class RowExpression:
-    """An expression over rows of `table`. DuckDB evaluates it if the Python function `fast` is None or declines."""
+    """An expression over rows of `table`, for any literals of the kinds in `plan_ctx`.
 
-    def __init__(self, node: exp.Expression, table: Table, plan_ctx: PlanContext) -> None:
+    Attributes:
+        fast: computes the value without a wait or a warning, or raises RestartInDuckDB. None if it always would.
+        is_statement_constant: with the same literals, all rows of a statement get one value: NOW(), but not UUID().
+        pinned: the literals for whose other values the expression must be compiled again.
+    """
+
+    def __init__(self, node: exp.Expression, table: Table, plan_ctx: PlanContext, *, may_query: bool = True) -> None:
         node, self._sets_insert_id = unwrap_last_insert_id(with_defaults(node, table))
         self.node, self._table, self._services = plan_ctx.track_temporary(node), table, plan_ctx.services
-        part = compile_typed_expression(node, table, plan_ctx, no_fallback=False)
-        self.fast = None if part is None else part.run
-        #: True if, given the same literals, all rows of a statement get one value: NOW(), but not UUID() or a column.
-        self.is_statement_constant = part is not None and part.constant and not self._sets_insert_id
-        if self.fast is None:
-            plan_ctx.pin_literals(node)
+        self.fast: RowFunction | None = _try_read_literal(node)
+        self.is_statement_constant = self.fast is not None and not self._sets_insert_id
+        self._compiled = compiled = None if self.fast else try_compile_expression(node, table, plan_ctx)
+        self.pinned = frozenset[int]()
+        if compiled is not None:
+            self.is_statement_constant = compiled.is_constant and not self._sets_insert_id
+            self._variants = _Variants(node, table, plan_ctx, compiled) if compiled.pinned | compiled.sized else None
+            self.fast = None if compiled.may_wait else (self._variants or compiled).compute
+            self.pinned = compiled.pinned
+        elif self.fast is None and may_query:
+            self.pinned = self.literals
             if node.find(exp.Query, exp.Anonymous) is not None:
                 # Translate now, so that the statement records privileges for the tables and functions used.
                 translate_select(
                     _build_query(node.copy(), table, [None] * len(table.columns), plan_ctx.ctx),
                     _make_nested_context(plan_ctx),
                 )
+            if any(isinstance(plan_ctx.params[at], tuple) for at in self.literals):
+                plan_ctx.pin_literals(node)  # the syntax tree can't take another list
+
+    @classmethod
+    def try_compile(cls, node: exp.Expression, table: Table, plan_ctx: PlanContext) -> RowExpression | None:
+        """Return the expression only if it is `fast`, for a caller whose own query can compute the others."""
+        expression = cls(node, table, plan_ctx, may_query=False)
+        return None if expression.fast is None else expression
 
     @property
     def sets_insert_id(self) -> bool:
@@ -96,12 +121,14 @@ class RowExpression:
     async def evaluate(self, row: Row, params: Sequence[Value], ctx: SessionContext, tx: Transaction) -> Value:
         """Evaluate for `row` and return the value as a client would see it. Raises 1054, 1690 and others."""
         try:
-            value = (
-                await self._evaluate_in_duckdb(row, params, ctx, tx)
-                if self.fast is None
-                else self.fast(row, params, ctx)
-            )
-        except FallbackToDuckDB:
+            if self._compiled is not None:
+                compiled = self._compiled if self._variants is None else self._variants.choose(params, ctx)
+                value = await compiled.evaluate(row, params, ctx, tx)
+            elif self.fast is not None:
+                value = self.fast(row, params, ctx)
+            else:
+                raise RestartInDuckDB
+        except RestartInDuckDB:
             value = await self._evaluate_in_duckdb(row, params, ctx, tx)
         if self._sets_insert_id:
             set_last_insert_id(ctx, value)
@@ -125,7 +152,7 @@ class RowExpression:
                     fallbacks.append(number)
                 else:
                     value = self.fast(row, (), ctx)
-            except FallbackToDuckDB:
+            except RestartInDuckDB:
                 fallbacks.append(number)
             results.append(value)
         if fallbacks:
@@ -141,7 +168,7 @@ class RowExpression:
     async def _evaluate_in_duckdb(
         self, row: Row, params: Sequence[Value], ctx: SessionContext, tx: Transaction
     ) -> Value:
-        node = self.node.copy() if self.fast is None else substitute_literals(self.node, params)
+        node = substitute_literals(self.node, params)
         query = _build_query(node, self._table, row, ctx)
         # Literals are not parameterized: this tree is planned for one row and discarded.
         plan_ctx = replace(make_runtime_context(self._services, ctx), stores_values=True)
@@ -156,6 +183,48 @@ class RowExpression:
         assert isinstance(result, ResultSet) and isinstance(result.rows, list)
         value = result.rows[0][0]
         return int(value) if isinstance(value, bool) else value
+
+
+class _Variants:
+    """The programs of an expression that depends on some of its literals, such as ROUND on its number of digits."""
+
+    def __init__(self, node: exp.Expression, table: Table, plan_ctx: PlanContext, first: CompiledExpression) -> None:
+        self._node, self._table, self._services = node, table, plan_ctx.services
+        self._pinned, self._sized = sorted(first.pinned), sorted(first.sized - first.pinned)
+        self._programs: dict[Hashable, CompiledExpression | None] = {self._make_key(plan_ctx.params): first}
+
+    def _make_key(self, params: Sequence[Value]) -> Hashable:
+        return *[literal_key(params[at]) for at in self._pinned], *[measure_literal(params[at]) for at in self._sized]
+
+    def choose(self, params: Sequence[Value], ctx: SessionContext) -> CompiledExpression:
+        """Return the program for these literals. Raises RestartInDuckDB if there is none."""
+        key = self._make_key(params)
+        if key not in self._programs:
+            if len(self._programs) >= _MAX_VARIANTS:
+                self._programs.clear()
+            plan_ctx = make_runtime_context(self._services, ctx, params)
+            with plan_ctx.planning():
+                node = plan_ctx.track_temporary(substitute_literals(self._node, params))
+                compiled = try_compile_expression(node, self._table, plan_ctx)
+            if compiled and not (
+                compiled.pinned <= {*self._pinned} and compiled.sized <= {*self._pinned, *self._sized}
+            ):
+                return compiled  # it depends on more than the key
+            self._programs[key] = compiled
+        if (compiled := self._programs[key]) is None:
+            raise RestartInDuckDB
+        return compiled
+
+    def compute(self, row: Row, params: Sequence[Value], ctx: SessionContext) -> Value:
+        return self.choose(params, ctx).compute(row, params, ctx)
+
+
+def _try_read_literal(node: exp.Expression) -> RowFunction | None:
+    """Return the function for a literal by itself, which is the most common value and needs no program."""
+    if (data := try_literal_bytes(node)) is not None or isinstance(node, exp.Null):
+        return lambda row, params, ctx: data
+    index = node.meta.get("param") if isinstance(node, exp.Literal) else None
+    return None if index is None else lambda row, params, ctx: params[index]
 
 
 async def evaluate_all_in_duckdb(
@@ -213,7 +282,7 @@ def unwrap_last_insert_id(node: exp.Expression) -> tuple[exp.Expression, bool]:
 
 def set_last_insert_id(ctx: SessionContext, value: Value) -> None:
     """Apply the side effect of ``LAST_INSERT_ID(value)``."""
-    ctx.last_insert_id = ctx.id_from_function = int(value or 0)
+    store_insert_id(ctx, int(value or 0))
 
 
 def _inline_literals(node: exp.Expression) -> exp.Expression:

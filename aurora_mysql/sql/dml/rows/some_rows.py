@@ -12,10 +12,9 @@ from aurora_mysql.engine.transaction.fast_path import enters_now, keep_ranges_no
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row, is_same_row
-from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.dml.rows.one_row import OneRowDelete, OneRowUpdate, updated
 from aurora_mysql.sql.dml.rows.table_writer import TableWriter
-from aurora_mysql.sql.evaluator.compiler import RowFunction
 from aurora_mysql.sql.expressions.tree import Run
 from aurora_mysql.sql.query.row_runner import try_run_now
 from aurora_mysql.sql.result import Ok, Value

@@ -18,13 +18,13 @@ from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
 from aurora_mysql.redo.record import Row, is_same_row
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.dml.rows.multi_valued_keys import multi_valued_keys
 from aurora_mysql.sql.dml.rows.row_expression import RowExpression
-from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB, RowFunction
 from aurora_mysql.sql.expressions.literals import literal_bytes
 from aurora_mysql.sql.expressions.parameters import statement_time, to_session_time
+from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.expressions.truth import is_true
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.functions.scalar.regexps import allow_old_syntax
@@ -54,12 +54,12 @@ class TableWriter:
         self.columns = tuple(c for c in table.columns if c.name != HIDDEN_KEY)
         self.auto = table.auto_increment_column
         self.auto_position = None if self.auto is None else table.position[self.auto.name.lower()]
-        self.unique = sorted(
-            (index for index in table.indexes if index.unique), key=lambda index: index is not table.key_index
-        )
+        self.unique = table.unique_indexes
         self.multi_valued = multi_valued_keys(table)
         self._positions = {
-            i.name: [table.position[c.lower()] for c in i.columns] for i in table.indexes if i.declared_unique
+            i.name: [table.position[c.lower()] for c in i.columns]
+            for i in (*table.indexes, *self.unique)
+            if i.declared_unique
         }
         #: Keyed by (settings, lenient).
         self._converters: dict[tuple[SessionSettings, bool], list[Converter]] = {}
@@ -165,7 +165,7 @@ class TableWriter:
             return None
         try:
             return [expression.constant((), (), ctx)]
-        except (MySQLError, FallbackToDuckDB):
+        except RestartInDuckDB:
             return None  # the row path reports the error
 
     def get_initial_value(self, column: Column) -> Value:
@@ -182,7 +182,7 @@ class TableWriter:
         return mysql_error(
             1062,
             render_key(index.truncate_to_prefixes(self.get_index_values(index, row))),
-            f"{self.table.name}.{index.name}",
+            f"{self.table.name}.{index.name.rstrip()}",
         )
 
     def get_index_values(self, index: Index, row: Row) -> list[Value]:

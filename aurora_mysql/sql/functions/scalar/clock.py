@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import calendar
-import datetime as dt
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions import types, zero_dates
 from aurora_mysql.sql.expressions.expression import (
     TypedSql,
@@ -25,32 +21,23 @@ from aurora_mysql.sql.expressions.expression import (
     evaluate_once,
     text_literal,
 )
-from aurora_mysql.sql.expressions.parameters import Now, statement_time, to_session_time
+from aurora_mysql.sql.expressions.parameters import Now
 from aurora_mysql.sql.expressions.scope import Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.compiled import (
-    CompiledExpr,
-    Compiler,
-    FallbackToDuckDB,
-    UnsupportedExpression,
-    map_value,
-)
-from aurora_mysql.sql.functions.parameters import DATETIME
 from aurora_mysql.sql.functions.registry import Volatility, native, special
 from aurora_mysql.sql.functions.scalar.temporal_conversion import date_format
-from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.dialect import TYPED_LITERAL
-from aurora_mysql.sql.udf.temporal_text import read_moment, time_of
+from aurora_mysql.sql.udf.temporal_text import read_moment
 
 #: Unix timestamps end with 3001-01-18 23:59:59.999999 UTC.
 _UNIX_TIME_END = 32_536_771_200
 
-#: For each result kind: its conversion from a datetime in SQL and in Python.
-_CONVERSIONS: dict[str, tuple[Callable[[TypedSql], str], Callable[[dt.datetime], Any]]] = {
-    "datetime": (as_datetime, lambda now: now),
-    "date": (as_calendar_date, dt.datetime.date),
-    "time": (as_time, time_of),
+#: For each result kind: its conversion from a datetime.
+_CONVERSIONS: dict[str, Callable[[TypedSql], str]] = {
+    "datetime": as_datetime,
+    "date": as_calendar_date,
+    "time": as_time,
 }
 
 
@@ -73,33 +60,12 @@ def _current(
     kind: str, *names: str, utc: bool = False, volatility: Volatility = Volatility.STABLE, **properties: Any
 ) -> None:
     """Register a function that returns the statement's start time as a `kind`: datetime, date or time."""
-    to_sql, to_value = _CONVERSIONS[kind]
+    to_sql = _CONVERSIONS[kind]
 
     @native(*names, arity=0 if kind == "date" else (0, 1), volatility=volatility, **properties)
     def function(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
         digits = _precision(translator, args)
         return TypedSql(to_sql(_now_sql(translator, digits, utc=utc)), SqlType(kind, scale=digits))
-
-    @function.row_syntax
-    def compile_call(compiler: Compiler, node: exp.Expression) -> CompiledExpr:
-        digits = compiler.pin_integer(node.expressions[0]) if node.expressions else 0
-        if digits > 6:
-            raise UnsupportedExpression
-        get_start, unit = compiler.statement_start(statement_time).run, 10 ** (6 - digits)
-        # The last start time, its time zone and the result, because a statement may ask for each of its rows.
-        cache: tuple[Any, Any, Any] = (None, None, None)
-
-        def now(row: Row, params: Sequence[Value], ctx: SessionContext) -> Any:
-            nonlocal cache
-            start: Any = get_start(row, params, ctx)
-            zone, (cached_start, cached_zone, result) = ctx.settings.time_zone, cache
-            if cached_start is not start or cached_zone != zone:
-                naive = start.replace(tzinfo=None) if utc else to_session_time(start, ctx)
-                result = to_value(naive.replace(microsecond=naive.microsecond // unit * unit))
-                cache = start, zone, result
-            return result
-
-        return CompiledExpr(SqlType(kind, scale=digits), now, constant=True)
 
 
 _current("datetime", "now", "current_timestamp", "localtime", "localtimestamp", nullable=False)
@@ -145,24 +111,6 @@ def unix_timestamp(translator: ExpressionTranslator, args: list[TypedSql]) -> st
     return TypedSql(f"CAST({seconds} AS {types.duckdb_type(t)})", t)
 
 
-@unix_timestamp.row
-def _compile_unix_timestamp(compiler: Compiler, args: list[CompiledExpr]) -> CompiledExpr:
-    if not args:
-        return map_value(compiler.statement_start(statement_time), types.INT, lambda start: int(start.timestamp()))
-    value = DATETIME.to_value(compiler, args[0])
-    if value.t.scale or compiler.plan_ctx.settings.zone_name != "UTC":
-        raise UnsupportedExpression
-    compiler.require_fallback()
-
-    def to_seconds(datetime: dt.datetime) -> int:
-        seconds = calendar.timegm(datetime.timetuple())
-        if not 0 <= seconds < _UNIX_TIME_END:
-            raise FallbackToDuckDB
-        return seconds
-
-    return map_value(value, types.INT, to_seconds)
-
-
 @special("at time zone", syntax={exp.AtTimeZone: ("this",)})
 def at_time_zone(translator: ExpressionTranslator, node: exp.AtTimeZone, scope: Scope) -> TypedSql:
     """Translate the operand of ``CAST(value AT TIME ZONE 'UTC' AS DATETIME)``. MySQL drops fractions of a second."""
@@ -192,18 +140,3 @@ def from_unixtime(translator: ExpressionTranslator, args: list[TypedSql]) -> Typ
     if len(args) > 1:
         return date_format.call(translator, [TypedSql(sql, types.datetime(6)), args[1]])
     return TypedSql(sql, types.datetime({"decimal": min(n.type.scale, 6), "double": 6}.get(n.type.kind, 0)))
-
-
-@from_unixtime.row
-def _compile_from_unixtime(_: Compiler, args: list[CompiledExpr]) -> CompiledExpr:
-    if len(args) > 1 or args[0].t.kind != "int":
-        raise UnsupportedExpression
-    get_seconds = args[0].run
-
-    def to_datetime(row: Row, params: Sequence[Value], ctx: SessionContext) -> Value:
-        seconds: Any = get_seconds(row, params, ctx)
-        if seconds is None or not 0 <= seconds < _UNIX_TIME_END:
-            return None
-        return to_session_time(dt.datetime.fromtimestamp(seconds, dt.UTC), ctx)
-
-    return CompiledExpr(types.datetime(), to_datetime, constant=args[0].constant)

@@ -5,27 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
-
-from sqlglot import exp
 
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
-from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions import operators, types
 from aurora_mysql.sql.expressions.expression import CONNECTION_COLLATION, TypedSql, as_datetime, as_number, as_string
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.compiled import (
-    CompiledExpr,
-    Compiler,
-    UnsupportedExpression,
-    common_collation,
-    limit_length,
-    map_values,
-    share_value,
-)
-from aurora_mysql.sql.functions.parameters import ANY, DOUBLE, STRING
+from aurora_mysql.sql.functions.parameters import ANY, DOUBLE
 from aurora_mysql.sql.functions.registry import ALL, UNLIMITED, builtin, first_length, native
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.udf.registry import udf
@@ -44,21 +30,7 @@ def _coalesce_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> Typ
     )
 
 
-def _compile_coalesce(compiler: Compiler, args: list[CompiledExpr]) -> CompiledExpr:
-    args, t = compiler.in_common_type(args)
-    branches = [arg.run for arg in args]
-
-    def first_not_null(row: Row, params: Sequence[Value], ctx: SessionContext) -> Value:
-        for branch in branches:
-            value = branch(row, params, ctx)
-            if value is not None:
-                return value
-        return None
-
-    return CompiledExpr(t, first_not_null, constant=all(arg.constant for arg in args))
-
-
-_coalescing = partial(native, max_length=_longest, nullable=all, passes_argument=True, row_hook=_compile_coalesce)
+_coalescing = partial(native, max_length=_longest, nullable=all, passes_argument=True)
 _coalescing("coalesce", arity=(1, UNLIMITED))(_coalesce_sql)
 _coalescing("ifnull", arity=2)(_coalesce_sql)
 
@@ -69,20 +41,7 @@ def nullif(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     return TypedSql(f"CASE WHEN {is_equal} THEN NULL ELSE {args[0].sql} END", args[0].type.without_declaration())
 
 
-@nullif.row
-def _compile_nullif(compiler: Compiler, args: list[CompiledExpr]) -> CompiledExpr:
-    def unless_equal(first: CompiledExpr) -> CompiledExpr:
-        value, is_equal = first.run, compiler.compare(exp.EQ, first, args[1]).run
-        return CompiledExpr(
-            first.t.without_declaration(),
-            lambda row, params, ctx: None if is_equal(row, params, ctx) else value(row, params, ctx),
-            constant=first.constant and args[1].constant,
-        )
-
-    return share_value(args[0], args[1:], unless_equal)
-
-
-@builtin("isnull", args=(ANY,), returns=types.BOOL, sql="({0} IS NULL)", handles_null=True, infallible=True)
+@builtin("isnull", args=(ANY,), returns=types.BOOL, sql="({0} IS NULL)", handles_null=True)
 def isnull(value: Value) -> int:
     return int(value is None)
 
@@ -149,27 +108,10 @@ def _fraction_digits(arg: TypedSql) -> int:
     return 6 if arg.type.textual or arg.type.kind in ("double", "float") else min(arg.type.decimals, 6)
 
 
-def _compile_extreme(choose: Callable[..., Any], compiler: Compiler, args: list[CompiledExpr]) -> CompiledExpr:
-    kinds = {arg.t.kind for arg in args}
-    if kinds == {"string"}:
-        args = [STRING.to_value(compiler, arg if compiler.no_fallback else limit_length(arg)) for arg in args]
-        t = SqlType("string", collation=common_collation(args))
-        return map_values(args, t, partial(_extreme_string, choose, t.collation or compiler.connection_collation))
-    is_temporal = len(kinds) == 1 and all(arg.t.temporal and not arg.t.zero for arg in args)
-    if not (is_temporal or kinds <= {"int", "uint", "decimal", "double"}):
-        raise UnsupportedExpression
-    # An integer literal is never negative.
-    if all(arg.t.kind == "uint" or (arg.literal and arg.t.kind == "int") for arg in args):
-        return map_values(args, types.UINT, choose)
-    return map_values(*compiler.in_common_type(args), choose)
-
-
 def _extreme_string(choose: Callable[..., str], collation: str, *values: str) -> str:
     return choose(values, key=lambda value: text_sort_key(value, collation))
 
 
 for _name, _choose in (("greatest", max), ("least", min)):
     udf(f"my_{_name}", None, "VARCHAR")(partial(_extreme_string, _choose))
-    native(_name, arity=(2, UNLIMITED), joins=ALL, max_length=_longest, row_hook=partial(_compile_extreme, _choose))(
-        partial(_extreme_sql, _name)
-    )
+    native(_name, arity=(2, UNLIMITED), joins=ALL, max_length=_longest)(partial(_extreme_sql, _name))

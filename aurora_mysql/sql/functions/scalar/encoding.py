@@ -18,8 +18,7 @@ from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.expressions.expression import TypedSql, as_blob, as_integer, as_string, as_unsigned, evaluate_once
 from aurora_mysql.sql.expressions.size_guard import guard_packet_size
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.functions.compiled import CompiledExpr, Compiler, map_value
-from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, UNSIGNED, WARNINGS, Implicit
+from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS, Implicit
 from aurora_mysql.sql.functions.registry import (
     FUNCTIONS,
     Function,
@@ -39,12 +38,12 @@ _BASE64_CHUNK_BYTES = 57 * 4096
 _AES_BLOCK_BYTES = 16
 
 
-@builtin("md5", args=(BYTES,), returns=types.STRING, max_length=32, sql="md5({0})", infallible=True)
+@builtin("md5", args=(BYTES,), returns=types.STRING, max_length=32, sql="md5({0})")
 def md5(data: bytes) -> str:
     return hashlib.md5(data, usedforsecurity=False).hexdigest()
 
 
-@builtin("sha1", "sha", args=(BYTES,), returns=types.STRING, max_length=40, sql="sha1({0})", infallible=True)
+@builtin("sha1", "sha", args=(BYTES,), returns=types.STRING, max_length=40, sql="sha1({0})")
 def sha1(data: bytes) -> str:
     return hashlib.sha1(data, usedforsecurity=False).hexdigest()
 
@@ -54,7 +53,6 @@ def sha1(data: bytes) -> str:
     args=(BYTES, INT),
     returns=types.STRING,
     max_length=128,
-    infallible=True,
     udf="my_sha2",
     sql="CASE WHEN {1} IN (0, 256) THEN sha256({0}) ELSE my_sha2({0}, {1}) END",
 )
@@ -72,7 +70,6 @@ def crc32(data: bytes) -> int:
     args=(BYTES,),
     returns=types.STRING,
     max_length=lambda lengths, counts: 8 * lengths[0],
-    infallible=True,
     has_udf=False,
 )
 def hex_(data: bytes) -> str:
@@ -92,11 +89,6 @@ def _hex_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     return evaluate_once(as_blob(args[0]), guarded)
 
 
-@hex_.row
-def _compile_hex(compiler: Compiler, args: list[CompiledExpr]) -> CompiledExpr | None:
-    return map_value(UNSIGNED.to_value(compiler, args[0]), types.STRING, "{:X}".format) if args[0].t.numeric else None
-
-
 @udf("my_hex_number", ["DOUBLE"], "VARCHAR")
 def _hex_of_double(value: float) -> str:
     """Evaluate HEX of a number for the queries that a writer of an earlier version offloads."""
@@ -105,7 +97,7 @@ def _hex_of_double(value: float) -> str:
     return f"{int(value + (0.5 if value > 0 else -0.5)) % 2**64:X}"
 
 
-@builtin("unhex", args=(STRING,), returns=types.BINARY, max_length=first_length, infallible=True)
+@builtin("unhex", args=(STRING,), returns=types.BINARY, max_length=first_length)
 def unhex(digits: str) -> bytes | None:
     try:
         return binascii.unhexlify("0" * (len(digits) % 2) + digits)

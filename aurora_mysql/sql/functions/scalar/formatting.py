@@ -18,7 +18,6 @@ from aurora_mysql.sql.expressions.expression import (
     as_unsigned,
 )
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.functions.compiled import CompiledExpr, Compiler, UnsupportedExpression
 from aurora_mysql.sql.functions.parameters import DOUBLE, INT, STRING, WARNINGS, Parameter
 from aurora_mysql.sql.functions.registry import builtin, native, string_like, unbounded_length
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
@@ -36,7 +35,7 @@ def _numeral_sql(arg: TypedSql) -> str:
 
 #: A number as its decimal digits, or any other value as a string. Unlike with `STRING`, a BIT value or a hexadecimal
 #: literal is a number.
-_NUMERAL = Parameter("VARCHAR", _numeral_sql, STRING.to_value)
+_NUMERAL = Parameter("VARCHAR", _numeral_sql)
 
 
 @builtin("conv", args=(_NUMERAL, INT, INT), returns=types.STRING, max_length=65)
@@ -109,12 +108,6 @@ def _format_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
         value = TypedSql(f"my_round_double({as_double(value)}, greatest({as_integer(args[1])}, 0), TRUE)", types.DOUBLE)
     locales = [TypedSql(f"my_known_locale(COALESCE({as_string(a)}, 'NULL'), {WARN})", types.STRING) for a in args[2:]]
     return format_.udf_call(translator, [value, args[1], *locales])
-
-
-@format_.row
-def _check_format(_: Compiler, args: list[CompiledExpr]) -> None:
-    if args[0].t.kind not in ("int", "uint", "decimal") or len(args) > 2:
-        raise UnsupportedExpression
 
 
 @builtin(

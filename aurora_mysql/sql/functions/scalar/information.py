@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
@@ -12,7 +12,6 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.timestamp_default import local_default
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import accounts_of
 from aurora_mysql.sql.context import named_locks
 from aurora_mysql.sql.context.plan import PlanContext
@@ -20,13 +19,12 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.expressions.builder import SessionCall
 from aurora_mysql.sql.expressions.casts import cast_to
-from aurora_mysql.sql.expressions.expression import TypedSql, as_double
+from aurora_mysql.sql.expressions.expression import TypedSql, as_double, as_integer, as_unsigned
 from aurora_mysql.sql.expressions.parameters import string_double
 from aurora_mysql.sql.expressions.scope import Scope
 from aurora_mysql.sql.expressions.short_circuit import referenced_tables
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.compiled import CompiledExpr, Compiler, UnsupportedExpression
 from aurora_mysql.sql.functions.registry import UNLIMITED, Volatility, builtin, native, special
 from aurora_mysql.sql.functions.row_calls import session_row_call, sleep
 from aurora_mysql.sql.result import Value
@@ -56,12 +54,6 @@ def _session_value(
             t,
             is_system_constant=system,
         )
-
-    @function.row
-    def compile_call(compiler: Compiler, _: list[CompiledExpr]) -> CompiledExpr:
-        read = reader(compiler.plan_ctx)
-        is_constant = volatility is not Volatility.VOLATILE
-        return CompiledExpr(t, lambda row, params, ctx: read(ctx), literal=t.kind == "string", constant=is_constant)
 
 
 def _session(read: Callable[[SessionContext], Value]) -> _Reader:
@@ -127,30 +119,21 @@ def last_insert_id(translator: ExpressionTranslator, args: list[TypedSql]) -> st
     if not args:
         return f"CAST({translator.builder.param(lambda ctx, tx: ctx.last_insert_id)} AS UBIGINT)"
     value = translator.constant(args[0])
-    if not isinstance(value, int):
-        raise unsupported("LAST_INSERT_ID(expression)")
+    if isinstance(value, int):
+        return f"CAST({translator.builder.param(lambda ctx, _: store_insert_id(ctx, value))} AS UBIGINT)"
 
-    def store(ctx: SessionContext, _: Any) -> int:
-        ctx.last_insert_id = value
-        return value
+    async def store(_: Any, ctx: SessionContext, values: list[Any]) -> int | None:
+        store_insert_id(ctx, values[0])
+        return values[0]  # type: ignore[no-any-return]
 
-    return f"CAST({translator.builder.param(store)} AS UBIGINT)"
+    number = TypedSql(as_integer(args[0]), types.INT)
+    return as_unsigned(TypedSql(session_row_call(translator.builder, store, [number]), types.INT))
 
 
-@last_insert_id.row
-def _compile_last_insert_id(_: Compiler, args: list[CompiledExpr]) -> CompiledExpr:
-    if not args:
-        return CompiledExpr(types.UINT, lambda row, params, ctx: ctx.last_insert_id, constant=True)
-    if args[0].t.kind not in ("int", "uint"):
-        raise UnsupportedExpression
-    argument = args[0].run
-
-    def store(row: Row, params: Sequence[Value], ctx: SessionContext) -> Value:
-        value: Any = argument(row, params, ctx)
-        ctx.last_insert_id = ctx.id_from_function = value or 0
-        return value
-
-    return CompiledExpr(types.UINT, store)
+def store_insert_id(ctx: SessionContext, value: int | None) -> int | None:
+    """Apply ``LAST_INSERT_ID(value)``, and return its result."""
+    ctx.last_insert_id = ctx.id_from_function = (value or 0) % 2**64
+    return None if value is None else ctx.last_insert_id
 
 
 _action = partial(native, returns=types.INT, volatility=Volatility.VOLATILE)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import datetime as dt
 import re
 from decimal import Decimal
 from typing import Any
@@ -29,18 +28,8 @@ from aurora_mysql.sql.expressions.expression import (
 )
 from aurora_mysql.sql.expressions.scope import Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.functions.compiled import (
-    CompiledExpr,
-    Compiler,
-    FallbackToDuckDB,
-    UnsupportedExpression,
-    map_values,
-    require_valid_date,
-    to_datetime,
-)
 from aurora_mysql.sql.functions.registry import special
 from aurora_mysql.sql.syntax.keywords import INTERVAL_UNITS
-from aurora_mysql.sql.udf.temporal import date_add
 
 #: Units that leave a date a date.
 _DATE_UNITS = {"YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "YEAR_MONTH"}
@@ -50,8 +39,6 @@ _PER_YEAR = {
 }  # fmt: skip
 #: Amounts are clamped to this many years: DuckDB fails on much longer intervals, and MySQL overflows long before.
 _MAX_YEARS = 20_000
-#: The row evaluator leaves larger amounts to DuckDB, which reports an overflow.
-_MAX_ROW_AMOUNT = 100_000
 #: An unsigned number with this many digits fits a BIGINT.
 _BIGINT_DIGITS = 18
 _INTEGER = re.compile(r"-?[0-9]{1,9}")
@@ -188,33 +175,6 @@ def translate_interval(
     return _shift(translator, translator.expr(value, scope), count, unit_name(interval.args["unit"]), sign)
 
 
-def compile_interval(
-    compiler: Compiler, value: CompiledExpr, amount: exp.Expression, unit_node: Any, sign: int
-) -> CompiledExpr:
-    """Compile `value + sign * INTERVAL amount unit` for a date or datetime, an integer amount and a simple unit."""
-    unit = "" if unit_node is None else str(unit_node.name).upper()
-    if value.t.kind not in ("date", "datetime") or unit not in _PER_YEAR:
-        raise UnsupportedExpression
-    compiler.require_fallback()
-    count, stays_date = compiler.compile(amount), value.t.kind == "date" and unit in _DATE_UNITS
-    if not isinstance(amount, exp.Literal) and count.t.kind != "int":
-        raise UnsupportedExpression
-
-    def shift(start: Any, units: Any) -> dt.date:
-        if isinstance(units, str) and _INTEGER.fullmatch(units):
-            units = int(units)
-        if not isinstance(units, int) or abs(units) > _MAX_ROW_AMOUNT:
-            raise FallbackToDuckDB
-        result = date_add(
-            to_datetime(require_valid_date(start)), str(abs(units)), unit, sign if units >= 0 else -sign, 0
-        )
-        if result is None:
-            raise FallbackToDuckDB
-        return result.date() if stays_date else result
-
-    return map_values((value, count), types.DATE if stays_date else types.datetime(value.t.scale), shift)
-
-
 def _date_shift(*names: str, sign: int) -> None:
     """Register a function of a value and an interval, or a number of days."""
 
@@ -225,12 +185,6 @@ def _date_shift(*names: str, sign: int) -> None:
             return translate_interval(translator, value, step, sign, scope)
         return _shift(translator, translator.expr(value, scope), translator.expr(step, scope), "DAY", sign)
 
-    @function.row_syntax
-    def compile_call(compiler: Compiler, node: exp.Anonymous) -> CompiledExpr:
-        value, step = node.expressions
-        amount, unit = (step.this, step.args.get("unit")) if isinstance(step, exp.Interval) else (step, exp.var("DAY"))
-        return compile_interval(compiler, compiler.compile(value), amount, unit, sign)
-
 
 _date_shift("adddate", "date_add", sign=1)
 _date_shift("subdate", "date_sub", sign=-1)
@@ -240,12 +194,6 @@ _date_shift("subdate", "date_sub", sign=-1)
 def timestampadd(translator: ExpressionTranslator, node: exp.Anonymous, scope: Scope) -> TypedSql:
     unit, amount, value = node.expressions
     return _shift(translator, translator.expr(value, scope), translator.expr(amount, scope), unit_name(unit), 1)
-
-
-@timestampadd.row_syntax
-def _compile_timestampadd(compiler: Compiler, node: exp.Anonymous) -> CompiledExpr:
-    unit, amount, value = node.expressions
-    return compile_interval(compiler, compiler.compile(value), amount, unit, 1)
 
 
 @special("timestampdiff", min_args=3, max_args=3)

@@ -21,7 +21,6 @@ from aurora_mysql.sql.expressions.scope import Scope
 from aurora_mysql.sql.expressions.size_guard import guard_packet_size
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.compiled import map_nullable
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
 from aurora_mysql.sql.functions.registry import builtin, native, special
 from aurora_mysql.sql.syntax.grammar.json_value import WITH_CLAUSES
@@ -189,7 +188,6 @@ def json_valid(document: str) -> bool:
 
 
 json_valid.duckdb(lambda translator, args: "FALSE" if args[0].type.numeric else None)
-json_valid.row(lambda compiler, args: map_nullable(args, types.BOOL, lambda _: 0) if args[0].t.numeric else None)
 
 
 @builtin("json_length", args=(STRING, STRING), returns=types.INT)

@@ -8,7 +8,6 @@ import uuid
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.expressions import types
-from aurora_mysql.sql.functions.compiled import map_value
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, Parameter
 from aurora_mysql.sql.functions.registry import Volatility, builtin
 
@@ -45,7 +44,6 @@ builtin("inet6_aton", args=(STRING,), returns=types.BINARY)(_pack_address)
 _PACKED_ADDRESS = Parameter(
     "BLOB",
     lambda arg: arg.sql if arg.type.kind == "binary" else "CAST(NULL AS BLOB)",
-    lambda compiler, arg: arg if arg.t.kind == "binary" else map_value(arg, types.BINARY, lambda value: None),
 )
 
 
@@ -80,7 +78,6 @@ def is_ipv4_mapped(data: bytes) -> bool:
     max_length=36,
     volatility=Volatility.VOLATILE,
     sql="CAST(uuid() AS VARCHAR)",
-    infallible=True,
 )
 def uuid_() -> str:
     return str(uuid.uuid4())

@@ -10,8 +10,6 @@ from decimal import ROUND_DOWN, ROUND_HALF_EVEN, ROUND_HALF_UP, Decimal, localco
 from functools import partial
 from typing import Any
 
-from sqlglot import exp
-
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.expressions import arithmetic, duckdb_forms, types, wide_decimals
 from aurora_mysql.sql.expressions.expression import (
@@ -25,14 +23,6 @@ from aurora_mysql.sql.expressions.expression import (
 )
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.compiled import (
-    EXACT,
-    CompiledExpr,
-    Compiler,
-    UnsupportedExpression,
-    map_value,
-    to_number,
-)
 from aurora_mysql.sql.functions.parameters import DOUBLE
 from aurora_mysql.sql.functions.registry import Volatility, builtin, native
 from aurora_mysql.sql.udf.numeric import leading_number
@@ -118,8 +108,7 @@ def _logarithm(arg: TypedSql, name: str = "ln") -> TypedSql:
 
 native("ln", arity=1)(lambda translator, args: _logarithm(args[0]))
 native("log10", arity=1)(lambda translator, args: _logarithm(args[0], "log10"))
-# DuckDB's log2() sometimes differs from MySQL's in the last digit.
-native("log2", arity=1, returns=types.DOUBLE)(lambda translator, args: f"({_logarithm(args[0]).sql} / {math.log(2)})")
+native("log2", arity=1)(lambda translator, args: _logarithm(args[0], "log2"))
 
 
 @native("log", arity=(1, 2))
@@ -146,20 +135,6 @@ def abs_(_: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     return n if n.type.kind == "uint" else TypedSql(f"abs({n.sql})", n.type.without_declaration())
 
 
-@abs_.row
-def _compile_abs(_: Compiler, args: list[CompiledExpr]) -> CompiledExpr:
-    n = to_number(args[0])
-    if n.t.kind == "int":
-        return map_value(n, n.t.without_declaration(), _abs_bigint)
-    return map_value(n, n.t.without_declaration(), EXACT.abs if n.t.kind == "decimal" else abs)
-
-
-def _abs_bigint(value: int) -> int:
-    if value == -(2**63):
-        raise mysql_error(1690, "BIGINT", f"abs({value})")
-    return abs(value)
-
-
 def _to_integer_sql(name: str, _: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     n = as_number(args[0])
     if n.type.integral:
@@ -173,19 +148,8 @@ def _to_integer_sql(name: str, _: ExpressionTranslator, args: list[TypedSql]) ->
     return TypedSql(f"CAST({name}({n.sql}) AS {types.duckdb_type(t)})", t)
 
 
-def _compile_to_integer(to_integer: Callable[[Any], int], _: Compiler, args: list[CompiledExpr]) -> CompiledExpr:
-    n = to_number(args[0])
-    if n.t.integral:
-        return n
-    if n.t.kind == "double":
-        return map_value(n, types.DOUBLE, lambda x: math.copysign(to_integer(x), x))
-    if n.t.kind != "decimal" or types.decimal_digits(n.t)[0] >= _BIGINT_DIGITS:
-        raise UnsupportedExpression
-    return map_value(n, types.INT, to_integer)
-
-
-native("ceiling", "ceil", arity=1, row_hook=partial(_compile_to_integer, math.ceil))(partial(_to_integer_sql, "ceil"))
-native("floor", arity=1, row_hook=partial(_compile_to_integer, math.floor))(partial(_to_integer_sql, "floor"))
+native("ceiling", "ceil", arity=1)(partial(_to_integer_sql, "ceil"))
+native("floor", arity=1)(partial(_to_integer_sql, "floor"))
 
 
 def _round_sql(translator: ExpressionTranslator, args: list[TypedSql], *, half: bool) -> TypedSql:
@@ -241,30 +205,6 @@ def _round_decimal_sql(n: TypedSql, places: int, *, half: bool) -> str:
 
 round_ = native("round", arity=(1, 2))(partial(_round_sql, half=True))
 native("truncate", arity=2)(partial(_round_sql, half=False))
-
-
-@round_.row_syntax
-def _compile_round(compiler: Compiler, node: exp.Anonymous) -> CompiledExpr:
-    """Compile ROUND to a literal number of decimals."""
-    value, *rest = node.expressions
-    n, places = to_number(compiler.compile(value)), compiler.pin_integer(rest[0]) if rest else 0
-    if n.t.integral:
-        return n
-    if n.t.kind == "double":
-        if not rest:
-            return map_value(n, types.DOUBLE, lambda x: round(x, 0))
-        return map_value(n, types.DOUBLE, lambda x: _round_double(x, places, True))
-    scale = min(places, n.t.scale)
-    digits = types.decimal_digits(n.t)[0] + scale + 1
-    if n.t.kind != "decimal" or n.t.display_scale is not None or places > types.MAX_SCALE or digits > types.MAX_DIGITS:
-        raise UnsupportedExpression
-    unit = Decimal(1).scaleb(-places)
-
-    def round_decimal(x: Any) -> Any:
-        # A cached plan also serves literals with other scales than that of the type.
-        return x if -x.as_tuple().exponent <= places else EXACT.plus(x.quantize(unit, ROUND_HALF_UP, EXACT))
-
-    return map_value(n, types.decimal(digits, scale), round_decimal)
 
 
 @udf("my_round_double", ["DOUBLE", "BIGINT", "BOOLEAN"], "DOUBLE")
@@ -342,8 +282,3 @@ def rand(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
 
 def _random_seed(_: Any, __: Any) -> int:
     return random.getrandbits(62)
-
-
-@rand.row
-def _compile_rand(_: Compiler, args: list[CompiledExpr]) -> CompiledExpr | None:
-    return None if args else CompiledExpr(types.DOUBLE, lambda row, params, ctx: random.random())

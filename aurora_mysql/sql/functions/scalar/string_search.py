@@ -34,14 +34,6 @@ from aurora_mysql.sql.expressions.expression import (
 )
 from aurora_mysql.sql.expressions.scope import Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.functions.compiled import (
-    CompiledExpr,
-    Compiler,
-    FallbackToDuckDB,
-    common_collation,
-    limit_length,
-    map_values,
-)
 from aurora_mysql.sql.functions.parameters import CASE_SENSITIVE, INT, STRING
 from aurora_mysql.sql.functions.registry import (
     ALL,
@@ -122,33 +114,9 @@ def _locate_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     return duckdb_forms.locate(as_string(args[0]), as_string(args[1]), exact=exact, slow=fallback)
 
 
-@locate.row
-def _compile_locate(compiler: Compiler, args: list[CompiledExpr]) -> CompiledExpr | None:
-    """Compile a search without a start position. Strings other than printable ASCII fall back to DuckDB."""
-    if len(args) > 2 or any(arg.t.kind != "string" or arg.t.conflict for arg in args):
-        return None
-    collation = common_collation(args) or compiler.connection_collation
-    if not has_plain_ascii(collation):
-        return None
-    compiler.require_fallback()
-    ignores_case = is_ci(collation)
-
-    def search(needle: str, haystack: str) -> int:
-        if not ((both := needle + haystack).isascii() and both.isprintable()):
-            raise FallbackToDuckDB
-        return (haystack.lower().find(needle.lower()) if ignores_case else haystack.find(needle)) + 1
-
-    return map_values([limit_length(arg) for arg in args], types.INT, search)
-
-
 @native("instr", arity=2, returns=types.INT, compares=ALL, rest=(STRING,), bytewise=FIRST)
 def instr(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     return _locate_sql(translator, args[::-1])
-
-
-@instr.row
-def _compile_instr(compiler: Compiler, args: list[CompiledExpr]) -> CompiledExpr | None:
-    return _compile_locate(compiler, args[::-1])
 
 
 @builtin("find_in_set", args=(STRING, STRING, CASE_SENSITIVE), returns=types.INT, compares=ALL, bytewise=ALL)

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
-from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions import duckdb_forms, types
 from aurora_mysql.sql.expressions.casts import check_utf8, convert_charset
 from aurora_mysql.sql.expressions.coercibility import comparison_collation, connection_collation
@@ -28,14 +26,6 @@ from aurora_mysql.sql.expressions.expression import (
 from aurora_mysql.sql.expressions.scope import Scope
 from aurora_mysql.sql.expressions.size_guard import guard_packet_size, guard_size
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.compiled import (
-    MAX_STRING_CHARS,
-    CompiledExpr,
-    Compiler,
-    FallbackToDuckDB,
-    common_collation,
-)
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS
 from aurora_mysql.sql.functions.registry import (
     ALL,
@@ -48,7 +38,6 @@ from aurora_mysql.sql.functions.registry import (
     string_like,
     unbounded_length,
 )
-from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.size_guard import ORDINARY_TEXT, is_too_long
 
@@ -57,8 +46,6 @@ _MAX_CHARACTER_BYTES = 4
 _MAX_CHAIN_LENGTH = 50
 #: LPAD and RPAD skip the size guard up to this length.
 _MAX_UNGUARDED_PADDING = 1000
-#: The most characters that REPLACE may produce on the event loop.
-_MAX_REPLACED_CHARS = 1 << 20
 
 
 @builtin(
@@ -67,7 +54,6 @@ _MAX_REPLACED_CHARS = 1 << 20
     args=(BYTES,),
     returns=types.INT,
     sql="octet_length({0})",
-    infallible=True,
 )
 def length(data: bytes) -> int:
     return len(data)
@@ -84,7 +70,6 @@ def bit_length(data: bytes) -> int:
     args=(STRING,),
     returns=types.INT,
     sql="length({0})",
-    infallible=True,
 )
 def char_length(value: str) -> int:
     return len(value)
@@ -102,7 +87,6 @@ def _char_length_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str | Non
     min_args=1,
     returns=string_like(ALL),
     joins=ALL,
-    infallible=True,
     has_udf=False,
     max_length=lambda lengths, counts: sum(lengths),
     syntax={exp.Concat: ("expressions",), exp.DPipe: ("this", "expression")},
@@ -142,7 +126,6 @@ def _chain(operator: str, operands: list[str]) -> str:
     joins=ALL,
     bytewise=ALL,
     handles_null=True,
-    infallible=True,
     has_udf=False,
     max_length=lambda lengths, counts: sum(lengths[1:]) + lengths[0] * (len(lengths) - 2),
 )
@@ -172,12 +155,12 @@ _UPPER_CASE = _CaseMap(lambda character: converted if len(converted := character
 _LOWER_CASE = _CaseMap(lambda character: character if character == "ẞ" else character.lower()[0])
 
 
-@builtin("upper", "ucase", args=(STRING,), returns=SAME_STRING, max_length=first_length, infallible=True)
+@builtin("upper", "ucase", args=(STRING,), returns=SAME_STRING, max_length=first_length)
 def upper(value: str) -> str:
     return value.upper() if value.isascii() else value.translate(_UPPER_CASE)
 
 
-@builtin("lower", "lcase", args=(STRING,), returns=SAME_STRING, max_length=first_length, infallible=True)
+@builtin("lower", "lcase", args=(STRING,), returns=SAME_STRING, max_length=first_length)
 def lower(value: str) -> str:
     return value.lower() if value.isascii() else value.translate(_LOWER_CASE)
 
@@ -284,31 +267,6 @@ def replace_(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
 def _never_grows(old: Any, new: Any) -> bool:
     """Return True if replacing `old` by `new` makes no string longer, so that nested calls need no size guard."""
     return isinstance(old, str) and isinstance(new, str) and 0 < len(old.encode()) >= len(new.encode())
-
-
-@replace_.row
-def _compile_replace(compiler: Compiler, args: list[CompiledExpr]) -> CompiledExpr:
-    """Compile to a single closure that has its own size limit, because REPLACE is often nested deeply."""
-    args = [STRING.to_value(compiler, arg) for arg in args]
-    is_bounded = not compiler.no_fallback
-    get_value, get_old, get_new = (arg.run for arg in args)
-    old_index, new_index = args[1].index, args[2].index
-
-    def run(row: Row, params: Sequence[Value], ctx: SessionContext) -> Value:
-        value: Any = get_value(row, params, ctx)
-        old: Any = get_old(row, params, ctx) if old_index is None else params[old_index]
-        new: Any = get_new(row, params, ctx) if new_index is None else params[new_index]
-        if old == "" or value is None:
-            return value
-        if old is None or new is None:
-            return None
-        if is_bounded and (len(value) > MAX_STRING_CHARS or len(value) * len(new) > _MAX_REPLACED_CHARS):
-            raise FallbackToDuckDB
-        return value.replace(old, new)
-
-    return CompiledExpr(
-        SqlType("string", collation=common_collation(args)), run, constant=all(arg.constant for arg in args)
-    )
 
 
 def _repetitions_sql(name: str, count: TypedSql, size_sql: str) -> str:

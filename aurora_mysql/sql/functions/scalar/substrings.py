@@ -21,14 +21,6 @@ from aurora_mysql.sql.expressions.expression import (
 )
 from aurora_mysql.sql.expressions.scope import UNBOUNDED_CHARS, Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.functions.compiled import (
-    CompiledExpr,
-    Compiler,
-    common_collation,
-    limit_length,
-    map_value,
-    map_values,
-)
 from aurora_mysql.sql.functions.parameters import INT, STRING
 from aurora_mysql.sql.functions.registry import FIRST, SAME_STRING, builtin, first_length, special
 from aurora_mysql.sql.functions.scalar.numeric import constant_integer
@@ -54,7 +46,6 @@ substring = builtin(
     returns=SAME_STRING,
     udf="my_substring",
     keeps_characters=True,
-    infallible=True,
     syntax={exp.Substring: ("this", "start", "length")},
     max_length=lambda lengths, counts: min(lengths[0], *counts[2:], UNBOUNDED_CHARS),
 )(_substring)
@@ -99,7 +90,6 @@ _string_end = partial(
     args=(STRING, INT),
     returns=SAME_STRING,
     keeps_characters=True,
-    infallible=True,
     has_udf=False,
     max_length=lambda lengths, counts: min(lengths[0], counts[1]),
 )
@@ -173,12 +163,12 @@ def _reverse_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     return evaluate_once(STRING.to_sql(args[0]), form)
 
 
-@_part_of_string("ltrim", args=(STRING,), sql="ltrim({0}, ' ')", infallible=True)
+@_part_of_string("ltrim", args=(STRING,), sql="ltrim({0}, ' ')")
 def ltrim(value: str) -> str:
     return value.lstrip(" ")
 
 
-@_part_of_string("rtrim", args=(STRING,), sql="rtrim({0}, ' ')", infallible=True)
+@_part_of_string("rtrim", args=(STRING,), sql="rtrim({0}, ' ')")
 def rtrim(value: str) -> str:
     return value.rstrip(" ")
 
@@ -213,14 +203,3 @@ def _trim_sql(translator: ExpressionTranslator, side: str, value: TypedSql, *rem
     check_mix(translator.builder, [*removed, value], "trim")
     pattern = as_string(removed[0]) if removed else "' '"
     return TypedSql(f"my_trim({as_string(value)}, {pattern}, '{side}')", result_type)
-
-
-@trim.row_syntax
-def _compile_trim(compiler: Compiler, node: exp.Trim) -> CompiledExpr:
-    value, *removed = (STRING.to_value(compiler, arg) for arg in compiler.compile_all(trim.argument_nodes(node)))
-    common_collation([value, *removed])  # Leaves a mix of collations to DuckDB.
-    value = value if compiler.no_fallback else limit_length(value)
-    side, result_type = _trimmed_side(node), SAME_STRING([value.t])
-    if not removed:
-        return map_value(value, result_type, lambda string: _trim(string, " ", side))
-    return map_values([value, *removed], result_type, lambda string, pattern: _trim(string, pattern, side))

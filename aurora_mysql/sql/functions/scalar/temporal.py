@@ -27,7 +27,6 @@ from aurora_mysql.sql.expressions.expression import (
 from aurora_mysql.sql.expressions.scope import Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.compiled import CompiledExpr, Compiler, UnsupportedExpression
 from aurora_mysql.sql.functions.parameters import DATE, DATETIME, INT, Parameter
 from aurora_mysql.sql.functions.registry import builtin, native, special
 from aurora_mysql.sql.functions.scalar.intervals import unit_name
@@ -56,7 +55,6 @@ def _datetime_part(*names: str, read: Callable[[dt.datetime], int], to_sql: Call
         *names,
         args=(DATETIME,),
         returns=types.INT,
-        infallible=True,
         has_udf=False,
         duckdb_hook=lambda translator, args: f"CAST({to_sql(args[0])} AS BIGINT)",
     )
@@ -103,7 +101,7 @@ _datetime_part(
 )
 
 
-@builtin("datediff", args=(DATE, DATE), returns=types.INT, sql="date_diff('day', {1}, {0})", infallible=True)
+@builtin("datediff", args=(DATE, DATE), returns=types.INT, sql="date_diff('day', {1}, {0})")
 def datediff(end: dt.datetime, start: dt.datetime) -> int:
     return end.toordinal() - start.toordinal()
 
@@ -163,13 +161,8 @@ def _week_mode_sql(mode: TypedSql) -> str:
     return f"COALESCE({as_integer(mode)}, 0)"
 
 
-def _week_mode(compiler: Compiler, mode: CompiledExpr) -> CompiledExpr:
-    get_mode = INT.to_value(compiler, mode).run
-    return CompiledExpr(types.INT, lambda row, params, ctx: get_mode(row, params, ctx) or 0, constant=mode.constant)
-
-
 #: NULL is mode 0.
-_WEEK_MODE = Parameter("BIGINT", _week_mode_sql, _week_mode)
+_WEEK_MODE = Parameter("BIGINT", _week_mode_sql)
 
 
 @builtin("week", args=(DATETIME, _WEEK_MODE), min_args=1, returns=types.INT)
@@ -181,12 +174,6 @@ def week(value: dt.datetime, mode: int) -> int:
 def _week_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str | None:
     default_mode = translator.builder.plan_ctx.settings.default_week_format
     return _constant_mode_sql(translator, args, default_mode, "my_week", duckdb_forms.week)
-
-
-@week.row
-def _check_week(_: Compiler, args: list[CompiledExpr]) -> None:
-    if len(args) == 1:
-        raise UnsupportedExpression  # The mode comes from default_week_format.
 
 
 @builtin("yearweek", args=(DATETIME, _WEEK_MODE), returns=types.INT)

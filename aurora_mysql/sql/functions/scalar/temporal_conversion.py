@@ -27,13 +27,6 @@ from aurora_mysql.sql.expressions.expression import (
 from aurora_mysql.sql.expressions.scope import Scope
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.compiled import (
-    CompiledExpr,
-    Compiler,
-    FallbackToDuckDB,
-    UnsupportedExpression,
-    map_value,
-)
 from aurora_mysql.sql.functions.parameters import DATETIME, DATETIME_OR_ZERO, DOUBLE, INT, STRING, TIME, WARNINGS
 from aurora_mysql.sql.functions.registry import builtin, native, special
 from aurora_mysql.sql.udf import temporal_format
@@ -70,13 +63,6 @@ def date(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     return TypedSql(
         as_date(value, rules), SqlType("date", zero=value.type.zero if value.type.temporal else zero_date_level(rules))
     )
-
-
-@date.row
-def _compile_date(_: Compiler, args: list[CompiledExpr]) -> CompiledExpr | None:
-    if args[0].t.kind == "datetime":
-        return map_value(args[0], SqlType("date", zero=args[0].t.zero), lambda value: value.date())
-    return args[0] if args[0].t.kind == "date" else None
 
 
 @native("time", arity=1)
@@ -151,7 +137,6 @@ def time_to_sec(value: dt.timedelta) -> int:
     args=(DATETIME, STRING, STRING),
     returns=lambda arg_types: types.datetime(arg_types[0].scale),
     udf="my_convert_timestamp",
-    infallible=True,
 )
 def convert_tz(value: dt.datetime, source: str, target: str) -> dt.datetime | str | None:
     """A value outside the range of TIMESTAMP is returned unchanged."""
@@ -224,19 +209,13 @@ native("subtime", arity=2)(partial(_add_time_sql, "-"))
 
 _formatter = partial(builtin, returns=types.STRING, max_length=lambda lengths, counts: 32 * lengths[-1])
 _formatter("time_format", args=(TIME, STRING))(temporal_format.time_format)
-date_format = _formatter("date_format", args=(DATETIME_OR_ZERO, STRING), infallible=True)(temporal_format.date_format)
+date_format = _formatter("date_format", args=(DATETIME_OR_ZERO, STRING))(temporal_format.date_format)
 
 #: The specifiers of DATE_FORMAT that DuckDB's strftime has, with their names there.
 _STRFTIME_SPECIFIERS = {
     "%Y": "%Y", "%m": "%m", "%d": "%d", "%H": "%H", "%i": "%M", "%s": "%S", "%S": "%S", "%T": "%H:%M:%S", "%j": "%j",
     "%M": "%B", "%W": "%A", "%%": "%%",
 }  # fmt: skip
-
-
-@date_format.row
-def _check_date_format(compiler: Compiler, _: list[CompiledExpr]) -> None:
-    if compiler.plan_ctx.settings.lc_time_names != DEFAULT_LOCALE:
-        raise UnsupportedExpression
 
 
 @date_format.duckdb
@@ -272,31 +251,6 @@ def str_to_date(translator: ExpressionTranslator, args: list[TypedSql]) -> Typed
     if has_time and not has_date:
         return TypedSql(f"({sql} - TIMESTAMP '0001-01-01 00:00:00')", types.time(digits))
     return TypedSql(sql, SqlType("datetime", scale=digits, zero=2))
-
-
-@str_to_date.row_syntax
-def _compile_str_to_date(compiler: Compiler, node: exp.Anonymous) -> CompiledExpr:
-    """Compile a call whose literal pattern has a complete date, and perhaps a time, in digits."""
-    value, literal = node.expressions
-    if not isinstance(literal, exp.Literal) or not literal.is_string:
-        raise UnsupportedExpression
-    compiler.require_fallback()
-    compiler.plan_ctx.pin_literals(literal)
-    pattern = str(literal.this)
-    specifiers = set(re.findall("%(.)", pattern))
-    if not set("Ymd") <= specifiers <= set("YmdHisT"):
-        raise UnsupportedExpression
-    is_date = specifiers == set("Ymd")
-
-    def parse(string: str) -> dt.date:
-        parsed = temporal_format.parsed_moment(string, pattern)
-        if not isinstance(parsed, dt.datetime):
-            raise FallbackToDuckDB
-        return parsed.date() if is_date else parsed
-
-    return map_value(
-        STRING.to_value(compiler, compiler.compile(value)), types.DATE if is_date else types.datetime(), parse
-    )
 
 
 #: GET_FORMAT's patterns for a DATE, a TIME and a DATETIME.

@@ -11,11 +11,9 @@ from aurora_mysql.spatial.shape import Shape
 from aurora_mysql.spatial.wkb import check_stored, read_srid, read_stored
 from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.parameters import BYTES, INT
+from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, INT, SHAPE
 from aurora_mysql.sql.functions.spatial.definition import (
-    NUMBER,
     POINT_RESULT,
-    SHAPE,
     find_system,
     require_kind,
     require_plane,
@@ -55,7 +53,7 @@ def _access_coordinate(axis: int, is_angle: bool, shape: Shape, value: float | N
 
 
 for _name, _axis, _is_angle in (("x", 0, False), ("y", 1, False), ("longitude", 0, True), ("latitude", 1, True)):
-    spatial(f"st_{_name}", args=(SHAPE, NUMBER), returns=partial(_getter_or_setter, types.DOUBLE, POINT_RESULT))(
+    spatial(f"st_{_name}", args=(SHAPE, DOUBLE), returns=partial(_getter_or_setter, types.DOUBLE, POINT_RESULT))(
         partial(_access_coordinate, _axis, _is_angle)
     )
 

@@ -13,11 +13,9 @@ from aurora_mysql.spatial.projections import transform
 from aurora_mysql.spatial.reference_systems import WGS84_SRID, convert_length, get_system
 from aurora_mysql.spatial.shape import Shape
 from aurora_mysql.sql.expressions import types
-from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING
+from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, INT, SHAPE, STRING
 from aurora_mysql.sql.functions.spatial.definition import (
-    NUMBER,
     POINT_RESULT,
-    SHAPE,
     find_system,
     format_kinds,
     require_kind,
@@ -58,7 +56,7 @@ def distance(first: Shape, second: Shape, unit: str | None = None) -> float | No
     return result if unit is None else convert_length(result, first.system, unit)
 
 
-@_calculation("st_distance_sphere", args=(SHAPE, SHAPE, NUMBER), returns=types.DOUBLE)
+@_calculation("st_distance_sphere", args=(SHAPE, SHAPE, DOUBLE), returns=types.DOUBLE)
 def sphere_distance(first: Shape, second: Shape, radius: float | None = None) -> float:
     system = first.system
     if system.srid and not system.is_geographic:
@@ -105,7 +103,7 @@ def convex_hull(shape: Shape) -> Geometry | None:
     return None if shape.dimension is None else operations.find_convex_hull(shape)
 
 
-@_calculation("st_simplify", args=(SHAPE, NUMBER))
+@_calculation("st_simplify", args=(SHAPE, DOUBLE))
 def simplify(shape: Shape, tolerance: float) -> Geometry | None:
     if tolerance <= 0:
         raise wrong_arguments()
@@ -119,7 +117,7 @@ def transform_shape(shape: Shape, srid: int) -> Shape:
     return Shape(transform(shape.geometry, shape.system, target), target)
 
 
-@spatial("st_buffer_strategy", args=(STRING, NUMBER), returns=types.BINARY, max_length=_STRATEGY.size)
+@spatial("st_buffer_strategy", args=(STRING, DOUBLE), returns=types.BINARY, max_length=_STRATEGY.size)
 def buffer_strategy(name: str, number: float | None = None) -> bytes:
     name = name.lower()
     needs_number = name not in ("end_flat", "point_square")
@@ -144,7 +142,7 @@ def _apply_strategy(style: BufferStyle, strategy: bytes) -> BufferStyle:
     return replace(style, circle_points=int(number))
 
 
-@_calculation("st_buffer", args=(SHAPE, NUMBER), rest=(BYTES,), max_args=5)
+@_calculation("st_buffer", args=(SHAPE, DOUBLE), rest=(BYTES,), max_args=5)
 def buffer(shape: Shape, distance: float, *strategies: bytes) -> Geometry:
     style = BufferStyle()
     for strategy in strategies:
@@ -168,20 +166,20 @@ def _check_distance(distance: float, limit: float) -> None:
         raise SpatialError(1690, "Distance", FUNCTION_NAME)
 
 
-@_calculation("st_pointatdistance", args=(SHAPE, NUMBER))
+@_calculation("st_pointatdistance", args=(SHAPE, DOUBLE))
 def point_at_distance(line: Shape, distance: float) -> Geometry:
     _check_distance(distance, _measure_line(line))
     return measures.locate_points(line, [distance])[0]
 
 
-@_calculation("st_lineinterpolatepoint", args=(SHAPE, NUMBER))
+@_calculation("st_lineinterpolatepoint", args=(SHAPE, DOUBLE))
 def point_at_fraction(line: Shape, fraction: float) -> Geometry:
     total = _measure_line(line)
     _check_distance(fraction, 1)
     return measures.locate_points(line, [total * fraction])[0]
 
 
-@_calculation("st_lineinterpolatepoints", args=(SHAPE, NUMBER))
+@_calculation("st_lineinterpolatepoints", args=(SHAPE, DOUBLE))
 def points_at_fractions(line: Shape, fraction: float) -> Geometry:
     step = _measure_line(line) * fraction
     _check_distance(fraction, 1)

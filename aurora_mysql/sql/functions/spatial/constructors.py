@@ -22,11 +22,9 @@ from aurora_mysql.spatial.geometry import (
 from aurora_mysql.spatial.shape import Shape
 from aurora_mysql.spatial.wkb import check_stored, read_srid, read_stored, write_stored
 from aurora_mysql.sql.expressions import types
-from aurora_mysql.sql.functions.parameters import BYTES
+from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, SHAPE
 from aurora_mysql.sql.functions.spatial.definition import (
-    NUMBER,
     POINT_RESULT,
-    SHAPE,
     require_plane,
     spatial,
     wrong_arguments,
@@ -35,7 +33,7 @@ from aurora_mysql.sql.udf.registry import udf
 
 _PART_KINDS = {**MEMBER_KINDS, Kind.LINESTRING: Kind.POINT, Kind.POLYGON: Kind.LINESTRING}
 
-spatial("point", args=(NUMBER, NUMBER), returns=POINT_RESULT)(make_point)
+spatial("point", args=(DOUBLE, DOUBLE), returns=POINT_RESULT)(make_point)
 
 
 def _assemble(kind: Kind, *stored: bytes) -> Geometry:

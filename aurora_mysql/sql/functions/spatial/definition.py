@@ -8,7 +8,6 @@ from __future__ import annotations
 import inspect
 import math
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from itertools import chain, cycle
 from typing import Any, TypeVar
 
@@ -21,23 +20,13 @@ from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.expressions.expression import TypedSql
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.compiled import CompiledExpr, Compiler, map_value
-from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, Parameter
+from aurora_mysql.sql.functions.parameters import SHAPE, Parameter
 from aurora_mysql.sql.functions.registry import UNLIMITED, Function, ReturnRule, register
 from aurora_mysql.sql.udf.registry import udf
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
 
-def _to_float(compiler: Compiler, arg: CompiledExpr) -> CompiledExpr:
-    is_exact = arg.t.kind == "decimal" and arg.t.display_scale is None
-    return map_value(arg, types.DOUBLE, float) if is_exact else DOUBLE.to_value(compiler, arg)
-
-
-#: A stored geometry, which the function receives as a `Shape`. All shapes of a call must have the same SRID.
-SHAPE = replace(BYTES)
-#: A DOUBLE that the row evaluator also takes from a decimal, as coordinates are usually written.
-NUMBER = replace(DOUBLE, to_value=_to_float)
 POINT_RESULT = SqlType("binary", declared=ColumnType("point"))
 
 _EVALUATORS: dict[str, Callable[..., Any]] = {}

@@ -20,12 +20,10 @@ from aurora_mysql.spatial.wkt import read_wkt, write_wkt
 from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.expressions.expression import TypedSql
 from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.functions.parameters import ANY, BYTES, INT, STRING
+from aurora_mysql.sql.functions.parameters import ANY, BYTES, DOUBLE, INT, SHAPE, STRING
 from aurora_mysql.sql.functions.registry import unbounded_length
 from aurora_mysql.sql.functions.spatial.definition import (
-    NUMBER,
     POINT_RESULT,
-    SHAPE,
     build_udf_call,
     find_system,
     spatial,
@@ -128,7 +126,7 @@ def from_geojson(text: str, option: int = _REJECT_DIMENSIONS, srid: int | None =
 
 
 def _translate_geohash(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    parameters = (SHAPE, INT) if len(args) == 2 else (NUMBER, NUMBER, INT)
+    parameters = (SHAPE, INT) if len(args) == 2 else (DOUBLE, DOUBLE, INT)
     return build_udf_call("st_geohash", types.STRING, [p.to_sql(a) for p, a in zip(parameters, args, strict=True)])
 
 

@@ -14,8 +14,8 @@ from aurora_mysql.engine.locks.gaps import Leading
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
-from aurora_mysql.sql.evaluator.compiler import compile_row_expression
 from aurora_mysql.sql.functions.aggregates import call_name
+from aurora_mysql.sql.query.compiled_expression import try_compile_expression
 from aurora_mysql.sql.query.locking import reads_all_rows
 from aurora_mysql.sql.query.read_locks.access import plan_access
 from aurora_mysql.sql.query.read_locks.blocks import Block, BlockBuilder, Source, Subquery, is_mergeable
@@ -269,7 +269,10 @@ class _Planner:
             bare = exp.Is(this=matches.copy(), expression=exp.true())
             for column in bare.find_all(exp.Column):
                 column.set("table", None)
-            test = compile_row_expression(bare, read.table, self.plan_ctx)
+            if (compiled := try_compile_expression(bare, read.table, self.plan_ctx)) and not compiled.may_wait:
+                self.plan_ctx.pinned_params |= compiled.pinned
+                self.plan_ctx.sized_params |= compiled.sized
+                test = compiled.compute
         leading = Leading(read.table, columns)
         read.scan = LimitedScan(columns, limit.descending, limit.counts, slot, query, test, leading)
         where = None if condition is None else exp.Where(this=condition.copy())

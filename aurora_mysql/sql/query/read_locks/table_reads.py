@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import TYPE_CHECKING
@@ -29,10 +30,10 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import KeyValues, Row
-from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.evaluator.compiler import RowFunction
+from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.expressions.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.expressions.parameters import bind_sources
+from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.query.row_runner import try_run
 from aurora_mysql.sql.query.system_table_scan import load_system_tables
 from aurora_mysql.sql.result import Value
@@ -261,8 +262,9 @@ class TableRead:
         if rows is not None and scan.matches is not None:
             matches, rows = scan.matches, scan.leading.sorted(rows, descending=scan.descending)
             hits = (at for at, row in enumerate(rows) if matches(row, run.params, run.ctx))
-            last = next(islice(hits, min(needed - 1, len(rows)), None), None)
-            return list(map(scan.leading.values_of, rows if last is None else rows[: last + 1])), last is not None
+            with suppress(RestartInDuckDB):
+                last = next(islice(hits, min(needed - 1, len(rows)), None), None)
+                return list(map(scan.leading.values_of, rows if last is None else rows[: last + 1])), last is not None
         count = min(needed + _SCAN_GROWTH, MAX_LOOKUPS)
         while True:
             run.params[scan.slot] = count

@@ -1,4 +1,4 @@
-"""Test that the row evaluator computes the same INSERT and UPDATE values as DuckDB, or falls back to DuckDB."""
+"""Test that the row executor computes the same INSERT and UPDATE values as DuckDB, or falls back to DuckDB."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.dml.rows.row_expression import RowExpression
-from aurora_mysql.sql.evaluator.compiler import FallbackToDuckDB
+from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from tests.support.query_session import QuerySession, parse
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -81,7 +81,7 @@ async def answer(compute: Callable[[], Awaitable[Any]]) -> Any:
         return f"error {error.errno}"
 
 
-def test_row_evaluator_matches_duckdb(tmp_path: Path) -> None:
+def test_row_executor_matches_duckdb(tmp_path: Path) -> None:
     async def work(q: QuerySession) -> None:
         table = q.engine.catalog.tables["d", "t"]
         tx = q.engine.begin(q.ctx, autocommit=True)
@@ -102,7 +102,7 @@ def test_row_evaluator_matches_duckdb(tmp_path: Path) -> None:
                 q.ctx.warnings.clear()
                 try:
                     found = await answer(in_python)
-                except FallbackToDuckDB:
+                except RestartInDuckDB:
                     continue
                 assert not q.ctx.warnings
                 expected = await answer(in_duckdb)

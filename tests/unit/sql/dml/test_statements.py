@@ -343,7 +343,7 @@ def test_long_statement_is_parsed_off_the_event_loop(tmp_path: Path, monkeypatch
 
 
 def test_shared_plan_uses_current_session_settings(tmp_path: Path) -> None:
-    """When the row evaluator falls back to DuckDB, the statement is replanned for the session that runs it."""
+    """When the row executor falls back to DuckDB, the statement is replanned for the session that runs it."""
 
     async def work(session: SchemaSession) -> None:
         session.services.variables = SystemVariables(session.services.cluster, session.engine, {})

@@ -1,6 +1,6 @@
 """Every form of every built-in function gives the same result on edge values.
 
-The forms are the row evaluator, the SQL that the translator emits, and the plain call of the function's UDF.
+The forms are the row executor, the SQL that the translator emits, and the plain call of the function's UDF.
 """
 
 from __future__ import annotations
@@ -16,12 +16,10 @@ import pytest
 
 from aurora_mysql.errors import MySQLError, StalePlanError
 from aurora_mysql.session.mysql.protocol.text_encoding import column_encoder
-from aurora_mysql.sql.evaluator.calls import has_row_form
-from aurora_mysql.sql.evaluator.column_resolver import ColumnResolver
-from aurora_mysql.sql.evaluator.compiler import RowCompiler
+from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
-from aurora_mysql.sql.functions.compiled import FallbackToDuckDB
 from aurora_mysql.sql.functions.registry import Function, Volatility
+from aurora_mysql.sql.query.compiled_expression import try_compile_expression
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.row_query import through_duckdb
 from tests.support.query_session import QuerySession, parse, rows_in
@@ -115,23 +113,22 @@ def functions() -> list[Function]:
         function
         for name, function in FUNCTIONS.items()
         if name == function.names[0] and name != "interval"
-        if function.volatility_with(1) is Volatility.IMMUTABLE and (has_row_form(function) or function.udf)
+        if function.volatility_with(1) is Volatility.IMMUTABLE and function.duckdb_syntax_hook is None
     ]
 
 
-def in_row_evaluator(session: QuerySession, call: str) -> dict[int, Any] | None:
+def in_row_executor(session: QuerySession, call: str) -> dict[int, Any] | None:
     """Return the values by row, without the rows that are left to DuckDB; None if the whole call is."""
     plan_ctx = session.context(call)
     table = session.engine.catalog.tables[session.ctx.database, "t"]
-    compiler = RowCompiler(ColumnResolver([("t", table)], plan_ctx), plan_ctx)
-    compiled = compiler.try_compile(parse(f"SELECT {call}").expressions[0])
-    if compiled is None:
+    compiled = try_compile_expression(parse(f"SELECT {call}").expressions[0], table, plan_ctx)
+    if compiled is None or compiled.may_wait:
         return None
     values = {}
     for row in ROWS:
         try:
-            values[row[0]] = compiled.run(row, (), session.ctx)
-        except FallbackToDuckDB:
+            values[row[0]] = compiled.compute(row, (), session.ctx)
+        except RestartInDuckDB:
             continue
     return values
 
@@ -185,8 +182,8 @@ def test_all_forms_agree(tmp_path: Path) -> None:
         session, problems, never_compared = QuerySession(schema), [], []
         for function in functions():
             well_typed = list(dict.fromkeys(well_typed_calls(function))) if function.evaluate else []
-            calls = dict.fromkeys([*well_typed, *mixed_calls(function)]) if has_row_form(function) else {}
-            expected = {call: values for call in calls if (values := in_row_evaluator(session, call))}
+            calls = dict.fromkeys([*well_typed, *mixed_calls(function)])
+            expected = {call: values for call in calls if (values := in_row_executor(session, call))}
             problems += await disagreements(session, expected, "DuckDB")
             if function.implicit and function.duckdb_hook and not function.names[0].startswith(("aes_", "regexp_")):
                 ids = [row[0] for row in ROWS if abs(row[5] or 0) < 1000]
@@ -198,10 +195,10 @@ def test_all_forms_agree(tmp_path: Path) -> None:
                 with pytest.MonkeyPatch.context() as patch:
                     patch.setattr(function, "duckdb_hook", None)
                     problems += await disagreements(session, expected, "the UDF")
-            if not expected and has_row_form(function) and function.max_args:
+            if not expected and function.evaluate and function.max_args and not (function.slow or function.implicit):
                 never_compared.append(function.names[0])
 
         assert problems == [], "\n".join(problems)
-        assert never_compared == []
+        assert never_compared == [], ", ".join(never_compared)
 
     with_session(tmp_path, main)

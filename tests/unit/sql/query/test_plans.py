@@ -15,8 +15,8 @@ from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.evaluator.compiler import compile_row_expression
 from aurora_mysql.sql.expressions.parameters import bind_sources
+from aurora_mysql.sql.query.compiled_expression import try_compile_expression
 from aurora_mysql.sql.query.explain.plan import plan_explain
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.row_query import RowQuery, through_duckdb
@@ -239,15 +239,15 @@ def test_expressions_over_a_row(tmp_path: Path) -> None:
             ("COALESCE(b, 0)", 10),
             ("UPPER(a)", "ANN"),
         ):
-            function = compile_row_expression(parse(f"SELECT {sql}").expressions[0], table, q.context(sql))
+            function = try_compile_expression(parse(f"SELECT {sql}").expressions[0], table, q.context(sql))
             assert function is not None
-            assert function(ROWS[0], [], q.ctx) == expected
-        for sql in ("b + a", "b / 2", "IF(b, c, 2.5)", "nosuch", "(SELECT 1)"):
-            assert compile_row_expression(parse(f"SELECT {sql}").expressions[0], table, q.context(sql)) is None
-        overflow = compile_row_expression(parse("SELECT b * 9223372036854775").expressions[0], table, q.context(""))
+            assert function.compute(ROWS[0], [], q.ctx) == expected
+        for sql in ("nosuch", "(SELECT 1)", "@v"):
+            assert try_compile_expression(parse(f"SELECT {sql}").expressions[0], table, q.context(sql)) is None
+        overflow = try_compile_expression(parse("SELECT b * 9223372036854775").expressions[0], table, q.context(""))
         assert overflow is not None
         with pytest.raises(MySQLError) as caught:
-            overflow((1, "", 10**6, None), [], q.ctx)
+            await overflow.evaluate((1, "", 10**6, None), [], q.ctx, None)
         assert caught.value.errno == 1690
 
     run(tmp_path, work)

@@ -86,13 +86,15 @@ pub struct State<'a> {
     position: usize,
     start_time_us: Option<i64>,
     pub work: usize,
+    pub max_work: usize,
+    on_failure: Option<Label>,
     /// The error with which the store has made the execution decline.
     pub failure: Option<Error>,
 }
 
 impl Drop for State<'_> {
     fn drop(&mut self) {
-        if self.work > MAX_WORK {
+        if self.work > self.max_work {
             self.program.overruns.fetch_add(1, Relaxed);
         } else if self.program.overruns.load(Relaxed) > 0 {
             self.program.overruns.store(0, Relaxed);
@@ -116,6 +118,8 @@ impl<'a> State<'a> {
             position: code.labels[0],
             start_time_us: None,
             work: 0,
+            max_work: MAX_WORK,
+            on_failure: None,
             failure: None,
         }
     }
@@ -144,6 +148,11 @@ impl<'a> State<'a> {
         }
     }
 
+    /// Continues at the label of `OnFailure`, and returns false if there is none.
+    pub fn recover(&mut self) -> bool {
+        self.on_failure.take().inspect(|&label| self.position = self.program.code.labels[label]).is_some()
+    }
+
     pub fn decode(&self, data: &'a [u8]) -> Row<'a> {
         bumpalo::collections::Vec::from_iter_in(Values(data), self.arena).into_bump_slice()
     }
@@ -155,7 +164,7 @@ impl<'a> State<'a> {
     #[inline]
     pub fn charge(&mut self, work: usize) -> Attempt<()> {
         self.work = self.work.saturating_add(work);
-        require(self.work <= MAX_WORK, Declined::ManyRows)
+        require(self.work <= self.max_work, Declined::ManyRows)
     }
 
     /// Charges for an operation that reads all of `value`.
@@ -269,6 +278,7 @@ impl<'a> Execution<'a, '_> {
                 Once(flag, label) => {
                     jump = (!std::mem::replace(&mut state.registers[*flag], Value::Int(1)).is_null()).then_some(label);
                 }
+                OnFailure(label) => state.on_failure = *label,
                 Halt => return Ok(None),
 
                 Seek(cursor, search) => match self.open_search(search)? {
@@ -292,7 +302,9 @@ impl<'a> Execution<'a, '_> {
                     let row = state.collect(registers);
                     state.buffers[*buffer].rows.push(row);
                 }
-                Load(buffer, call) => return Ok(Some(request(call, &[], Destination::Buffer(*buffer)))),
+                Load(buffer, call, registers) => {
+                    return Ok(Some(request(call, state.collect(registers), Destination::Buffer(*buffer))));
+                }
                 Sort(buffer, order) => state.sort(*buffer, order)?,
                 Scan(cursor, buffer) => state.cursors[*cursor] = Cursor::Buffer(*buffer, 0),
                 NextBuffered(cursor, registers, label) => {

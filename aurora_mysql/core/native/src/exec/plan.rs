@@ -59,6 +59,8 @@ pub enum Instruction {
     JumpIf(Test, Register, Label),
     /// Jumps unless this is the first time, which the register records.
     Once(Register, Label),
+    /// Sets or clears the label at which the program continues if an instruction can't compute its values.
+    OnFailure(Option<Label>),
     Halt,
 
     /// Opens a cursor on a search. `NextRow` decodes the first columns of its next row, or jumps after the last row.
@@ -69,7 +71,7 @@ pub enum Instruction {
     Clear(BufferId),
     Append(BufferId, Vec<Register>),
     /// Fills a buffer with the rows that a Python function returns.
-    Load(BufferId, CallId),
+    Load(BufferId, CallId, Vec<Register>),
     /// Sorts stably by columns, each of which may be descending.
     Sort(BufferId, Vec<(usize, bool)>),
     /// Opens a cursor on a buffer. The cursor also sees rows that are appended later.

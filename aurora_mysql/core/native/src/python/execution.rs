@@ -1,6 +1,6 @@
 //! An execution of a query's program on the event loop, which can pause for Python's answers.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bumpalo::Bump;
 use pyo3::IntoPyObjectExt;
@@ -31,6 +31,13 @@ self_cell::self_cell!(
         dependent: State,
     }
 );
+
+/// Python's garbage collector may drop an execution on any thread.
+struct MovableState(StateCell);
+
+// SAFETY: only the state's references to its arena are not `Send`, and the arena moves with all of them.
+#[allow(unsafe_code)]
+unsafe impl Send for MovableState {}
 
 /// Python has opened the tables and takes all locks, so a query needs only the transaction's own rows.
 struct ReadContext<'a> {
@@ -80,9 +87,9 @@ impl Context for ReadContext<'_> {
     }
 }
 
-#[pyclass(unsendable)]
+#[pyclass]
 pub struct Execution {
-    state: StateCell,
+    state: Mutex<MovableState>,
     flags: SessionFlags,
     awaited: Option<Destination>,
 }
@@ -112,7 +119,7 @@ impl Execution {
             State::new(program, arena, arena.alloc_slice_copy(&params), snapshots)
         });
         Ok(Self {
-            state,
+            state: Mutex::new(MovableState(state)),
             flags: SessionFlags { uses_real_time, max_string_bytes, ..Default::default() },
             awaited: None,
         })
@@ -120,7 +127,7 @@ impl Execution {
 
     fn step<'py>(&mut self, py: Python<'py>, transaction: Option<&Transaction>) -> PyResult<Bound<'py, PyAny>> {
         let (flags, awaited) = (self.flags, &mut self.awaited);
-        self.state.with_dependent_mut(|_, state| {
+        self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| {
             let mut open = transaction.map(|transaction| transaction.handle.lock().unwrap());
             let context = &mut ReadContext { flags, writes: open.as_mut().map(|open| &mut open.writes) };
             let outcome = machine::Execution { state, context }.run();
@@ -144,15 +151,23 @@ impl Execution {
     fn answer(&mut self, rows: Vec<Bound<PyTuple>>, work: usize) -> PyResult<()> {
         let destination = self.awaited.take().ok_or_else(|| PyRuntimeError::new_err("there is no request"))?;
         let rows = rows.iter().map(encode_row).collect::<PyResult<Vec<_>>>()?;
-        self.state.with_dependent_mut(|_, state| {
+        self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| {
             state.work += work;
             state.answer(destination, &rows);
         });
         Ok(())
     }
 
+    fn remove_work_limit(&mut self) {
+        self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| state.max_work = usize::MAX);
+    }
+
+    fn recover(&mut self) -> bool {
+        self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| state.recover())
+    }
+
     #[getter]
     fn found_rows(&self) -> u64 {
-        self.state.with_dependent(|_, state| state.count_found_rows())
+        self.state.lock().unwrap().0.with_dependent(|_, state| state.count_found_rows())
     }
 }

@@ -1,4 +1,4 @@
-"""Test that the row evaluator's results equal DuckDB's, down to the bytes that a client receives."""
+"""Test that the row executor's results equal DuckDB's, down to the bytes that a client receives."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import MySQLError, StalePlanError
 from aurora_mysql.session.mysql.protocol.text_encoding import column_encoder
-from aurora_mysql.sql.evaluator.column_resolver import ColumnResolver
-from aurora_mysql.sql.evaluator.compiler import RowCompiler
+from aurora_mysql.sql.query.compiled_expression import try_compile_expression
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.row_query import RowQuery
 from aurora_mysql.sql.result import ResultColumn
@@ -181,7 +181,7 @@ async def encode_outcome(pending: Any) -> Any:
 
 
 async def run_both_paths(q: QuerySession, sql: str) -> tuple[list[list[bytes]] | None, list[list[bytes]]]:
-    """Return the results of the row evaluator (None if it falls back) and of DuckDB."""
+    """Return the results of the row executor (None if it falls back) and of DuckDB."""
     while True:
         plan = plan_select(parse(sql), q.context(sql))
         if not isinstance(plan, RowQuery):
@@ -229,10 +229,10 @@ def test_repeated_operand_is_evaluated_once(tmp_path: Path) -> None:
             expression = "1 + 0"
             for _ in range(30):
                 expression = form.format(expression)
-            compiler = RowCompiler(ColumnResolver([], q.context(expression)), q.context(expression))
-            part = compiler.try_compile(parse(f"SELECT {expression}").expressions[0])
-            assert part is not None
-            assert part.run((), (), q.ctx) == 1, form
+            node = parse(f"SELECT {expression}").expressions[0]
+            compiled = try_compile_expression(node, Table(0, "", "", ()), q.context(expression))
+            assert compiled is not None
+            assert compiled.compute((), (), q.ctx) == 1, form
 
     with_session(tmp_path, main)
 

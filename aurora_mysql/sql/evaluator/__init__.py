@@ -1,1 +1,0 @@
-"""Evaluation of an expression over one row, in Python."""
