@@ -216,6 +216,19 @@ def _bind_hex(site: Site) -> Expr:
     return call(site.type, {"string": "hex"}, conversions.to_bytes(site.values[0]))
 
 
+def _bind_conv(site: Site) -> Expr:
+    (numeral, *bases), body = site.values, _find_body(site)
+    require(body is not None and numeral.type.kind not in ("binary", "bit"))
+    assert body is not None
+    return tree.PythonCall(site.type, (to_text(numeral), *map(to_int, bases)), function=body)
+
+
+def _bind_inet6_ntoa(site: Site) -> Expr:
+    (address,), body = site.values, _find_body(site)
+    assert body is not None
+    return tree.PythonCall(site.type, (address if address.type.kind == "binary" else constant(None),), function=body)
+
+
 def _bind_repeat(site: Site) -> Expr:
     require(site.type.kind == "string")
     return call(site.type, {"string": "repeat"}, to_text(site.values[0]), to_int(site.values[1]))
@@ -357,6 +370,8 @@ _RULES: dict[str, Callable[[Site], Expr]] = {
     "rtrim": partial(_bind_trim, side="TRAILING"),
     "replace": lambda site: call(site.type, {"string": "replace"}, *_list_texts(site)),
     "repeat": _bind_repeat,
+    "conv": _bind_conv,
+    "inet6_ntoa": _bind_inet6_ntoa,
     "hex": _bind_hex,
     **dict.fromkeys(("regexp_like", "regexp_instr", "regexp_substr", "regexp_replace"), _bind_regexp),
     "ascii": lambda site: call(site.type, {"string": "ascii"}, conversions.to_bytes(site.values[0])),

@@ -115,11 +115,15 @@ fn append_int(key: &mut Vec<u8>, number: i128) {
 
 fn append_string(key: &mut Vec<u8>, data: &[u8]) {
     key.push(STRING);
-    for part in data.split_inclusive(|&byte| byte == 0) {
-        key.extend_from_slice(part);
-        if part.ends_with(&[0]) {
-            key.push(1);
+    if data.contains(&0) {
+        for part in data.split_inclusive(|&byte| byte == 0) {
+            key.extend_from_slice(part);
+            if part.ends_with(&[0]) {
+                key.push(1);
+            }
         }
+    } else {
+        key.extend_from_slice(data);
     }
     key.extend_from_slice(&STRING_END);
 }

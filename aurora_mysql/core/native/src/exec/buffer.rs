@@ -1,8 +1,8 @@
 //! Row buffers, which hold results, sorted rows, groups and the keys of DISTINCT.
 
-use std::collections::HashMap;
+use foldhash::HashMap;
 
-use super::compare::{ascending, encode_key};
+use super::compare::{ascending, encode_key, sort};
 use super::grouping::Accumulator;
 use super::machine::{Cursor, State};
 use super::plan::{BufferId, CursorId, Register};
@@ -35,7 +35,7 @@ impl<'a> State<'a> {
         if rows.len() > 1 {
             let key_bytes = rows.iter().flat_map(|row| order.iter().map(|(at, _)| row[*at].count_bytes() + 8));
             self.charge(rows.len() * KEY_WORK + key_bytes.sum::<usize>() / BYTES_PER_WORK)?;
-            self.buffers[buffer].rows.sort_by_cached_key(|row| encode_key(row, order.iter().copied()));
+            sort(&mut self.buffers[buffer].rows, order);
         }
         Ok(())
     }
@@ -53,10 +53,8 @@ impl<'a> State<'a> {
     pub fn count_key(&mut self, buffer: BufferId, key: &[Register], step: i64) -> Attempt<Value<'a>> {
         let key = self.encode_registers(key)?;
         let keys = &mut self.buffers[buffer].keys;
-        let count = keys.get(&key).copied().unwrap_or(0);
-        if step > 0 || (step < 0 && count > 0) {
-            keys.insert(key, count.saturating_add_signed(step as isize));
-        }
+        let counter = if step > 0 { Some(keys.entry(key).or_default()) } else { keys.get_mut(&key) };
+        let count = counter.map_or(0, |count| std::mem::replace(count, count.saturating_add_signed(step as isize)));
         Ok(Value::Int(count as i128))
     }
 

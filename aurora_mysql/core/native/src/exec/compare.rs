@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use super::Row;
 use super::decimal::to_double;
 use super::plan::Comparison;
 use crate::key;
@@ -56,8 +57,8 @@ fn rank_date(value: Value) -> Option<i128> {
 }
 
 /// Returns bytes that sort like the given columns of `row`. The values of one column must have one type.
-pub fn encode_key(row: &[Value], columns: impl IntoIterator<Item = (usize, bool)>) -> Vec<u8> {
-    let mut encoded = Vec::with_capacity(32);
+pub fn encode_key(row: &[Value], columns: impl IntoIterator<Item = (usize, bool)> + Clone) -> Vec<u8> {
+    let mut encoded = Vec::with_capacity(columns.clone().into_iter().map(|(at, _)| row[at].count_bytes() + 16).sum());
     for (column, descends) in columns {
         let start = encoded.len();
         key::append_unchecked(&mut encoded, row[column]);
@@ -66,6 +67,25 @@ pub fn encode_key(row: &[Value], columns: impl IntoIterator<Item = (usize, bool)
         }
     }
     encoded
+}
+
+/// Sorts stably by columns, each of which may be descending.
+pub fn sort(rows: &mut [Row], order: &[(usize, bool)]) {
+    let has_only = |at: usize, test: fn(Value) -> bool| rows.iter().all(|row| row[at].is_null() || test(row[at]));
+    let is_plain = |&(at, _): &(usize, bool)| {
+        has_only(at, |value| matches!(value, Value::Int(_)))
+            || has_only(at, |value| matches!(value, Value::Text(_) | Value::Bytes(_)))
+    };
+    if !order.iter().all(is_plain) {
+        return rows.sort_by_cached_key(|row| encode_key(row, order.iter().copied()));
+    }
+    // Integers and strings are compared faster than they are encoded.
+    rows.sort_by(|one, other| {
+        let mut orderings = order.iter().filter_map(|&(at, descends)| {
+            compare(one[at], other[at]).map(|ordering| if descends { ordering.reverse() } else { ordering })
+        });
+        orderings.find(|ordering| ordering.is_ne()).unwrap_or(Ordering::Equal)
+    });
 }
 
 pub fn ascending(columns: &[usize]) -> impl Iterator<Item = (usize, bool)> + Clone {

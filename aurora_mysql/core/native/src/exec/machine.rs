@@ -88,6 +88,8 @@ pub struct State<'a> {
     pub work: usize,
     pub max_work: usize,
     on_failure: Option<Label>,
+    /// Space for the collation key that is being computed.
+    key: Vec<u8>,
     /// The error with which the store has made the execution decline.
     pub failure: Option<Error>,
 }
@@ -120,6 +122,7 @@ impl<'a> State<'a> {
             work: 0,
             max_work: MAX_WORK,
             on_failure: None,
+            key: Vec::new(),
             failure: None,
         }
     }
@@ -181,13 +184,14 @@ impl<'a> State<'a> {
     pub fn compute_key(&mut self, collation: CollationId, value: Value<'a>, is_sorted: bool) -> Attempt<Value<'a>> {
         let Value::Text(text) = value else { return Ok(value) };
         self.charge(CALL_WORK + if text.is_ascii() { text.len() / 8 } else { text.len() * COLLATION_WORK_PER_BYTE })?;
-        let (collation, mut key) = (&*self.program.collations[collation], Vec::with_capacity(text.len()));
+        let (collation, key) = (&*self.program.collations[collation], &mut self.key);
+        key.clear();
         if is_sorted {
-            collation.append_sort_key(&mut key, text);
+            collation.append_sort_key(key, text);
         } else {
-            collation.append_equality_key(&mut key, text);
+            collation.append_equality_key(key, text);
         }
-        Ok(Value::Text(self.arena.alloc_slice_copy(&key)))
+        Ok(Value::Text(self.arena.alloc_slice_copy(key)))
     }
 }
 
