@@ -141,11 +141,7 @@ class Locks:
     def get_mode(self, owner: _Owner, resource: _Row) -> _Mode | None: ...
     def release(self, owner: _Owner, resource: _Row, mark: int) -> None: ...
     def release_all(self, owner: _Owner) -> None: ...
-    def add_gap(self, owner: _Owner, table: int, index: OrderedIndex, start: bytes, end: bytes) -> None: ...
     def has_gaps(self, owner: _Owner, table: int) -> bool: ...
-    def may_insert(self, owner: _Owner, table: int, row: _Row, before: _Row | None) -> bool: ...
-    def request_insertion(self, owner: _Owner, table: int, row: _Row, before: _Row | None, written_rows: int) -> bool:
-        """Return :meth:`may_insert`. After False, the owner waits as after :meth:`acquire`."""
     def count_resources(self) -> int: ...
     def count_held(self, owner: int) -> _Row: ...
     def list_holders(self, resource: _Row) -> list[tuple[int, _Mode]]:
@@ -182,12 +178,6 @@ class Transaction:
     def list_written_tables(self) -> list[int]:
         """Return the tables in the order of their first writes, including those whose changes were undone."""
     def open_writes(self, table: int, key_kinds: Sequence[str]) -> TableWrites: ...
-    def find_incoming(
-        self, table: int, index: OrderedIndex, ranges: Sequence[tuple[bytes, bytes]]
-    ) -> list[_Row] | None:
-        """Return the first rows that the transaction has put into ranges. After None, expand batches and call again."""
-    def lock_own_row(self, resource: _Row) -> None:
-        """Give the transaction the lock on a row that it has inserted without one, unless it has ended."""
     def mark(self) -> _Mark: ...
     def roll_back(self, mark: _Mark) -> tuple[bool, list[tuple[int, _Row]]]:
         """Undo a slice of the changes after `mark`. Return whether all are undone, and the inserted rows that went."""
@@ -377,15 +367,6 @@ class Filler:
         """Complete the indexes."""
 
 @final
-class RowEncoder:
-    """Encodes rows as packets. A column is its position, its format, and an encoder for values of other types."""
-
-    def __init__(
-        self, columns: Sequence[tuple[int, str, Callable[[Any], bytes]]], is_binary: bool, sequence: int
-    ) -> None: ...
-    def __call__(self, row: Sequence[Any]) -> bytes: ...
-
-@final
 class WeightTable:
     """Holds a table of `catalog/collations/unicode/tables.py`, from the values of its `describe`."""
 
@@ -400,14 +381,6 @@ class Collation:
     ) -> None: ...
     def compute_equality_key(self, text: str) -> str: ...
     def compute_sort_key(self, text: str) -> bytes: ...
-
-@final
-class OrderedIndex:
-    """Encodes keys in MySQL's order. A column is its position, kind and collation, and whether it is the hidden key."""
-
-    def __init__(self, columns: Sequence[tuple[int, str, Collation | None, bool]]) -> None: ...
-    def encode_prefix(self, values: _Row) -> tuple[bytes, bool]:
-        """Return the key of the first columns, and False if it ends before a value of another type."""
 
 @final
 class Program:
@@ -425,6 +398,11 @@ class Program:
 class Execution:
     """Runs a query's program. `tables` has each of its tables with an LSN, or None for one that isn't readable."""
 
+    #: The execution has taken a lock that the transaction didn't have.
+    has_new_locks: bool
+    #: The last step has declined because it has joined the queue of a lock.
+    is_queued: bool
+
     def __init__(
         self,
         program: Program,
@@ -432,14 +410,21 @@ class Execution:
         tables: Sequence[tuple[Table, int] | None],
         uses_real_time: bool,
         max_string_bytes: int,
+        skips_locks: bool,
     ) -> None: ...
-    def step(self, transaction: Transaction | None) -> list[tuple[Any, ...]] | tuple[int, tuple[Any, ...]] | str:
-        """Run on, and return the rows, a request's number and arguments, or why it declined. Raises StoreError."""
+    def step(self, transaction: Transaction | None) -> list[_Row] | tuple[int | None, _Row] | str:
+        """Run on, and return the rows, a request's number and arguments, or why it declined. Raises StoreError.
+
+        A request without a number only lets other sessions run.
+        """
 
     def answer(self, rows: Sequence[tuple[Any, ...]], work: int) -> None:
         """Answer the last request, whose cost counts as `work`. A value is one row with one column."""
 
-    def remove_work_limit(self) -> None: ...
+    def supply(self, rows: Sequence[tuple[_Row, _Row]], key_kinds: Sequence[str], is_partial: bool) -> None:
+        """Add normalized keys and their rows to those of the locking search that has asked for them."""
+
+    def set_work_limit(self, max_work: int | None) -> None: ...
     def recover(self) -> bool:
         """Continue with the program's other form of an operation that has failed. Return False if it has none."""
 
@@ -447,13 +432,46 @@ class Execution:
     def found_rows(self) -> int: ...
 
 class Plan:
-    """Holds a statement that the core can run by itself. `native/src/exec/command.rs` defines the JSON document."""
+    """Holds a statement that the core can run by itself. `native/src/session/command.rs` defines the JSON document."""
 
-    def __init__(self, program: Program, json: str) -> None: ...
+    def __init__(self, program: Program | None, writes: Sequence[WritePlan], json: str) -> None: ...
 
-def join_packets(packets: Sequence[bytes], sequence: int, max_bytes: int) -> bytes | None:
-    """Concatenate packets and number them from `sequence`. Return None if they exceed `max_bytes`."""
+@final
+class TableDescription:
+    """Holds a `Table` of `native/src/write/description.rs`."""
 
+    def __init__(self, json: str, keys: Program, programs: Sequence[Program], initial: _Row) -> None: ...
+
+@final
+class WritePlan:
+    """Holds a `Plan` of `native/src/write/description.rs`."""
+
+    def __init__(self, table: TableDescription, json: str, programs: Sequence[Program], constants: _Row) -> None: ...
+
+#: The rows that an operation has produced, or the name, the table and the arguments of a request.
+_WriterStep: TypeAlias = list[_Row] | tuple[str, int | None, list[Any]]
+
+@final
+class RowWriter:
+    """Runs the operations of one statement. An input value that is `default` stands for the keyword DEFAULT."""
+
+    def __init__(
+        self, plan: WritePlan, transaction: Transaction, literals: Sequence[Any], default: object, options: _Row
+    ) -> None: ...
+    def start(self, operation: str, rows: Sequence[Sequence[Any]]) -> _WriterStep: ...
+    def answer(self, answer: Sequence[_Row] | TableDescription | None) -> _WriterStep: ...
+    def skip_row(self) -> _WriterStep:
+        """Answer with an error that IGNORE has turned into a warning."""
+    def get_counts(self) -> tuple[int, ...]: ...
+    def set_counts(self, counts: tuple[int, ...]) -> None: ...
+    def expect_rows(self, count: int) -> None:
+        """Set the number of ids to reserve when the first one is needed."""
+    def give_back_ids(self, ids: Sequence[int]) -> tuple[int, int]:
+        """Make the last generated ids the next ones again, and return the range of those that are reserved."""
+    def summarize_insert(self, has_several_rows: bool, warnings: int, function_id: int) -> tuple[int, int, str]:
+        """Return the affected rows, the insert id and the message for the client."""
+
+def summarize_update(matched: int, changed: int, counts_found_rows: bool, warnings: int) -> tuple[int, int, str]: ...
 def split_literals(sql: str) -> tuple[tuple[str, ...], list[Any], bool] | None:
     """Return the fields of `Cut`, or None if the text must be tokenized."""
 

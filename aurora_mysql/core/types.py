@@ -38,6 +38,31 @@ class SessionOptions(NamedTuple):
     tracks_transactions: bool
 
 
+class WriterOptions(NamedTuple):
+    """The session state that the row writer depends on."""
+
+    counts_found_rows: bool
+    checks_foreign_keys: bool
+    #: The value of NOW(), in microseconds since 1970.
+    start_time_us: int
+    #: The distance between generated ids, or None if they are simply the counter's next values.
+    id_step: int | None
+    max_string_bytes: int
+
+
+class WriteCounts(NamedTuple):
+    """What the row writer has done for a statement. `Progress` in `write/progress.rs` explains the fields."""
+
+    rows: int = 0
+    matched: int = 0
+    affected: int = 0
+    unchanged: int = 0
+    duplicates: int = 0
+    deleted: int = 0
+    first_id: int = 0
+    last_id: int = 0
+
+
 class Template(NamedTuple):
     """Maps the values of a command to the parameters of a plan. `session/template.rs` explains the fields."""
 

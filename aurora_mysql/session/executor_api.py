@@ -8,7 +8,7 @@ from typing import Any, Protocol
 from aurora_mysql.catalog.model import User
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.execution.fast_path import Encoding, Shortcuts
+from aurora_mysql.sql.execution.native_statements import NativeStatements, ResultFormat
 from aurora_mysql.sql.result import Result, ResultColumn, Value
 from aurora_mysql.sql.syntax.text_patterns import Cut
 
@@ -24,8 +24,8 @@ class ExecutorLike(Protocol):
         native_share() -> float: the fraction of accounts that use mysql_native_password.
     """
 
-    def shortcuts(self, ctx: SessionContext, encoding: Encoding) -> Shortcuts | None:
-        """Return the fast-path plans that are valid in the session's current state, or None if there are none."""
+    def find_native_statements(self, ctx: SessionContext, results: ResultFormat) -> NativeStatements | None:
+        """Return the compiled statements that are valid in the session's current state, or None if there are none."""
         ...
 
     def try_run_cached(

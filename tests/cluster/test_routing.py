@@ -13,7 +13,6 @@ import pymysql
 import pytest
 from pymysql.constants import CLIENT
 
-from aurora_mysql.sql.execution.native_statements import COMPILE_AFTER
 from tests.rig.ways.binary_protocol import execute, prepare
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 from tests.support.raw_client import RawClient, login_packet
@@ -278,7 +277,7 @@ def repeat_until_native(cluster, instances, session, *statements):
         results = [session.run(sql) for sql in statements]
         return count_native(cluster, instances) == before + len(statements) and results
 
-    for sql in statements * COMPILE_AFTER:
+    for sql in statements * 2:
         session.run(sql)
     return wait_for(run_round, 20, f"{statements} to run natively on {instances}")
 

@@ -14,7 +14,8 @@ from tests.golden.select import known
 from tests.golden.select.record import create_tables
 from tests.rig import golden, known_differences
 from tests.rig.ways.comparison import list_wrong_answers
-from tests.rig.ways.warm import WarmPath, WarmPreparedPath, run_warm_server
+from tests.rig.ways.warm import WarmPath, WarmPreparedPath
+from tests.support.local_server import run_local_server
 
 BINARY_COLLATION = 63
 #: The files with the most native statements. The others use the binary protocol only with ``--exhaustive``.
@@ -23,7 +24,7 @@ PREPARED_FILES = ("applications/quoted_keys", "applications/wordpress", "express
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
-    with run_warm_server(tmp_path_factory.mktemp("warm")) as running:
+    with run_local_server(tmp_path_factory.mktemp("warm")) as running:
         yield running
 
 

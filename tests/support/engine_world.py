@@ -16,11 +16,13 @@ from aurora_mysql.catalog.model import CatalogDelta, Column, ColumnType, Databas
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
 from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.keys import make_normalizer
 from aurora_mysql.engine.locks.manager import LockManager, LockOwner, Resource
 from aurora_mysql.engine.locks.report import list_held, list_waits
 from aurora_mysql.engine.options import EngineOptions
-from aurora_mysql.engine.transaction.locking import lock_keys
+from aurora_mysql.engine.transaction.locking import get_for_update, lock_keys
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import find_unique, lock_unique_values
 from aurora_mysql.redo.record import Commit, Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.bootstrap import bootstrap
@@ -225,3 +227,13 @@ def refuse_rows_with(patch: pytest.MonkeyPatch, value: str) -> None:
         insert(self, rows)
 
     patch.setattr(RowStatements, "insert", refusing)
+
+
+async def find_by_code(tx: Transaction, code: str) -> Row | None:
+    """Lock a value of the unique index of `ITEMS`, and return the row that has it."""
+    index, value = ITEMS.indexes[1], make_normalizer(ITEMS, ["code"])((code,))
+    await lock_unique_values(tx, ITEMS, index, [value])
+    while (row := await find_unique(tx, ITEMS, index, value)) is not None:
+        if await get_for_update(tx, ITEMS, row[:1]) == row:
+            break
+    return row

@@ -175,7 +175,7 @@ class FakeExecutor:
             return ResultSet(prepared.columns, [[None if p is None else str(p) for p in params]])
         return Ok(affected_rows=1)
 
-    def shortcuts(self, ctx: SessionContext, encoding: object) -> None:
+    def find_native_statements(self, ctx: SessionContext, results: object) -> None:
         return None
 
     def try_run_cached(self, ctx: SessionContext, sql: str, normalized: object) -> Coroutine[Any, Any, Result] | None:

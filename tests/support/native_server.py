@@ -9,7 +9,6 @@ import pytest
 
 from aurora_mysql.engine.locks.report import list_waits
 from aurora_mysql.session.mysql import native_session
-from aurora_mysql.sql.execution import native_statements
 from tests.support.local_server import LocalServer
 
 #: Where the core may run a session's commands.
@@ -17,8 +16,7 @@ THREADS = ("event_loop", "worker")
 
 
 def use_core_at_once(monkeypatch: pytest.MonkeyPatch, thread: str) -> None:
-    """Compile statements at their second execution, and run those of new sessions on one of `THREADS`."""
-    monkeypatch.setattr(native_statements, "COMPILE_AFTER", 1)
+    """Run the statements of new sessions on one of `THREADS`."""
     for name in ("LEND_AFTER", "_MAX_LEND_AFTER"):
         monkeypatch.setattr(native_session, name, 1 if thread == "worker" else math.inf)
 

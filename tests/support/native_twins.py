@@ -9,11 +9,9 @@ from contextlib import closing, contextmanager
 from decimal import Decimal
 from pathlib import Path
 
-import pytest
 from pymysql.converters import escape_item
 
 from aurora_mysql.session.mysql.protocol import constants
-from aurora_mysql.sql.execution import native_statements
 from tests.support.local_server import LocalServer, query, run_local_server
 from tests.support.raw_client import RawClient
 
@@ -128,10 +126,8 @@ class Twins:
 @contextmanager
 def run_twins(path: Path) -> Iterator[Twins]:
     with (
-        pytest.MonkeyPatch.context() as patch,
         run_local_server(path / "native") as server,
         run_local_server(path / "python") as reference,
         closing(Twins(server, reference)) as twins,
     ):
-        patch.setattr(native_statements, "COMPILE_AFTER", 1)
         yield twins

@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable, Sequence
-from typing import Any, cast
+from collections.abc import Iterable
+from typing import Any
 
 import pytest
 from sqlglot import exp, parse_one
 
 import aurora_mysql.sql.syntax.dialect
 from aurora_mysql.engine.rowstore import store_file, table_copy
+from aurora_mysql.engine.transaction import queries
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import StalePlanError
-from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.plan import MemoryPlan, PlanContext
+from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.query import row_runner
 from aurora_mysql.sql.query.planner import plan_select
-from aurora_mysql.sql.query.row_query import through_duckdb
+from aurora_mysql.sql.query.row_query import RowQuery, through_duckdb
+from aurora_mysql.sql.query.row_runner import try_run
 from tests.support.schema_session import SchemaSession
 
 
@@ -40,15 +42,27 @@ async def rows_of(plan: Any, ctx: SessionContext, tx: Transaction) -> list[tuple
     return await rows_in(await plan.run(ctx, tx, ()))
 
 
-def encoder(positions: Sequence[int]) -> Callable[[Row], tuple[Any, ...]]:
-    """Return a row encoder that produces tuples instead of packets."""
-    return lambda row: tuple(row[at] for at in positions)
+async def try_row_executor(plan: Any, ctx: SessionContext, tx: Transaction) -> list[tuple[Any, ...]] | None:
+    """Return the rows of a plan without parameters, or None unless the row executor finds all in the row store."""
+    ctx.used_duckdb = False
+    found = await try_run(plan.program, ctx, tx, ()) if isinstance(plan, RowQuery) else None
+    return None if found is None or ctx.used_duckdb else list(map(tuple, found.rows))
 
 
 def flush_constantly(patch: pytest.MonkeyPatch) -> None:
     """Make the row store flush after every commit, and apply all but the smallest changes on a worker thread."""
     patch.setattr(store_file, "_FLUSH_INTERVAL_S", 0)
     patch.setattr(table_copy, "MAX_INLINE_ROWS", 3)
+
+
+def bypass_row_store(patch: pytest.MonkeyPatch) -> None:
+    """Make statements treat all tables as if they were not in the row store."""
+
+    async def open_nothing(*_: Any, **__: Any) -> None:
+        return None
+
+    for module in (row_runner, queries):
+        patch.setattr(module, "open_table", open_nothing)
 
 
 class QuerySession:
@@ -91,19 +105,17 @@ class DuckDbSession(QuerySession):
         return through_duckdb(super().plan(sql))
 
 
-async def slow_queries(q: QuerySession, queries: Iterable[str]) -> list[str]:
-    """Return the `queries` that the row store's fast path cannot serve, even after repeated runs."""
+async def slow_queries(q: QuerySession, texts: Iterable[str]) -> list[str]:
+    """Return the queries that need DuckDB, even after repeated runs."""
     slow = []
-    for sql in queries:
+    for sql in texts:
         for _ in range(3):
-            plan = plan_select(parse(sql), q.context(sql))
-            read = cast(MemoryPlan, plan).reader(q.engine, encoder) if hasattr(plan, "reader") else None
-            if read is not None and read(q.ctx, ()) is not None:
-                break
-            tx = q.engine.begin(q.ctx, autocommit=True)
+            tx, rows = q.engine.begin(q.ctx, autocommit=True), None
             with contextlib.suppress(StalePlanError):  # the plan didn't know yet which characters the table has
-                await rows_of(plan, q.ctx, tx)
+                rows = await try_row_executor(plan_select(parse(sql), q.context(sql)), q.ctx, tx)
             await tx.rollback()
+            if rows is not None:
+                break
             await q.engine.row_store.loader.wait_until_idle()
         else:
             slow.append(sql)

@@ -7,7 +7,7 @@
 | `("r", table id, key)` | A row, by its normalized primary key |
 | `("u", table id, index name, values)` | A normalized value of a unique index |
 | `("t", table id)`, `("m", table id)` | A table's rows, and its definition |
-| `("q", table id, number)` | A turn among statements that read the same ranges and then write |
+| `("q", table id)` | A turn among the statements that read the table and then insert into it |
 | `("n", name)`, `("global",)`, `("schema",)` | GET_LOCK, the global read lock, and a turn among schema changes |
 """
 
@@ -22,9 +22,7 @@ from weakref import WeakValueDictionary
 
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import LockMode, LockStatistics
-from aurora_mysql.engine.locks.gaps import KeyRange
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.redo.record import Row
 
 Resource = tuple[Any, ...]
 
@@ -112,7 +110,7 @@ class LockManager:
         """
         if self.native.acquire(owner.ids, resource, mode, owner.rows_written):
             return False
-        await self._wait(owner, timeout_s, deadlock_errno)
+        await self.wait(owner, timeout_s, deadlock_errno)
         return True
 
     def is_free(self, resource: Resource, mode: LockMode) -> bool:
@@ -130,24 +128,9 @@ class LockManager:
         """Release the locks of an owner that is not a transaction."""
         self.native.release_all(owner.ids)
 
-    def add_gap(self, owner: LockOwner, table_id: int, gap: KeyRange) -> None:
-        """Keep other sessions from inserting into a range. This never waits."""
-        self.native.add_gap(owner.ids, table_id, gap.index, gap.start, gap.end)
-
     def has_gaps(self, owner: LockOwner, table_id: int) -> bool:
         """Return whether another session has a gap lock in a table."""
         return self.native.has_gaps(owner.ids, table_id)
-
-    def may_insert(self, owner: LockOwner, table_id: int, row: Row, before: Row | None) -> bool:
-        """Return whether no other session's gap lock covers an index entry that `row` has and `before` lacks."""
-        return self.native.may_insert(owner.ids, table_id, row, before)
-
-    async def wait_for_gaps(
-        self, owner: LockOwner, table_id: int, row: Row, before: Row | None, timeout_s: float
-    ) -> None:
-        """Wait until :meth:`may_insert` is true. Raises the errors of :meth:`acquire`."""
-        while not self.native.request_insertion(owner.ids, table_id, row, before, owner.rows_written):
-            await self._wait(owner, timeout_s, 1213)
 
     def wake(self, owner_ids: Sequence[int]) -> None:
         """Continue the owners whose waits the core has granted or refused."""
@@ -155,7 +138,8 @@ class LockManager:
             if (resume := self.on_woken.get(owner_id)) is not None:
                 resume()
 
-    async def _wait(self, owner: LockOwner, timeout_s: float, deadlock_errno: int) -> None:
+    async def wait(self, owner: LockOwner, timeout_s: float, deadlock_errno: int = 1213) -> None:
+        """Wait in the queue that `owner` has joined. Raises the errors of :meth:`acquire`."""
         session, loop, began_s = owner.session, asyncio.get_running_loop(), time.perf_counter()
         ended: asyncio.Future[None] = loop.create_future()
 

@@ -107,8 +107,10 @@ class StoreLayout:
     def _add_ordered(self, declared: Positions) -> int:
         columns, key = self.table.columns, self.table.key_positions
         positions = tuple(dict.fromkeys((*declared, *key)))
-        # Every entry ends with the stored key, which is in order unless it has the equality key of a string.
-        stored = positions if any(needs_collation_key(columns[at]) for at in key) else declared
+        # Every entry ends with the whole stored key. That gives the order of `positions`, unless the key has the
+        # equality key of a string, or starts with a declared column and so repeats it.
+        is_implied = positions == (*declared, *key)[: len(positions)]
+        stored = declared if is_implied and not any(needs_collation_key(columns[at]) for at in key) else positions
         parts = tuple(
             (at, find_sort_collation(columns[at]) if needs_collation_key(columns[at]) else None) for at in stored
         )

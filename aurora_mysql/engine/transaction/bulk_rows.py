@@ -27,7 +27,7 @@ from aurora_mysql.engine.rows.bulk_checks import (
 from aurora_mysql.engine.rows.changes import CHANGE_ROWS, parts_of
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
-from aurora_mysql.engine.transaction.locking import check_writer, get_last_lsn, has_whole_table, lock_table_now
+from aurora_mysql.engine.transaction.locking import check_writer, get_last_lsn, has_whole_table, try_lock_whole_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS, find_duplicated_keys
 from aurora_mysql.errors import mysql_error
@@ -223,7 +223,7 @@ async def try_lock_conflicts(
     if _has_more_than_new_batches(own):
         return None
     is_large = len(rows) > (_TABLE_LOCK_THRESHOLD if tx.autocommit else ESCALATION_LOCKS)
-    table_locked = is_large and lock_table_now(tx, table)
+    table_locked = is_large and try_lock_whole_table(tx, table)
     if not table_locked and not await _lock_values(tx, table, index, rows):
         return None
     await wait_until_applied(tx, table)
@@ -255,6 +255,14 @@ async def _lock_values(tx: Transaction, table: Table, index: Index | None, rows:
         return await _lock_each(tx, prefix, normalize, _columns(table, names, rows), "X")
     normalize = make_normalizer(table, index.columns)
     return await _lock_each(tx, ("u", table.id, index.name), normalize, _columns(table, index.columns, rows), "X")
+
+
+def meets_gap_locks(tx: Transaction, table: Table) -> bool:
+    """Return whether batches that were just added must be undone, because their rows may be in a locked gap.
+
+    The owner of a gap that is locked after this call finds the batches.
+    """
+    return tx.engine.locks.has_gaps(tx.owner, table.id)
 
 
 def insert_columns(tx: Transaction, table: Table, rows: ColumnRows) -> None:

@@ -7,8 +7,6 @@ from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.snapshot import Snapshot, reopen_snapshot, restore_table
-from aurora_mysql.engine.rows.own_rows import SLICE_ROWS, OwnRows
-from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
@@ -62,36 +60,6 @@ def _open_view(tx: Transaction) -> int:
     lsn = tx.handle.open_view()
     tx.ctx.seen_lsn = max(tx.ctx.seen_lsn, lsn)
     return lsn
-
-
-def view_at_once(tx: Transaction, table: Table) -> int | None:
-    """Take the metadata lock and the read view for a plain read of `table`, unless that needs a wait.
-
-    Return the LSN that the read sees (NEWEST without a view), or None to use the general path.
-    """
-    engine, handle = tx.engine, tx.handle
-    if not handle.uses_table(table.id):
-        if table.temporary or tx.ctx.table_locks or not engine.is_current(table):
-            return None
-        if engine.is_writer and not engine.locks.try_acquire(tx.owner, ("m", table.id), "S"):
-            return None
-        handle.add_table(table.id)
-    if handle.has_writes and not try_expand(tx.own_rows(table)):
-        return None
-    if tx.isolation == "READ-COMMITTED" and not tx.holds_view:
-        return NEWEST
-    if tx.isolation != "REPEATABLE-READ":
-        return None
-    return handle.view_lsn or (None if engine.row_store.bulk_lsn > engine.applied_lsn else _open_view(tx))
-
-
-def try_expand(own: OwnRows) -> bool:
-    """Expand the batches of `own`, unless they are too large for a fast path."""
-    if count := own.native.batch_row_count:
-        if count > SLICE_ROWS:
-            return False
-        own.expand()
-    return True
 
 
 def may_have_mixed_states(tx: Transaction, start_lsn: int) -> bool:

@@ -9,9 +9,7 @@ from collections.abc import Iterator
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Table
 from aurora_mysql.core import _native
 from aurora_mysql.engine.client_session import ClientSession
-from aurora_mysql.engine.commit_log import ENCODE_ASIDE_ROWS, Done, is_large
 from aurora_mysql.engine.keys import Key
-from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rows.temporary_tables import FIRST_ID
 from aurora_mysql.engine.state import EngineState
@@ -36,8 +34,6 @@ class Transaction:
     holds_view = allows_statement_view = False
     #: Whether the statement's calls of DuckDB should take long, and whether one did.
     expects_long = took_long = False
-    #: The locks that end with the statement.
-    statement_locks: tuple[Resource, ...] = ()
     #: Committed rows that were fetched in advance: a table's last LSN and the row of each value, by table and index.
     prefetched: dict[tuple[int, str], tuple[int, dict[Key, Row | None]]] | None = None
 
@@ -121,7 +117,7 @@ class Transaction:
             own = self._own_rows[table.id] = OwnRows(self.handle, self.engine.keys_of(table))
         return own
 
-    # The caller of a write holds the locks.
+    # These writes check no constraint, and the caller holds the locks. Users' rows go through the row writer.
 
     def insert(self, table: Table, row: Row) -> None:
         """Add a new row, and give it its hidden key if the table has one."""
@@ -132,7 +128,7 @@ class Transaction:
 
     def update(self, table: Table, old: Row, new: Row) -> None:
         own = self.own_rows(table)
-        self._refuse_duplicated(own, old)
+        self.refuse_duplicated(table, own.keys.row_key(old))
         if own.keys.row_key(old) != own.keys.row_key(new):
             own.delete(old)
             own.put(new)
@@ -141,14 +137,14 @@ class Transaction:
 
     def delete(self, table: Table, old: Row) -> None:
         own = self.own_rows(table)
-        self._refuse_duplicated(own, old)
+        self.refuse_duplicated(table, own.keys.row_key(old))
         own.delete(old)
 
-    def _refuse_duplicated(self, own: OwnRows, row: Row) -> None:
-        """Raise 1194 if other rows are known to have the key of `row`: the redo would remove all of them."""
-        stored = self.engine.row_store.table(own.keys.table.id)
-        if stored is not None and stored.duplicates and own.keys.row_key(row) in stored.duplicates:
-            raise mysql_error(1194, own.keys.table.name)
+    def refuse_duplicated(self, table: Table, key: Key) -> None:
+        """Raise 1194 if several rows are known to have a normalized key: the redo would remove all of them."""
+        stored = self.engine.row_store.table(table.id)
+        if stored is not None and key in stored.duplicates:
+            raise mysql_error(1194, table.name)
 
     def statement_mark(self) -> Mark:
         """Return the point to which a failing statement rolls back."""
@@ -168,12 +164,12 @@ class Transaction:
             is_done, removed = self.handle.roll_back(mark)
             for table_id, row in removed:
                 if table_id < FIRST_ID:
-                    self.unlock_new_row(self.engine.catalog.tables_by_id[table_id], row, mark)
+                    self._unlock_new_row(self.engine.catalog.tables_by_id[table_id], row, mark)
             if is_done:
                 return
             yield
 
-    def unlock_new_row(self, table: Table, row: Row, mark: Mark) -> None:
+    def _unlock_new_row(self, table: Table, row: Row, mark: Mark) -> None:
         """Release the locks that were taken after `mark` on the key and the unique values of an unwritten row."""
         keys, release = self.engine.keys_of(table), self.engine.locks.release
         if len(row) == len(table.columns):  # a new row may lack its hidden key
@@ -236,7 +232,7 @@ class Transaction:
         Raises:
             MySQLError: as :meth:`CommitLog.commit`. The transaction is over in any case.
         """
-        if not self.active or self.end_at_once():
+        if not self.active or self._try_end_unused():
             return 0
         engine, ctx = self.engine, self.ctx
         try:
@@ -267,36 +263,6 @@ class Transaction:
     def _is_guarded(self, change: TableChange) -> bool:
         return self.engine.catalog.tables_by_id[change.table_id].database != INTERNAL_DATABASE
 
-    def commit_at_once(self, done: Done) -> bool | None:
-        """Start the commit without waiting.
-
-        Return True if there was nothing to log, and False if `done` will be called as :meth:`CommitLog.submit` says.
-        Return None, having done nothing, if the commit needs a wait.
-        """
-        engine, handle = self.engine, self.handle
-        if not handle.has_writes or not handle.is_active:
-            return True if self.end_at_once() else None
-        log = engine.log
-        if log is None or not engine.can_commit_now:
-            return None
-        if max(handle.list_written_tables()) >= FIRST_ID or handle.rows_written > ENCODE_ASIDE_ROWS:
-            return None
-        changes: list[TableChange] = []
-        for _ in self._collect_changes(changes):
-            pass
-        commit = Commit(changes=changes, counters=self._take_counters())
-        if not changes or is_large(commit):
-            return None
-
-        def report(error: Exception | None) -> None:
-            if error is None:
-                self.ctx.seen_lsn = max(self.ctx.seen_lsn, commit.lsn)
-            done(error)
-
-        log.submit(log.annotate(commit, self.ctx), self.discard, report)
-        handle.deactivate()
-        return False
-
     async def rollback(self) -> None:
         """Drop all changes and locks. This never fails."""
         if self.active:
@@ -308,13 +274,13 @@ class Transaction:
             finally:
                 self.discard()
 
-    def roll_back_at_once(self) -> None:
+    def roll_back_without_waiting(self) -> None:
         """Run :meth:`rollback` without waiting for DuckDB to end the transaction's snapshots."""
         if self.active:
             self._log_counters()
             self.discard()
 
-    def end_at_once(self) -> bool:
+    def _try_end_unused(self) -> bool:
         """End a transaction that has neither changes nor snapshots in DuckDB. Return False for any other."""
         if self.handle.has_writes or self.id in self.engine.read_views:
             return False

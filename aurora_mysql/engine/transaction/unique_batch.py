@@ -12,7 +12,6 @@ from aurora_mysql.catalog.duckdb_schema import key_column_name, prefix_key_expre
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_type
-from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rowstore.lookup import (
     IndexColumns,
 )
@@ -21,18 +20,6 @@ from aurora_mysql.engine.rowstore.table_rows import TableRows
 
 #: Runs a function with a DuckDB cursor on a worker thread.
 WithCursor = Callable[[Callable[[duckdb.DuckDBPyConnection], Any]], Awaitable[Any]]
-
-
-def distinct_values(own: OwnRows, index: Index, values: Sequence[Key | None]) -> list[Key] | None:
-    """Return `values` without NULLs, or None if two are equal or the transaction has already written one."""
-    wanted = [value for value in values if value is not None]
-    if len(set(wanted)) != len(wanted):
-        return None
-    if not own:
-        return wanted
-    is_key = index is own.keys.table.key_index
-    is_written = own.native.contains if is_key else lambda value: own.find_unique(index.name, value) is not None
-    return None if any(map(is_written, wanted)) else wanted
 
 
 def any_in_row_store(stored: TableRows, index: Index, values: Sequence[Key]) -> bool | None:

@@ -1,19 +1,17 @@
-"""Look-ups in unique indexes, and new rows that need their values to be free."""
+"""Looks up values of unique indexes for the row writer, where the row store can't."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
 
 import duckdb
 
 from aurora_mysql.catalog.duckdb_schema import key_column_name, prefix_key_expression, quote
 from aurora_mysql.catalog.model import Index, Table
-from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
-from aurora_mysql.engine.keys import Key, TableKeys, make_normalizer, unique_key_function
+from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.locks.report import count_held
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
 from aurora_mysql.engine.rowstore.lookup import (
@@ -21,7 +19,13 @@ from aurora_mysql.engine.rowstore.lookup import (
 )
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
-from aurora_mysql.engine.transaction.locking import acquire_lock, check_writer, has_whole_table
+from aurora_mysql.engine.transaction.locking import (
+    acquire_lock,
+    check_writer,
+    has_whole_table,
+    lock_table,
+    try_lock_whole_table,
+)
 from aurora_mysql.engine.transaction.row_reads import (
     fetch_applied,
     get_prefetched,
@@ -30,7 +34,7 @@ from aurora_mysql.engine.transaction.row_reads import (
     wait_for_bulk_changes,
 )
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_batch import any_in_duckdb, any_in_row_store, any_unapplied, distinct_values
+from aurora_mysql.engine.transaction.unique_batch import any_in_duckdb, any_in_row_store, any_unapplied
 from aurora_mysql.redo.record import Row
 
 #: Locks of one transaction beyond which bulk inserts ask for the whole table (a lock takes about 100 bytes).
@@ -41,55 +45,29 @@ _MAX_DUPLICATED_KEYS = 10_000
 
 
 async def find_unique(
-    tx: Transaction, table: Table, index: Index, values: Sequence[Any], *, lock: bool = True, for_insert: bool = False
+    tx: Transaction, table: Table, index: Index | None, value: Key, *, is_only_own: bool = False
 ) -> Row | None:
-    """The newest committed or own row with `values` in the unique `index`; None when there is none or a value
-    is NULL. With `lock`, the value is X-locked first, so nobody else can insert or free it meanwhile.
+    """Return the newest committed or own row with a normalized `value` in a unique index. None is the hidden key.
 
-    With `for_insert`, a row that is found is only in the way. As in InnoDB, several sessions can then find it at
-    the same time, and its other columns can change unless the value is its primary key.
+    With `is_only_own`, the caller knows that no committed row has the value.
     """
-    if None in values:
-        return None
-    keys = tx.engine.keys_of(table)
     await tx.use_table(table)
-    by_key = index is table.key_index or index.name == "PRIMARY"
-    value: Key
-    resource: tuple[Any, ...]
-    if by_key:
-        value = keys.values_key(values)
-        resource = ("r", table.id, value)
-    else:
-        value = make_normalizer(table, index.columns)(index.truncate_to_prefixes(values))
-        resource = ("u", table.id, index.name, value)
-
-    own = tx.own_rows(table)
+    keys, own = tx.engine.keys_of(table), tx.own_rows(table)
     await own.expand_in_slices()
-
-    async def look() -> Row | None:
-        if not by_key:
-            return await _find_unique_committed_or_own(tx, keys, index, value)
+    if index is None or index is table.key_index:
         is_written, row = own.find(value)
-        return row if is_written else await read_latest(tx, keys, value)
-
-    if not lock or table.temporary:
-        return await look()
-    check_writer(tx, table, "X")
-    await acquire_lock(tx, ("t", table.id), "IX")
-    # What was just read holds as long as nobody else's turn comes in between; after a wait it is read again.
-    while True:
-        found = await look()
-        mode: LockMode = "S" if found is not None and for_insert else "X"
-        if not tx.engine.locks.try_acquire(tx.owner, resource, mode):
-            await acquire_lock(tx, resource, mode)
-            continue
-        if found is None or by_key:
-            return found
-        # The row may be on its way out, or to another value.
-        of_row, mode = ("r", table.id, keys.row_key(found)), "KS" if for_insert else "X"
-        if tx.engine.locks.try_acquire(tx.owner, of_row, mode):
-            return found
-        await acquire_lock(tx, of_row, mode)
+        return row if is_written or is_only_own else await read_latest(tx, keys, value)
+    while not own.try_index_unique(index.name):
+        await asyncio.sleep(0)
+    if (row := own.find_unique(index.name, value)) is not None or is_only_own:
+        return row
+    if table.temporary:
+        candidates = list(filter(None, [tx.ctx.temporary.require_rows(table).find_unique(index.name, value)]))
+    else:
+        candidates = list(await _find_committed(tx, table, index, value))
+    return next(
+        (row for row in candidates if keys.row_key(row) not in own and keys.unique[index.name](row) == value), None
+    )
 
 
 async def lock_unique_values(tx: Transaction, table: Table, index: Index, values: Sequence[Key]) -> None:
@@ -152,62 +130,25 @@ async def find_duplicated_keys(tx: Transaction, table: Table, *, any_size: bool 
     return bool(stored.duplicates)
 
 
-async def put_new(tx: Transaction, table: Table, rows: Sequence[Row], unique: Sequence[Index]) -> bool:
-    """Lock and buffer many new rows at once, if none of their values in the `unique` indexes is taken.
+async def escalate_locks(tx: Transaction, table: Table) -> None:
+    """Give a transaction that holds very many row locks the lock on a table instead, if no other one uses it."""
+    if count_held(tx.engine.locks, tx.id).all > ESCALATION_LOCKS:
+        await tx.use_table(table)
+        try_lock_whole_table(tx, table)
 
-    False: one may be taken, two rows have the same, or a gap lock blocks a row. Nothing is written then.
-    A transaction that holds very many row locks gets the table's instead, if no other transaction uses it.
+
+async def try_reserve_values(tx: Transaction, table: Table, index: Index, values: Sequence[Key]) -> bool:
+    """Lock normalized values of a unique index, and return True if that needs no wait and no committed row has one.
 
     Raises:
         MySQLError: 1205, 1213, 1317, 1836 on a reader, 1792.
     """
-    if not rows:
-        return True
-    if table.temporary:
-        return False
-    check_writer(tx, table, "X")
-    await tx.use_table(table)
-    engine = tx.engine
-    keys = engine.keys_of(table)
-    await acquire_lock(tx, ("t", table.id), "IX")
-    own = tx.own_rows(table)
-    await own.expand_in_slices()
-    if engine.locks.has_gaps(tx.owner, table.id) and not _pass_gaps(tx, table, rows):
-        return False
-    if count_held(engine.locks, tx.id).all > ESCALATION_LOCKS:
-        engine.locks.try_acquire(tx.owner, ("t", table.id), "X")
-    whole = has_whole_table(tx, table)
-    wanted: list[tuple[Index, list[Key | None]]] = []
-    for index in unique:
-        own_key = index is table.key_index
-        of_row = keys.row_key if own_key else keys.unique[index.name]
-        values = [of_row(row) for row in rows]
-        wanted.append((index, values))
-        if not whole:
-            prefix: tuple[Any, ...] = ("r", table.id) if own_key else ("u", table.id, index.name)
-            resources = [(*prefix, value) for value in values if value is not None]
-            if not engine.locks.try_acquire_all(tx.owner, resources, "X"):
-                for resource in resources:
-                    await acquire_lock(tx, resource, "X")
-    for index, values in wanted:
-        while index is not table.key_index and not own.try_index_unique(index.name):
-            await asyncio.sleep(0)
-        distinct = distinct_values(own, index, values)
-        if distinct is None or await _may_be_taken(tx, table, index, distinct):
-            return False
-    if keys.has_hidden_key:
-        width = len(table.columns) - 1
-        first = engine.auto_increment.next_hidden_key(table, len(rows))
-        rows = [(*row[:width], number) for number, row in enumerate(rows, start=first)]
-    if engine.locks.has_gaps(tx.owner, table.id) and not _pass_gaps(tx, table, rows):
-        return False
-    for row in rows:
-        own.put(row)
-    return True
-
-
-def _pass_gaps(tx: Transaction, table: Table, rows: Sequence[Row]) -> bool:
-    return all(tx.engine.locks.may_insert(tx.owner, table.id, row, None) for row in rows)
+    await lock_table(tx, table, "IX")
+    locks, prefix = tx.engine.locks, ("r", table.id) if index is table.key_index else ("u", table.id, index.name)
+    if locks.has_gaps(tx.owner, table.id):
+        return False  # a row that waits for a gap must not hold its values
+    is_locked = has_whole_table(tx, table) or locks.try_acquire_all(tx.owner, [(*prefix, one) for one in values], "X")
+    return is_locked and not await _may_be_taken(tx, table, index, values)
 
 
 async def _may_be_taken(tx: Transaction, table: Table, index: Index, values: Sequence[Key]) -> bool:
@@ -221,29 +162,6 @@ async def _may_be_taken(tx: Transaction, table: Table, index: Index, values: Seq
         return True
     is_irregular = tx.engine.irregular_values.has_strings(table.id)
     return await any_in_duckdb(table, index, values, partial(with_cursor, tx), is_irregular=is_irregular)
-
-
-async def _find_unique_committed_or_own(tx: Transaction, keys: TableKeys, index: Index, value: Key) -> Row | None:
-    table = keys.table
-    own = tx.own_rows(table)
-    if index.name in keys.unique:
-        while not own.try_index_unique(index.name):
-            await asyncio.sleep(0)
-        if (own_row := own.find_unique(index.name, value)) is not None:
-            return own_row
-    unique_of = keys.unique.get(index.name) or unique_key_function(table, index)
-    if table.temporary:
-        stored = tx.ctx.temporary.require_rows(table).find_unique(index.name, value)
-        if stored is None:
-            return None
-        written, image = own.find(keys.row_key(stored))
-        return stored if not written else image if image is not None and unique_of(image) == value else None
-    for row in await _find_committed(tx, table, index, value):
-        written, image = own.find(keys.row_key(row))
-        current = image if written else row
-        if current is not None and unique_of(current) == value:
-            return current
-    return None
 
 
 async def _find_committed(tx: Transaction, table: Table, index: Index, value: Key) -> Sequence[Row]:

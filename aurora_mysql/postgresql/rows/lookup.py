@@ -23,19 +23,22 @@ from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.query.row_runner import try_run
 from aurora_mysql.sql.rows.program import RowProgram
 from aurora_mysql.sql.rows.queries import compile_query
+from aurora_mysql.sql.rows.searches import is_key_lookup
 
 
 class Lookup:
     """A search of one index. It uses MySQL's collations, so the whole `condition` is checked on the rows it finds."""
 
-    def __init__(self, scope: Scope, program: RowProgram, values: Sequence[Node], type_oids: Sequence[int]) -> None:
+    def __init__(
+        self, scope: Scope, program: RowProgram, values: Sequence[Node], type_oids: Sequence[int], *, is_key: bool
+    ) -> None:
         self._program, self._values, self._type_oids = program, Expressions(scope, values), type_oids
         node = scope.tree["jointree"]["quals"]
         self.condition = Expressions(scope, [node])
         #: True if the condition is one comparison of integers, which the search makes exactly.
         self._is_exact = node["node"] == "OPEXPR" and types.INTEGERS.issuperset(map(get_type, node["args"]))
         #: True if, in addition, the column is the table's whole key.
-        self.is_key = self._is_exact and program.key is not None
+        self.is_key = self._is_exact and is_key
 
     async def find(self, session: Session, params: Parameters) -> list[Row] | None:
         """Return the matching rows, or None if there are too many or the table is not in the row store."""
@@ -72,7 +75,9 @@ def plan_lookup(scope: Scope) -> Lookup | None:
     search = planner.plan(select).loops.loops[0].search
     if search is None or not search.is_restricted:
         return None
-    return Lookup(scope, compile_query(select, planner, len(values), UTC), values, type_oids)
+    return Lookup(
+        scope, compile_query(select, planner, len(values), UTC), values, type_oids, is_key=is_key_lookup(search)
+    )
 
 
 def _find_equalities(scope: Scope, node: Node | None) -> Iterator[tuple[int, list[Node]]]:

@@ -6,9 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 from operator import itemgetter
 
-from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.compiler import is_row_independent
@@ -20,9 +18,7 @@ from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.matches import MatchFinder
 from aurora_mysql.postgresql.write.target import Assignments, Target
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.plan import make_runtime_context
-from aurora_mysql.sql.dml.rows.foreign_keys import cascade_to_children
-from aurora_mysql.sql.dml.rows.row_changes import delete_row
+from aurora_mysql.sql.write.requests import RowWriter
 
 
 class ChangePlan:
@@ -65,32 +61,24 @@ class ChangePlan:
             values = await map_rows(session, lambda match: list(match[self._values_start :]), matches)
         else:
             values = await self._values.evaluate(session, params, matches)
-        plan_ctx, time_slice = make_runtime_context(session.executor.services, session.ctx), TimeSlice(session.ctx)
+        writer = RowWriter(target.get_plan(), session.ctx, tx)
         # The cascades or triggers of one row may change a later one.
         may_change = len(matches) > 1 and (target.is_referenced or target.triggers)
         rows = []
         for match, texts in zip(matches, values, strict=True):
-            if time_slice.is_over():
-                await time_slice.yield_now()
             if old := self._get_current(tx, match) if may_change else match[: self._width]:
-                rows.append(await self._assignments.apply(session, plan_ctx, tx, old, texts) + match[self._width :])
+                rows.append(await self._assignments.apply(session, writer, old, texts) + match[self._width :])
         return rows
 
     async def _delete(self, session: Session, params: Parameters, tx: Transaction) -> list[Row]:
-        target, ctx, matches = self._target, session.ctx, await self._finder.find_and_lock(session, tx, params)
-        plan_ctx, time_slice = make_runtime_context(session.executor.services, ctx), TimeSlice(ctx)
-        has_triggers = target.triggers.has("BEFORE", "DELETE") or target.triggers.has("AFTER", "DELETE")
-        if not has_triggers:
+        target, matches = self._target, await self._finder.find_and_lock(session, tx, params)
+        writer = RowWriter(target.get_plan(), session.ctx, tx)
+        if target.triggers.has("BEFORE", "DELETE") or target.triggers.has("AFTER", "DELETE"):
+            await writer.run("delete", matches)
+        else:
             # Foreign keys are checked afterwards, so that a row can be deleted together with its children.
-            await find_duplicated_keys(tx, target.table)
-            await map_rows(session, lambda match: tx.delete(target.table, match[: self._width]), matches)
-        for match in matches if has_triggers or target.is_referenced else ():
-            if time_slice.is_over():
-                await time_slice.yield_now()
-            if not has_triggers:
-                await cascade_to_children(plan_ctx, ctx, tx, target.table, match[: self._width], None)
-            elif old := self._get_current(tx, match):
-                await delete_row(plan_ctx, target.table, target.triggers, ctx, tx, old)
+            await writer.run("remove", matches)
+            await writer.run("cascade", matches if target.is_referenced else ())
         return matches
 
     def _get_current(self, tx: Transaction, match: Row) -> Row | None:

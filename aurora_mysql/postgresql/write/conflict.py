@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import Index
 from aurora_mysql.engine.locks.report import list_held
-from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.expressions import Expressions
@@ -14,7 +12,7 @@ from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.postgresql.write.target import Assignments, Target
 from aurora_mysql.postgresql.write.violations import is_exact
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.write.requests import RowWriter
 
 
 class OnConflict:
@@ -28,14 +26,15 @@ class OnConflict:
         self._condition = Expressions(scope, [where] if where else [], excluded)
         self._values = Expressions(scope, self._assignments.nodes, excluded)
 
-    async def find(self, tx: Transaction, row: Row) -> Row | None:
+    async def find(self, writer: RowWriter, row: Row) -> Row | None:
         """Lock the new row's values in the arbiter indexes, and return the row that has one of them."""
-        target, (_, mark) = self._target, tx.statement_mark()
+        target, tx, (_, mark) = self._target, writer.tx, writer.tx.statement_mark()
         for index in self._arbiters:
             values = target.get_index_values(index, row)
-            existing = await find_unique(tx, target.table, index, values, for_insert=not self.updates)
-            if existing is None:
+            found = await writer.run("claim", [(target.unique.index(index), int(not self.updates), *row)])
+            if not found:
                 continue
+            (existing,) = found
             if values != target.get_index_values(index, existing) and not is_exact(target.table, index):
                 hint = "The key ignores case, accents or the end of a value. Give it the collation utf8mb4_0900_bin."
                 raise unsupported("ON CONFLICT between values that only MySQL takes as equal", hint)
@@ -47,14 +46,14 @@ class OnConflict:
         return None
 
     async def update(
-        self, session: Session, params: Parameters, plan_ctx: PlanContext, tx: Transaction, old: Row, proposed: Row
+        self, session: Session, params: Parameters, writer: RowWriter, old: Row, proposed: Row
     ) -> Row | None:
         """Return the updated row, or None if the clause's condition is not true."""
         rows = await self._condition.filter(session, params, [old + proposed])
         if not rows:
             return None
         (texts,) = await self._values.evaluate(session, params, rows)
-        return await self._assignments.apply(session, plan_ctx, tx, old, texts)
+        return await self._assignments.apply(session, writer, old, texts)
 
 
 def _infer_arbiters(target: Target, node: Node) -> list[Index]:

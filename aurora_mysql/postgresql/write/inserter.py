@@ -14,12 +14,10 @@ from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.write.conflict import OnConflict
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.target import Target
-from aurora_mysql.postgresql.write.violations import RowViolation
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.dml.bulk.insert import BULK_ROW_THRESHOLDS, ColumnInserter
-from aurora_mysql.sql.dml.rows.row_inserter import DEFAULT, InsertRules
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.write.requests import DEFAULT
 
 #: Rows are collected up to this number, because each vectorized insert checks its keys against all earlier ones.
 _BULK_ROWS = 100_000
@@ -41,16 +39,19 @@ class Inserter(ColumnInserter):
     ) -> None:
         self._session, self._target, self._client_params, self._on_conflict = session, target, params, on_conflict
         self._codecs = [*codecs, *(codec for codec in target.generating_codecs if codec not in codecs)]
-        plan_ctx = make_runtime_context(session.executor.services, session.ctx)
-        rules = InsertRules([codec.column for codec in self._codecs])
-        super().__init__(plan_ctx, target, rules, session.ctx, tx, (), several=True)
+        super().__init__(target.get_plan(self._codecs), session.ctx, tx, several=True)
+        self._updated_count = 0
         self._pending: list[list[Any]] = [[] for _ in self._codecs]
         self._pending_count = 0
         self._needs_rows = bool(on_conflict or target.scope.tree["returningList"] or target.references_itself)
         self.limit = SizeLimit()
         self.written: list[Row] = []
-        #: The rows in `written` without their hidden keys, which an inserted row does not have yet.
+        #: The rows in `written` without their hidden keys, which the row writer adds last.
         self._affected_rows: set[Row] = set()
+
+    @property
+    def affected(self) -> int:
+        return self.counts.affected + self._updated_count
 
     async def add_columns(self, columns: Sequence[Sequence[Any]], count: int) -> None:
         """Add `count` rows, given as one sequence for each column."""
@@ -61,9 +62,9 @@ class Inserter(ColumnInserter):
             await self._flush(self._pending_count - _MIN_BULK_ROWS)  # the rest keeps the last batch vectorized
 
     async def add_rows(self, rows: Sequence[Sequence[Any]]) -> None:
-        """Add rows, whose values may be DEFAULT. The engine takes that only in single rows."""
+        """Add rows, whose values may be DEFAULT. A vectorized insert doesn't take that."""
         if len(rows) == 1 and not self._pending_count and not self._target.generating_codecs:
-            await self.insert_row(rows[0])
+            await self._insert(rows)
             return
         self._needs_rows = self._needs_rows or any(value is DEFAULT for row in rows for value in row)
         await self.add_columns(list(zip(*rows, strict=True)), len(rows))
@@ -71,10 +72,7 @@ class Inserter(ColumnInserter):
     async def finish(self) -> None:
         if self._pending_count:
             await self._flush(self._pending_count)
-        for row in self.written if self._target.references_itself else ():
-            if self._turn.is_over():
-                await self._turn.yield_now()
-            await super()._require_parents(row)
+        await self.run("require_parents", self.written if self._target.references_itself else ())
 
     async def _flush(self, count: int) -> None:
         await lock_table(self.tx, self._target.table, "IX")
@@ -87,7 +85,7 @@ class Inserter(ColumnInserter):
                 defaults = await self._target.generate_defaults(self._session, self.tx, codec, len(places))
                 for at, default in zip(places, defaults, strict=True):
                     values[at] = default
-            # Rows are built singly to report the NULL, which the engine would take as a request for an id.
+            # The row writer reports a NULL, which a vectorized insert would take as a request for an id.
             self._needs_rows |= codec.column.auto_increment and None in values
         is_columnar = count >= _MIN_BULK_ROWS and not self._needs_rows and await self.try_insert_columns(columns)
         self.limit.add_rows(count, len(self._target.columns), is_columnar=is_columnar)
@@ -95,42 +93,31 @@ class Inserter(ColumnInserter):
             return
         for start in range(0, count, _BATCH_ROWS):
             rows = list(zip(*[values[start : start + _BATCH_ROWS] for values in columns], strict=True))
-            if self._needs_rows or len(rows) <= 1:
-                for row in rows or [()] * min(count - start, _BATCH_ROWS):
-                    await self.insert_row(row)
-            else:
-                await self._turn.yield_now()
-                await self.insert_rows(rows)
+            await self._insert(rows or [()] * min(count - start, _BATCH_ROWS))
 
-    async def _build_row(self, inputs: Sequence[Value]) -> tuple[Row, bool]:
-        auto, table = self._target.auto_position, self._target.table
-        if auto is not None and auto in self.positions and inputs[at := self.positions.index(auto)] is None:
-            row, _ = await super()._build_row((*inputs[:at], 0, *inputs[at + 1 :]))
-            raise RowViolation("23502", table.columns[auto].name, table, (*row[:auto], None, *row[auto + 1 :]))
-        return await super()._build_row(inputs)
+    async def _insert(self, rows: Sequence[Sequence[Value]]) -> None:
+        if not self._needs_rows:
+            await self.insert_rows(rows)
+            return
+        await self.prepare()
+        for inputs in rows:
+            (row,) = await self.run("build", [inputs])
+            await self._add(row)
 
-    async def _require_parents(self, row: Row) -> None:
-        """Check the parents now, unless a later row of the statement may be one of them."""
-        if not self._target.references_itself:
-            await super()._require_parents(row)
-
-    async def _write_row(self, row: Row, new_id: bool, extras: Sequence[Value]) -> None:
-        clause = self._on_conflict
-        if clause is None or (existing := await clause.find(self.tx, row)) is None:
-            await super()._write_row(row, new_id, extras)
-            self._record(row)
+    async def _add(self, row: Row) -> None:
+        clause, width = self._on_conflict, len(self._target.columns)
+        if clause is None or (existing := await clause.find(self, row)) is None:
+            await self.run("add", [row])
+            self._record(row[:width])
         elif clause.updates:
-            if existing[: len(row)] in self._affected_rows:
+            if existing[:width] in self._affected_rows:
                 hint = "Ensure that no rows proposed for insertion have duplicate constrained values."
                 raise PgError("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time", hint=hint)
-            if updated := await clause.update(
-                self._session, self._client_params, self.plan_ctx, self.tx, existing, row
-            ):
-                self.affected += 1
-                self._record(updated[: len(row)])
+            if updated := await clause.update(self._session, self._client_params, self, existing, row):
+                self._updated_count += 1
+                self._record(updated[:width])
 
     def _record(self, row: Row) -> None:
-        if self._needs_rows:
-            self.written.append(row)
+        self.written.append(row)
         if self._on_conflict is not None:
             self._affected_rows.add(row)

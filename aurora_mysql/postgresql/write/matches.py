@@ -11,8 +11,7 @@ from contextlib import aclosing
 from functools import cached_property
 
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.fast_path import lock_row_now
-from aurora_mysql.engine.transaction.locking import get_for_update, get_last_lsn, lock_keys, lock_table_now
+from aurora_mysql.engine.transaction.locking import get_for_update, get_last_lsn, lock_keys, try_lock_whole_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
 from aurora_mysql.postgresql.errors import PgError
@@ -45,13 +44,12 @@ class MatchFinder:
         table = self._target.table
         if self._lookup is not None and self._lookup.is_key and (rows := await self._lookup.find(session, params)):
             key = self._target.get_key(rows[0])  # any version of the row with this key matches
-            is_known, row = lock_row_now(tx, table, key)
-            row = row if is_known else await get_for_update(tx, table, key)
+            row = await get_for_update(tx, table, key)
             return [] if row is None else [row]
         for _ in range(_MAX_SEARCHES):
             seen_lsn = get_last_lsn(tx, table)
             matches = await self._find(session, params)
-            if len(matches) <= ESCALATION_LOCKS or not lock_table_now(tx, table):
+            if len(matches) <= ESCALATION_LOCKS or not try_lock_whole_table(tx, table):
                 await lock_keys(tx, table, list(matches))
             if get_last_lsn(tx, table) == seen_lsn or await self._recheck(session, tx, params, matches):
                 return list(matches.values())

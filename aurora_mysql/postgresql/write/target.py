@@ -22,13 +22,13 @@ from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.postgresql.write.violations import RowViolation
 from aurora_mysql.redo.record import KeyValues, Row
-from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
+from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.dml.rows.large_json import is_large_json, parse_json_in_thread
-from aurora_mysql.sql.dml.rows.row_changes import replace_row
-from aurora_mysql.sql.dml.rows.row_inserter import DEFAULT
-from aurora_mysql.sql.dml.rows.table_writer import TableWriter
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.write.large_json import is_large_json, parse_json_in_thread
+from aurora_mysql.sql.write.plan import WritePlan
+from aurora_mysql.sql.write.requests import DEFAULT, RowWriter
+from aurora_mysql.sql.write.table_writer import TableWriter
 
 _CLOCK_DEFAULT = re.compile(r"\(?(?:(curdate|current_date)|now|current_timestamp)(?:\(\d?\))?\)?", re.IGNORECASE)
 _CHECK_VIOLATED = 3819
@@ -51,6 +51,8 @@ class Target(TableWriter):
             if codec.attribute.type_oid in types.DATETIMES
             if (match := _CLOCK_DEFAULT.fullmatch(codec.column.default or ""))
         }
+        #: The plans of the row writer, by the positions of the columns that they insert.
+        self._plans: dict[tuple[int, ...], WritePlan] = {}
         #: The columns whose defaults are not left to the engine.
         self.generating_codecs = [
             c for c in scope.codecs.values() if c.column.auto_increment or c.attribute.position in self._clock_types
@@ -59,6 +61,17 @@ class Target(TableWriter):
     @property
     def is_referenced(self) -> bool:
         return (self.table.database, self.table.name) in self.engine.catalog.referencing
+
+    def get_plan(self, codecs: Sequence[ColumnCodec] = ()) -> WritePlan:
+        """Return the plan that inserts values for `codecs`. It can also change and delete rows."""
+        key = tuple([codec.attribute.position for codec in codecs])
+        if key not in self._plans:
+            columns = [codec.column for codec in codecs]
+            # A later row of the statement may be the parent of an earlier one.
+            self._plans[key] = WritePlan(
+                self, columns, checks_nulls_last=True, checks_parents_last=self.references_itself
+            )
+        return self._plans[key]
 
     def get_key(self, row: Row) -> KeyValues:
         return tuple([row[position] for position in self.table.key_positions])
@@ -89,14 +102,13 @@ class Target(TableWriter):
                 raise RowViolation("23502", name, self.table, tuple(row))
         return tuple(row)
 
-    async def check(self, row: Row, ctx: SessionContext, tx: Transaction) -> None:
+    async def check(self, number: int, row: Row, ctx: SessionContext, tx: Transaction) -> None:
         try:
-            await super().check(row, ctx, tx)
+            await super().check(number, row, ctx, tx)
         except MySQLError as error:
             if error.errno != _CHECK_VIOLATED:
                 raise
-            name = next(check.name for check in self.table.checks if f"'{check.name}'" in error.message)
-            raise RowViolation("23514", name, self.table, row) from error
+            raise RowViolation("23514", self.checks[number][0], self.table, row) from error
 
     def build_duplicate_error(self, index: Index, row: Row) -> NoReturn:
         raise RowViolation("23505", index.name, self.table, row)
@@ -140,11 +152,9 @@ class Assignments:
             self._computed.append(codec)
             self.nodes.append(node)
 
-    async def apply(
-        self, session: Session, plan_ctx: PlanContext, tx: Transaction, old: Row, texts: Sequence[str | None]
-    ) -> Row:
+    async def apply(self, session: Session, writer: RowWriter, old: Row, texts: Sequence[str | None]) -> Row:
         """Update the locked row `old` with the values of `nodes`, and return the row as it is stored."""
-        target, ctx, new = self._target, session.ctx, list(old)
+        target, ctx, tx, new = self._target, session.ctx, writer.tx, list(old)
         converters = target.get_converters(ctx)
         for codec, text in zip(self._computed, texts, strict=True):
             if is_large_json(codec.column, text):
@@ -157,7 +167,4 @@ class Assignments:
             if value is DEFAULT:
                 value = await target.compute_default(codec.column, tuple(new), ctx, tx, lenient=False)
             new[codec.attribute.position] = converters[codec.attribute.position](value, 1, ctx.warn)
-        if not target.triggers.has("BEFORE", "UPDATE"):
-            target.enforce_not_null(new, ctx, lenient=False)
-        row = target.apply_on_update(old, tuple(new), self._positions, ctx)
-        return await replace_row(plan_ctx, target, ctx, tx, old, row, lenient=False)
+        return (await writer.run("replace", [old + target.apply_on_update(old, tuple(new), self._positions, ctx)]))[0]

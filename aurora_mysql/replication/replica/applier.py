@@ -16,7 +16,7 @@ from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.locking import count_locks, lock_table_now
+from aurora_mysql.engine.transaction.locking import count_locks, try_lock_whole_table
 from aurora_mysql.engine.transaction.prefetching import prefetch, should_prefetch
 from aurora_mysql.engine.transaction.transaction import Mark, Transaction
 from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
@@ -120,7 +120,7 @@ class Applier:
         for name, changes in by_table.items():
             await self._tables[name].prepare(tx, changes)
             if count_locks(tx) > ESCALATION_LOCKS:
-                lock_table_now(tx, self._tables[name].table)
+                try_lock_whole_table(tx, self._tables[name].table)
             for table, index, values in self._tables[name].list_lookups(changes):
                 if await should_prefetch(tx, table, index):
                     lookups.setdefault((table.id, index.name), (table, index, []))[2].extend(values)

@@ -12,18 +12,17 @@ from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.engine.keys import Key, make_normalizer, make_picker
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.fast_path import insert_now, lock_row_now, update_now
-from aurora_mysql.engine.transaction.locking import enter_gap, get_for_update, lock_table
+from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_values import check_counters, find_duplicated_keys
+from aurora_mysql.engine.transaction.unique_values import check_counters
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.replication.replica.messages import Images
 from aurora_mysql.replication.replica.row_search import RowSearch
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.dml.rows import foreign_keys
-from aurora_mysql.sql.dml.rows.row_changes import check_and_update
-from aurora_mysql.sql.dml.rows.table_writer import TableWriter
+from aurora_mysql.sql.write.plan import WritePlan
+from aurora_mysql.sql.write.requests import RowWriter
+from aurora_mysql.sql.write.table_writer import TableWriter
 
 #: The searches of a transaction, by table id and the positions that they compare.
 Searches = dict[tuple[int, tuple[int, ...], bool], RowSearch]
@@ -41,16 +40,18 @@ class TableApplier:
         types = [column.type.name for column in table.columns]
         self._has_json = "json" in types
         self._dates = [at for at, name in enumerate(types) if name in ("date", "datetime", "timestamp")]
+        self._row_writer: RowWriter | None = None
         self._has_virtual = any(column.generated and not column.generated_stored for column in table.columns)
-        self._has_constraints = bool(table.foreign_keys) or any(
-            index.declared_unique and index is not table.key_index for index in table.indexes
-        )
 
     @cached_property
     def _writer(self) -> TableWriter:
-        writer = TableWriter(self.table, self._plan_ctx)
+        writer = TableWriter(self.table, self._plan_ctx, fires_triggers=False)
         writer.checks.clear()  # The source has evaluated them, under the settings of the session that wrote the row.
         return writer
+
+    @cached_property
+    def _plan(self) -> WritePlan:
+        return WritePlan(self._writer)
 
     def list_lookups(self, changes: Sequence[Images]) -> Iterable[Lookups]:
         """Yield the lookups that `changes` will need in this table and its parents."""
@@ -77,8 +78,8 @@ class TableApplier:
     async def prepare(self, tx: Transaction, changes: Sequence[Images]) -> None:
         """Do the work that all of `changes` share."""
         await tx.use_table(self.table)
+        self._row_writer = RowWriter(self._plan, self._ctx, tx)
         if not self._keys.has_hidden_key:
-            self._has_constraints |= await find_duplicated_keys(tx, self.table)
             return
         if not self._engine.auto_increment.is_checked(self.table):
             await check_counters(tx, self.table)
@@ -102,31 +103,20 @@ class TableApplier:
         return self._searches[key]
 
     async def apply(self, tx: Transaction, before: Row | None, after: Row | None) -> None:
-        table = self.table
+        table, writer = self.table, self._row_writer
+        assert writer is not None and writer.tx is tx, "`prepare` comes first"
         old = None if before is None else await self._lock_row(tx, before)
         if after is None:
             assert old is not None
-            await foreign_keys.cascade_to_children(self._plan_ctx, self._ctx, tx, table, old, None)
-            tx.delete(table, old)
+            await writer.run("delete", [old])
             return
         if self._has_json or self._has_virtual or MISSING in after:
             after = await self._complete(tx, old, after)
         for position in self._dates:
             if isinstance(after[position], ZeroDate):
                 self._engine.irregular_values.add(table.id, Irregular.DATES)
-        if old is None:
-            await self._insert(tx, after)
-        elif not (self._needs_no_checks(old, after) and update_now(tx, table, old, after)):
-            await check_and_update(self._plan_ctx, self._writer, self._ctx, tx, old, after)
-
-    def _needs_no_checks(self, old: Row, new: Row) -> bool:
-        table, auto = self.table, self._writer.auto_position
-        return (
-            not self._has_constraints
-            and self._keys.key_values(old) == self._keys.key_values(new)
-            and (auto is None or old[auto] == new[auto])
-            and (table.database, table.name) not in self._engine.catalog.referencing
-        )
+        after += (old or (None,) * len(table.columns))[len(after) :]  # the hidden key
+        await (writer.run("add", [after]) if old is None else writer.run("overwrite", [old + after]))
 
     async def _lock_row(self, tx: Transaction, image: Row) -> Row:
         table, key = self.table, self._keys.key_values(image)
@@ -135,22 +125,10 @@ class TableApplier:
             if row is None:  # a row that was copied as text may have lost the sign of a zero
                 row = await self._get_search(tx, image, is_signed=False).lock_row(image)
         else:
-            row = lock_row_now(tx, table, key)[1] or await get_for_update(tx, table, key)
+            row = await get_for_update(tx, table, key)
         if row is None:
             raise mysql_error(1032, f"{table.database}.{table.name}")
         return row
-
-    async def _insert(self, tx: Transaction, row: Row) -> None:
-        table, writer = self.table, self._writer
-        if self._has_constraints or not insert_now(tx, table, row):
-            await lock_table(tx, table, "IX")
-            if conflict := await writer.find_conflict(tx, row):
-                raise writer.build_duplicate_error(conflict[0], row)
-            await foreign_keys.require_parents(self._plan_ctx, self._ctx, tx, table, row)
-            await enter_gap(tx, table, row)
-            tx.insert(table, row)
-        if writer.auto_position is not None and row[writer.auto_position] is not None:
-            self._engine.auto_increment.bump(table, row[writer.auto_position])
 
     async def _complete(self, tx: Transaction, old: Row | None, image: Row) -> Row:
         """Fill in what an image lacks: from the old row or the defaults, and by computing generated columns."""

@@ -23,9 +23,9 @@ from aurora_mysql.session.mysql.protocol.charsets import (
     detect_codec,
 )
 from aurora_mysql.session.mysql.protocol.wire import Reader
-from aurora_mysql.session.mysql.replies import Replies
 from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.session_setup import apply_charset
+from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.execution.text_cache import cut
@@ -53,9 +53,9 @@ class CommandHandler(ResponseWriter):
         password_expired: bool = False,
     ) -> None:
         super().__init__(connection, ctx, capabilities, collation_id, password_expired=password_expired)
-        self.replies = Replies(self)
-        self.native = NativeSession(self, self.replies)
-        self.statements = PreparedStatements(self, self.replies, self.native)
+        self.shared = SharedStatements(self)
+        self.native = NativeSession(self, self.shared)
+        self.statements = PreparedStatements(self, self.shared, self.native)
         if self.tracker is not None:
             self.tracker.list_statements = lambda: tuple(self.statements.ids)
         self._status = connection.server.services.status
@@ -110,7 +110,7 @@ class CommandHandler(ResponseWriter):
         return float(self.executor.session_variable(self.ctx, "wait_timeout"))
 
     def dispatch(self, payload: bytes) -> bytes | None:
-        """Start one command. Return its complete response if it took the fast path, else None.
+        """Start one command. Return its complete response if that is known in advance, else None.
 
         After None, any response is written to the connection, which stays busy while a task or commit is pending.
 
@@ -123,10 +123,6 @@ class CommandHandler(ResponseWriter):
         if code == 0x17:
             if self.statements.try_execute_natively(payload):
                 return None
-            data = self.statements.try_execute_fast(payload)
-            if data is not None:
-                self._status["Questions"] += 1
-                return data or None
         elif code == 0x03:
             if len(payload) > THREAD_DECODE_THRESHOLD_BYTES:
                 self.native.decline(PythonReason.TOO_LARGE)
@@ -138,13 +134,8 @@ class CommandHandler(ResponseWriter):
             normalized = cut(sql) if "\\" not in sql or self.ctx.settings.backslash_escapes else None
             if normalized is None:
                 self.native.decline(PythonReason.TOO_LARGE if len(sql) > LONGEST_CHARS else PythonReason.TEXT)
-            else:
-                if self.native.try_query(payload, sql, normalized):
-                    return None
-                data = self.replies.to_text(sql, normalized)
-                if data is not None:
-                    self._status["Questions"] += 1
-                    return data or None
+            elif self.native.try_query(payload, sql, normalized):
+                return None
             self._begin()
             self.run_text(sql, normalized)
             return None
@@ -163,12 +154,12 @@ class CommandHandler(ResponseWriter):
         return None
 
     def _begin(self, *, counted: bool = True) -> None:
-        """Reset the per-command state before a command takes the general path."""
+        """Reset the per-command state before Python runs a command."""
         ctx = self.ctx
         ctx.kill_query = ctx.killed
         ctx.wire_format = ""
         ctx.command_started_s = time.time()
-        self.replies.forget()
+        self.shared.forget()
         if counted:
             self._status["Questions"] += 1
 

@@ -20,11 +20,10 @@ from aurora_mysql.core.types import Departure, Effects, NativeRecord, SessionOpt
 from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.session.mysql.prepared_fast_path import types_of
 from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
 from aurora_mysql.session.mysql.protocol.wire import Reader
-from aurora_mysql.session.mysql.replies import Replies
 from aurora_mysql.session.mysql.responses import ResponseWriter
+from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
@@ -32,12 +31,10 @@ from aurora_mysql.sql.context.native_statistics import ClientTag, expand_record
 from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.context.statement_recorder import identify_client
-from aurora_mysql.sql.execution import fast_path
 from aurora_mysql.sql.execution.autocommit import rolls_back_on_timeout
-from aurora_mysql.sql.execution.fast_path import Shortcuts
 from aurora_mysql.sql.execution.native_statements import NativeStatements
 from aurora_mysql.sql.execution.text_cache import Key, KnownStatement
-from aurora_mysql.sql.result import Ok, Value
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.bound_values import convert_numbers, list_value_kinds
 from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut
 from aurora_mysql.sql.transactions import statements
@@ -76,8 +73,8 @@ class NativeSession:
 
     prepared: PreparedOwner
 
-    def __init__(self, handler: ResponseWriter, replies: Replies) -> None:
-        self._handler, self._replies = handler, replies
+    def __init__(self, handler: ResponseWriter, shared: SharedStatements) -> None:
+        self._handler, self._shared = handler, shared
         self._channel, self._services = handler.connection, handler.server.services
         self._session: _native.Session | None = None
         self._options: SessionOptions | None = None
@@ -90,21 +87,21 @@ class NativeSession:
         self._skips_next = False
         #: Why the core has declined a command when the session last left it, if the core knew.
         self._declined: PythonReason | None = None
-        #: The statements and the key under which the running command was counted towards its compilation.
-        self._counted: tuple[NativeStatements, Key] | None = None
+        #: The statements and the key under which the running command was looked for in vain.
+        self._uncompiled: tuple[NativeStatements, Key] | None = None
         self._inline_commands, self._lend_after = 0, LEND_AFTER
 
     # -- entering the core ------------------------------------------------------------------------------------------
 
     def try_query(self, payload: bytes, sql: str, normalized: Cut) -> bool:
         """Start a COM_QUERY in the core. Return False, having only noted the reason, if Python must run it."""
-        if (table := self._find_table()) is None:
+        if (native := self._find_statements()) is None:
             return self.decline(PythonReason.SESSION_STATE)
-        native, literals = table.native, normalized.literals
+        literals = normalized.literals
         key = native.refine(normalized.key, literals)
         compiled = native.compiled.get(key)
         if compiled is None:
-            known = self._count_execution(native, key, sql)
+            known = self._find_known(native, key)
             if isinstance(known, PythonReason):
                 compiled = known
             elif normalized.has_unusual_spelling and known.found is not None and known.found.headings:
@@ -118,7 +115,7 @@ class NativeSession:
             return self.decline(compiled)
         if obstacle is not None:
             return self.decline(obstacle)
-        return self._enter(self._open(table), payload) or self.decline(self._declined or PythonReason.LITERAL)
+        return self._enter(self._open(native), payload) or self.decline(self._declined or PythonReason.LITERAL)
 
     def try_execute(self, payload: bytes, statement_id: int, statement: Statement) -> bool:
         """Start a COM_STMT_EXECUTE in the core. Return False, having only noted the reason, if Python must run it."""
@@ -126,18 +123,20 @@ class NativeSession:
             return self.decline(PythonReason.PARAMETER)
         if len(payload) > LONGEST_CHARS:
             return self.decline(PythonReason.TOO_LARGE)
-        if statement.prepared.source.database != self._handler.ctx.database or (table := self._find_table()) is None:
+        if (
+            statement.prepared.source.database != self._handler.ctx.database
+            or (native := self._find_statements()) is None
+        ):
             return self.decline(PythonReason.SESSION_STATE)
-        packed = types_of(payload, statement.param_count, statement.types)
+        packed = _read_types(payload, statement)
         if packed is None or len(packed) != 2 * statement.param_count:
             return self.decline(PythonReason.PARAMETER)
         types = struct.unpack(f"<{statement.param_count}H", packed)
-        text, obstacle = self._find_prepared(table, payload, statement, types), self._find_obstacle()
+        text, obstacle = self._find_prepared(native, payload, statement, types), self._find_obstacle()
         if isinstance(text, PythonReason):
             return self.decline(text)
-        if statement.types is None or tuple(statement.types) != types:
-            statement.types, statement.fast_path = types, None
-        session = self._open(table)
+        statement.types = types
+        session = self._open(native)
         session.bind_prepared(statement_id, text, packed)
         if obstacle is not None:
             return self.decline(obstacle)
@@ -151,8 +150,8 @@ class NativeSession:
         return False
 
     def refine_reason(self, running: RunningStatement) -> None:
-        """Replace the reason of a command that has ended on the general path, if running it has shown a better one."""
-        ctx, counted, self._counted = self._handler.ctx, self._counted, None
+        """Replace the reason of a command that has ended in Python, if running it has shown a better one."""
+        ctx, uncompiled, self._uncompiled = self._handler.ctx, self._uncompiled, None
         is_uncached = ctx.python_reason is PythonReason.NOT_CACHED
         if (is_uncached or ctx.python_reason is PythonReason.JUST_LEFT_CORE) and list_value_kinds(
             running.params
@@ -160,7 +159,7 @@ class NativeSession:
             ctx.python_reason = PythonReason.PARAMETER
         elif running.errno and (is_uncached or running.command == "Prepare"):
             ctx.python_reason = PythonReason.ERROR_OR_WARNING
-        elif is_uncached and counted is not None and counted[0].is_cached(counted[1]):
+        elif is_uncached and uncompiled is not None and uncompiled[0].find_known(uncompiled[1]):
             ctx.python_reason = PythonReason.WARM_UP
 
     def unbind(self, statement_id: int) -> None:
@@ -172,36 +171,36 @@ class NativeSession:
         """Forget all prepared statements."""
         self._session = None
 
-    def _find_table(self) -> Shortcuts | None:
-        return self._replies.get_text_table() if self._channel.may_use_core else None
+    def _find_statements(self) -> NativeStatements | None:
+        return self._shared.find() if self._channel.may_use_core else None
 
-    def _count_execution(self, native: NativeStatements, key: Key, sql: str) -> KnownStatement | PythonReason:
-        self._counted = native, key
-        return native.count_execution(key, len(sql))
+    def _find_known(self, native: NativeStatements, key: Key) -> KnownStatement | PythonReason:
+        self._uncompiled = native, key
+        return native.find_known(key) or PythonReason.NOT_CACHED
 
     def _find_prepared(
-        self, table: Shortcuts, payload: bytes, statement: Statement, types: tuple[int, ...]
+        self, native: NativeStatements, payload: bytes, statement: Statement, types: tuple[int, ...]
     ) -> _native.PreparedText | PythonReason:
-        native, prepared = table.native, statement.prepared
+        prepared = statement.prepared
         try:
             values: Sequence[Value] = ()
             if types:
                 values = read_parameters(Reader(payload, _PARAMETERS_OFFSET), len(types), types, {}, "utf-8")[0]
         except MySQLError:
-            return PythonReason.ERROR_OR_WARNING  # the general path reports the error
+            return PythonReason.ERROR_OR_WARNING  # Python reports the error
         values = convert_numbers(values, prepared.numeric_placeholders)
         if (kinds := list_value_kinds(values)) is None:
             return PythonReason.PARAMETER
         key = native.refine(prepared.make_key(kinds), prepared.values(values))
         if (compiled := native.compiled.get(key)) is None:
-            if isinstance(known := self._count_execution(native, key, statement.sql), PythonReason):
+            if isinstance(known := self._find_known(native, key), PythonReason):
                 return known
             compiled = native.compile(self._handler.ctx, key, known, prepared, values)
         if isinstance(compiled, PythonReason):
             return compiled
         text = native.get_prepared(key)
         text.add(compiled)  # the core keeps only the recent variants
-        shared = None if statement.sql in native.preparations else self._replies.text_of(statement.sql)
+        shared = None if statement.sql in native.preparations else self._shared.find_prepared(statement.sql)
         if shared is not None and shared.prepared.source == prepared.source:
             native.preparations.add(statement.sql)
             native.cache.add_preparation(statement.sql, text, len(types), shared.build_response(0, 0), shared.prepared)
@@ -221,11 +220,11 @@ class NativeSession:
             return PythonReason.SESSION_STATE
         return None
 
-    def _open(self, table: Shortcuts) -> _native.Session:
+    def _open(self, native: NativeStatements) -> _native.Session:
         """Return a native session with the current settings."""
         ctx, engine, tracker = self._handler.ctx, self._services.engine, self._handler.tracker
         options = SessionOptions(
-            table.native.cache,
+            native.cache,
             ClientTag(identify_client(ctx), ctx.long_query_time_s),
             statements.settings_flags(ctx),
             self._handler.deprecate_eof,
@@ -398,7 +397,7 @@ class NativeSession:
         if ctx.transaction is not None and (
             errno == 1213 or (errno == 1205 and rolls_back_on_timeout(self._services, ctx))
         ):
-            ctx.transaction.roll_back_at_once()
+            ctx.transaction.roll_back_without_waiting()
             ctx.transaction = None
         self._channel.loop.call_soon(self._defer(b"", record), mysql_error(errno))
 
@@ -439,7 +438,17 @@ class NativeSession:
     def _answer(self, response: bytes, record: NativeRecord, began_s: float, error: Exception | None) -> None:
         ctx, latency_s = self._handler.ctx, time.perf_counter() - began_s
         ctx.seen_lsn = self._services.engine.visible_lsn
-        fast_path.ended(ctx, Ok(record.rows_affected), error)
+        ctx.row_count = record.rows_affected if error is None else -1
+        if isinstance(error, MySQLError):
+            ctx.warn("Error", error.errno, error.message)
         errno = 0 if error is None else error.errno if isinstance(error, MySQLError) else 1815
         self._services.native_statistics.add_record(record._replace(age_s=latency_s, latency_s=latency_s), errno)
         self._channel.send_deferred(error or response)
+
+
+def _read_types(payload: bytes, statement: Statement) -> bytes | None:
+    """Return the packed parameter types of a COM_STMT_EXECUTE, or None if the client has never sent any."""
+    count, at = statement.param_count, _PARAMETERS_OFFSET + (statement.param_count + 7) // 8
+    if count and payload[at : at + 1] == b"\1":
+        return payload[at + 1 : at + 1 + 2 * count]
+    return None if count and statement.types is None else struct.pack(f"<{count}H", *(statement.types or ()))

@@ -15,8 +15,8 @@ from aurora_mysql.session.mysql.protocol.charsets import codec_of
 from aurora_mysql.session.mysql.protocol.prepare_cache import PreparedText
 from aurora_mysql.session.mysql.protocol.results import Buffer
 from aurora_mysql.session.mysql.protocol.wire import Reader
-from aurora_mysql.session.mysql.replies import Replies
 from aurora_mysql.session.mysql.responses import ResponseWriter
+from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.result import LocalInfile, ResultSet, Value
@@ -31,8 +31,8 @@ _INTERRUPTIONS = (1317, 3024)
 class PreparedStatements:
     """A session's prepared statements by id, and the handlers of the COM_STMT_* commands."""
 
-    def __init__(self, handler: ResponseWriter, replies: Replies, native: NativeSession) -> None:
-        self._handler, self._replies, self._native = handler, replies, native
+    def __init__(self, handler: ResponseWriter, shared: SharedStatements, native: NativeSession) -> None:
+        self._handler, self._shared, self._native = handler, shared, native
         self._executor = handler.executor
         self._connection = handler.connection
         self._server = handler.server
@@ -121,7 +121,7 @@ class PreparedStatements:
                 self.remove(statement_id)
             elif types:
                 statement = self._statements[statement_id]
-                statement.types, statement.fast_path = struct.unpack(f"<{statement.param_count}H", types), None
+                statement.types = struct.unpack(f"<{statement.param_count}H", types)
 
     def _get(self, reader: Reader, command: str) -> tuple[int, Statement]:
         statement_id = reader.uint(4)
@@ -153,7 +153,7 @@ class PreparedStatements:
             self._server.services.statements.begin(handler.ctx, "Prepare", sql)
             raise
         text = PreparedText(prepared, handler.results_collation(), deprecate_eof=handler.deprecate_eof)
-        self._replies.learn_text(text)
+        self._shared.add_prepared(text)
         self._connection.write(
             text.build_response(self._register(prepared, sql), self._executor.status_flags(handler.ctx))
         )
@@ -172,7 +172,7 @@ class PreparedStatements:
         if self._server.prepared_count >= self._get_limit():
             return None
         sql = self._handler.decode(payload[1:])
-        text = self._replies.text_of(sql)
+        text = self._shared.find_prepared(sql)
         if text is None:
             return None
         return text.build_response(self._register(text.prepared, sql), self._executor.status_flags(self._handler.ctx))
@@ -184,16 +184,6 @@ class PreparedStatements:
         statement = self._statements.get(statement_id := int.from_bytes(payload[1:5], "little"))
         self._native.unbind(statement_id)
         return statement is not None and self._native.try_execute(payload, statement_id, statement)
-
-    def try_execute_fast(self, payload: bytes) -> bytes | None:
-        """Execute on the fast path. Return the response, or None if the general path must run the command."""
-        statement = self._statements.get(int.from_bytes(payload[1:5], "little"))
-        if statement is None or statement.long_data or statement.error is not None:
-            return None
-        data = self._replies.to_execution(statement, payload)
-        if data is not None:
-            statement.cursor = None
-        return data
 
     def execute(self, payload: bytes) -> None:
         handler = self._handler
@@ -233,7 +223,6 @@ class PreparedStatements:
         except MySQLError as error:
             self._announce_columns(error, statement, has_cursor=False)
             raise
-        self._replies.learn(statement, params)
         if not self._handler.try_send(result, binary=True):
             await self._handler.send_binary(result)
 

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.session.mysql.prepared_fast_path import ShortExecution
 from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.result import ResultSet
 
@@ -20,7 +19,6 @@ class Statement:
         long_data: parameters sent by COM_STMT_SEND_LONG_DATA, until the next execution or reset.
         error: the deferred error of COM_STMT_SEND_LONG_DATA, which has no response.
         cursor: the result of the open cursor; `fetched` counts the rows already sent.
-        fast_path: the statement's fast-path execution, if it has one.
     """
 
     prepared: Prepared
@@ -32,7 +30,6 @@ class Statement:
     error: MySQLError | None = None
     cursor: ResultSet | None = None
     fetched: int = 0
-    fast_path: ShortExecution | None = None
 
     def reset(self) -> None:
         """Drop long data and the cursor."""

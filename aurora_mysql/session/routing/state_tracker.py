@@ -155,7 +155,7 @@ class StateTracker:
         for name in settings.keys() & _SETTING_FIELDS:
             setattr(ctx, name, settings[name])
         self._settings = (*_get_settings(ctx), handler.password_expired)
-        handler.replies.forget()
+        handler.shared.forget()
 
     def _make_source(self, sql: str, origin: bytes | None) -> StatementSource:
         """Return a statement's source. An older instance sends no origin, so the session's stands in for it."""
@@ -172,7 +172,7 @@ class StateTracker:
         source = known[0] if known is not None and only_types_changed else self._make_source(entry[0], origin)
         self._statements[statement_id] = source, entry[1]
         if (statement := statements.find(statement_id)) is not None:
-            statement.types, statement.fast_path = entry[1], None
+            statement.types = entry[1]
 
     def find_source(self, payload: bytes) -> StatementSource | None:
         """Return the source of the prepared statement that the command names, or None if there is none."""

@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_charset, get_collation
 from aurora_mysql.catalog.values.text_format import to_text
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.admin.persist import persist_variables
 from aurora_mysql.sql.admin.roles import check_mandatory
-from aurora_mysql.sql.context.plan import FastWrite, Plan, PlanContext, ResultCallback
+from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import RDS_SETTING_PREFIX
@@ -66,12 +66,10 @@ class SetPlan:
 
     columns: list[ResultColumn] | None = None
     writes = is_ddl = needs_transaction = False
-    changes_session = True
 
     def __init__(self, services: InstanceServices, settings: Sequence[_Assignment]) -> None:
         self._services, self._settings = services, settings
         self.cacheable = not any(setting.text for setting in settings)
-        self._is_simple = self.cacheable and all(setting.kind in ("user", "names", "session") for setting in settings)
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         """Evaluate and check all values, then assign them from left to right. The steps that can fail come first."""
@@ -91,27 +89,6 @@ class SetPlan:
             if not self._sets_purged(setting):
                 self._assign(ctx, setting, value)
         return Ok()
-
-    @property
-    def at_once(self) -> FastWrite | None:
-        """The fast-path write, or None if the statement evaluates an expression or changes a global variable."""
-        return self._try_set if self._is_simple else None
-
-    def _try_set(
-        self, ctx: SessionContext, params: Sequence[Value], isolation: str, callback: ResultCallback
-    ) -> Ok | None:
-        if ctx.transaction is not None:
-            return None  # setting autocommit may have to commit it
-        warning_count = len(ctx.warnings)
-        pairs = [(setting, setting.get_constant(params)) for setting in self._settings]
-        try:
-            if len(pairs) > 1:
-                self._check_all(ctx, pairs)
-            for setting, value in pairs:
-                self._assign(ctx, setting, value)
-        except MySQLError:
-            return None  # the general path reports the error
-        return _OK if len(ctx.warnings) == warning_count else None
 
     def _check_all(
         self, ctx: SessionContext, pairs: Sequence[tuple[_Assignment, Any]]

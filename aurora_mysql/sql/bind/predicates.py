@@ -25,9 +25,9 @@ from aurora_mysql.sql.syntax.parser import LIST_PARAM
 from aurora_mysql.sql.udf.like import like_bytes
 
 _NEGATED = {"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
-#: The character sets in whose collations the sort key of a string starts with that of each of its prefixes.
 #: A pattern with one of these escape characters is rewritten for the backslash.
 _PLAIN_ESCAPES = "!#$&*+/:=@^|~"
+#: The character sets in whose collations the sort key of a string starts with that of each of its prefixes.
 _PREFIX_CHARSETS = ("utf8mb4", "utf8mb3", "latin1", "ascii")
 
 
@@ -118,12 +118,17 @@ def _quantify(site: Site, operator: str) -> Expr:
 
     matches, test = select_where(is_unknown=False)
     exists: Expr = tree.Exists(types.BOOL, query=matches)
-    result = exists
+    result, has_plain_subject = exists, isinstance(test, tree.Comparison) and test.operands[0] is site.values[0]
     if not _are_never_null([*site.values, *(query.items if isinstance(query, Select) else (constant(None),))], site):
-        is_unknown = tree.Exists(types.BOOL, query=select_where(is_unknown=True)[0])
+        is_unknown: Expr = tree.Exists(types.BOOL, query=select_where(is_unknown=True)[0])
+        if has_plain_subject:
+            # Unless the subject is NULL, an index can find the subquery's NULLs.
+            rows, nulls = select_where(is_unknown=False)
+            has_null = tree.Exists(types.BOOL, query=replace(rows, where=(is_null(nulls.operands[1]),)))
+            is_unknown = tree.Case(types.BOOL, (is_null(site.values[0]), is_unknown, has_null))
         result = tree.Case(types.BOOL, (exists, constant(1), is_unknown, constant(None), constant(0)))
     operands = share(site.values, result), share(site.values, exists)
-    if operator != "=" or not isinstance(test, tree.Comparison) or test.operands[0] is not site.values[0]:
+    if operator != "=" or not isinstance(test, tree.Comparison) or not has_plain_subject:
         return operands[0]
     values = Select(sources=matches.sources, items=test.operands[1:])
     return tree.InQuery(types.BOOL, operands, subject=test.operands[0], values=values, collation=test.collation)

@@ -10,7 +10,9 @@ from enum import StrEnum
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 
 #: The first keywords of the statements that the core may run.
-NATIVE_TYPES = frozenset(("SELECT", "WITH", "(", "INSERT", "UPDATE", "DELETE", "BEGIN", "START", "COMMIT", "ROLLBACK"))
+NATIVE_TYPES = frozenset(
+    ("SELECT", "WITH", "(", "INSERT", "REPLACE", "UPDATE", "DELETE", "BEGIN", "START", "COMMIT", "ROLLBACK")
+)
 #: The first keywords of queries.
 QUERY_TYPES = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE"))
 _WRITE_TYPES = frozenset(("INSERT", "REPLACE", "UPDATE", "DELETE"))
@@ -49,6 +51,19 @@ class PythonReason(StrEnum):
     TRANSACTION_CONTROL = "transaction_control"
     NOT_IN_ROW_STORE = "not_in_row_store"
     INSTANCE_STATE = "instance_state"
+
+
+class NotNativeError(Exception):
+    """The statement needs something that the core doesn't have."""
+
+    def __init__(self, reason: PythonReason) -> None:
+        super().__init__(reason)
+        self.reason = reason
+
+
+def require(condition: object, reason: PythonReason) -> None:
+    if not condition:
+        raise NotNativeError(reason)
 
 
 def choose_duckdb_reason(noted: DuckDbReason | None, statement_type: str, *, may_use_row_store: bool) -> DuckDbReason:

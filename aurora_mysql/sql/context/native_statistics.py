@@ -10,7 +10,7 @@ from typing import NamedTuple
 from aurora_mysql.core.types import NativeCounts, NativeRecord, NativeTotals
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.sql.context.digest_summary import DigestSummary
-from aurora_mysql.sql.context.statement_record import FastPathFacts, StatementRecord
+from aurora_mysql.sql.context.statement_record import StatementFacts, StatementRecord
 from aurora_mysql.sql.context.statement_recorder import Client, StatementRecorder
 from aurora_mysql.sql.context.statement_stats import StatementTimes, kind_of
 
@@ -25,7 +25,7 @@ class ClientTag(NamedTuple):
 class StatementTag(NamedTuple):
     """Identifies a statement in the core's records. `counter` is its status variable."""
 
-    facts: FastPathFacts
+    facts: StatementFacts
     counter: str
     sql: str
     #: The number and the message of each warning about its syntax.

@@ -2,22 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from enum import Enum
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, runtime_checkable
+from typing import TYPE_CHECKING, Protocol, TypeVar, runtime_checkable
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import Catalog
-from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.required_privileges import Privilege as Privilege
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, get_security_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
-from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.result import Result, ResultColumn, Value
 from aurora_mysql.sql.syntax.ast_cleanup import break_cycles, find_partial_trees
 from aurora_mysql.sql.syntax.column_names import ColumnNameTemplate, Spelling
 from aurora_mysql.sql.syntax.trees import list_nodes
@@ -203,44 +201,4 @@ class ReadPlan(Plan, Protocol):
 
     async def run_packed(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         """Run the plan, returning :class:`aurora_mysql.sql.result.EncodedRows` where possible."""
-        ...
-
-
-#: Builds an encoder for the row values at the given positions.
-EncoderFactory = Callable[[Sequence[int]], Callable[[Row], Any]]
-#: A fast-path read. Sets FOUND_ROWS() and returns the encoded rows, or returns None to fall back to the general path.
-FastRead = Callable[[SessionContext, Sequence[Value]], Sequence[Any] | None]
-
-
-class MemoryPlan(Plan, Protocol):
-    """A plan that may be served from the row store without blocking."""
-
-    def reader(self, engine: Engine, encoder: EncoderFactory) -> FastRead | None:
-        """Return the plan's fast-path read, or None if it has none. The read must return the same rows as :meth:`run`,
-        inside or outside a transaction. The caller excludes isolation levels that lock or read uncommitted rows."""
-        ...
-
-
-class Later(Enum):
-    """Marks a result that a callback delivers later."""
-
-    LATER = 0
-
-
-LATER: Final = Later.LATER
-
-#: Receives a deferred result, and the error to send instead of it, if any.
-ResultCallback = Callable[[Ok, Exception | None], None]
-#: A fast-path write, called with the parameters and the isolation level. Returns the result; or LATER, and calls the
-#: callback once in a later event loop iteration; or None to fall back to the general path, having done nothing except
-#: take locks for an open transaction.
-FastWrite = Callable[[SessionContext, Sequence[Value], str, ResultCallback], Ok | Later | None]
-
-
-class WritePlan(Plan, Protocol):
-    """A plan that may be executed without blocking."""
-
-    @property
-    def at_once(self) -> FastWrite | None:
-        """The fast-path equivalent of :meth:`run`, or None if the plan has none."""
         ...

@@ -201,7 +201,7 @@ class RunningStatement:
     has_committed: bool = False
 
 
-class FastPathFacts(NamedTuple):
+class StatementFacts(NamedTuple):
     """The fields of a record that are the same for all fast-path executions of a statement."""
 
     shape: StatementShape

@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Sequence
 from time import perf_counter, time
-from typing import Final
 
 from aurora_mysql.catalog.model import User
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
@@ -14,7 +13,6 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import (
     DUCKDB,
     ROW_STORE,
-    FastPathFacts,
     RunningStatement,
     StatementRecord,
     StatementShape,
@@ -29,13 +27,6 @@ Consumer = Callable[[StatementRecord], None]
 
 #: The connection id, login name, address, account and current database.
 Client = tuple[int, str, str, User, str]
-#: The short form of the record of a fast-path statement, which never waits for a lock and has no warnings: the client,
-#: the facts, the text, the parameters (None unless it is prepared), the `perf_counter` value at its start, the latency,
-#: the rows sent, the rows affected and the error number.
-FastStatement = tuple[Client, FastPathFacts, str, Sequence[Value] | None, float, float, int, int, int]
-_FACTS: Final = 1
-_LATENCY: Final = 5
-_FastItem = tuple[FastStatement, PythonReason]
 
 #: Between two statements the code of a consumer leaves the CPU's caches, which makes it several times slower than it is
 #: in a loop over this many records.
@@ -43,22 +34,18 @@ _BATCH_RECORDS = 256
 #: A larger record ends its batch, so that a batch keeps little memory alive.
 _MAX_BATCHED_BYTES = 8192
 
-#: This is three times as fast as the constructor of a named tuple.
-_new_tuple = tuple.__new__
-
 
 class StatementRecorder:
     """The source of an instance's statement records. No record is built unless a consumer wants it.
 
-    The general path calls :meth:`begin` and :meth:`end`, and fills in `SessionContext.running` in between. The fast
-    path makes one call of :meth:`record_fast`.
+    Python calls :meth:`begin` and :meth:`end` for a statement, and fills in `SessionContext.running` in between.
     """
 
     def __init__(self) -> None:
         self._consumers: tuple[Consumer, ...] = ()
         self._slow_consumers: tuple[Consumer, ...] = ()
         self._batch_consumers: tuple[Consumer, ...] = ()
-        self._batch: list[StatementRecord | _FastItem] = []
+        self._batch: list[StatementRecord] = []
         self._query_id = 0
         #: The number of statements that took longer than their session's long_query_time.
         self.slow_count = 0
@@ -101,7 +88,7 @@ class StatementRecorder:
             self._batch_consumers = _without(self._batch_consumers, consumer)
 
     def begin(self, ctx: SessionContext, command: str, sql: str, params: Sequence[Value] = ()) -> RunningStatement:
-        """Start measuring a statement on the general path."""
+        """Start measuring a statement that Python runs."""
         ctx.lock_wait_s, ctx.used_duckdb, ctx.duckdb_reason = 0.0, False, None
         settings = ctx.settings
         running = ctx.running = RunningStatement(
@@ -173,22 +160,6 @@ class StatementRecorder:
             if len(self._batch) >= _BATCH_RECORDS or record.size_bytes > _MAX_BATCHED_BYTES:
                 self._deliver_batch()
 
-    def record_fast(self, ctx: SessionContext, statement: FastStatement) -> None:
-        """Produce the record of a fast-path statement, now or as part of a batch."""
-        consumers = self._consumers if statement[_LATENCY] <= ctx.long_query_time_s else self._count_slow()
-        self._query_id += 1
-        reason = ctx.python_reason if statement[_FACTS].shape.type in NATIVE_TYPES else PythonReason.STATEMENT_TYPE
-        self.python_counts[reason] += 1
-        if consumers:
-            record = _expand((statement, reason), time() - perf_counter(), self._query_id)
-            _deliver(record, consumers)
-            if self._batch_consumers:
-                self._batch.append(record)
-        elif self._batch_consumers:
-            self._batch.append((statement, reason))
-        if len(self._batch) >= _BATCH_RECORDS:
-            self._deliver_batch()
-
     def flush(self) -> None:
         """Deliver the records of all statements that have ended, and bring their counters up to date."""
         self.before_flush()
@@ -196,10 +167,8 @@ class StatementRecorder:
 
     def _deliver_batch(self) -> None:
         batch, self._batch = self._batch, []
-        offset_s, consumers = time() - perf_counter(), self._batch_consumers
-        # The batch has every statement since the last flush, so their ids are consecutive.
-        for query_id, item in enumerate(batch, self._query_id - len(batch) + 1):
-            _deliver(item if isinstance(item, StatementRecord) else _expand(item, offset_s, query_id), consumers)
+        for record in batch:
+            _deliver(record, self._batch_consumers)
 
     def _count_slow(self) -> tuple[Consumer, ...]:
         """Count a slow statement and return the consumers of its record."""
@@ -208,18 +177,8 @@ class StatementRecorder:
 
 
 def identify_client(ctx: SessionContext) -> Client:
-    """Return the first fields of a session's records. Only a command on the general path can change them."""
+    """Return the first fields of a session's records. Only a command in Python can change them."""
     return ctx.connection_id, ctx.login_user, ctx.login_host, ctx.user, ctx.database
-
-
-def _expand(item: _FastItem, offset_s: float, query_id: int) -> StatementRecord:
-    """Build a record. `offset_s` converts a `perf_counter` value to Unix time."""
-    (client, (shape, engine, privileges), sql, params, began_s, latency_s, sent, affected, errno), reason = item
-    fields = (
-        "Query" if params is None else "Execute", sql, params or (), shape, began_s + offset_s, latency_s, 0.0,
-        sent, affected, 0, errno, 0, engine, query_id, privileges, reason, None,
-    )  # fmt: skip
-    return _new_tuple(StatementRecord, client + fields)
 
 
 def _deliver(record: StatementRecord, consumers: tuple[Consumer, ...]) -> None:

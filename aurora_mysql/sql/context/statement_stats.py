@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 from collections.abc import Mapping
 from time import perf_counter
 
@@ -52,25 +51,11 @@ def kind_of(counter: str) -> str:
 class StatementTimes:
     """Statement latencies, from arrival in the SQL layer until there is a result, excluding row streaming."""
 
-    __slots__ = ("_until_sample", "by_kind")
+    __slots__ = ("by_kind",)
 
     def __init__(self) -> None:
         self.by_kind: Mapping[str, DurationHistogram] = {kind: DurationHistogram() for kind in KINDS}
-        self._until_sample = 1
-
-    def sample(self) -> float:
-        """Return the start time if this fast-path statement is sampled, otherwise 0."""
-        self._until_sample -= 1
-        if self._until_sample:
-            return 0.0
-        # A fixed interval could match the length of a client's transactions and always sample the same statement.
-        self._until_sample = random.randrange(1, 2 * SAMPLE_INTERVAL)
-        return perf_counter()
-
-    def record_sample(self, counter: str, began_s: float) -> None:
-        """Record the latency of a sampled statement. `began_s` must not be 0."""
-        self.by_kind[kind_of(counter)].add(perf_counter() - began_s, SAMPLE_INTERVAL)
 
     def record(self, counter: str, began_s: float) -> None:
-        """Record the latency of a general-path statement."""
+        """Record the latency of a statement that has run in Python."""
         self.by_kind[kind_of(counter)].add(perf_counter() - began_s)

@@ -3,32 +3,36 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import nullcontext
+from functools import cached_property, partial
 from typing import Any, Protocol, runtime_checkable
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.engine.keys import INTEGER_TYPES
+from aurora_mysql.engine.transaction.locking import queue_for_table
 from aurora_mysql.engine.transaction.queries import convert_to_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
-from aurora_mysql.sql.context.plan import FastWrite, Plan, PlanContext, make_runtime_context
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.insert import ColumnInserter, PutColumns
 from aurora_mysql.sql.dml.bulk.values_expressions import ValuesEvaluator, uses_only_literals
-from aurora_mysql.sql.dml.rows.on_duplicate import ProposedRow
-from aurora_mysql.sql.dml.rows.one_row import OneRowInsert
-from aurora_mysql.sql.dml.rows.row_expression import RowExpression
-from aurora_mysql.sql.dml.rows.row_inserter import BATCH_ROWS, DEFAULT, InsertRules, RowInserter
-from aurora_mysql.sql.dml.rows.table_writer import TableWriter, build_generated_error
 from aurora_mysql.sql.expressions.result_coercion import convert_rows, find_converters
+from aurora_mysql.sql.expressions.tree import Run
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.query.planner import plan_select
-from aurora_mysql.sql.query.select_plan import SelectPlan
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.syntax.parentheses import unwrap
 from aurora_mysql.sql.translate.clauses.from_clause import partition_condition, resolve_table
+from aurora_mysql.sql.write.on_duplicate import ProposedRow
+from aurora_mysql.sql.write.plan import Assignment, WritePlan
+from aurora_mysql.sql.write.row_expression import RowExpression
+from aurora_mysql.sql.write.row_inserter import BATCH_ROWS, RowInserter
+from aurora_mysql.sql.write.table_writer import TableWriter, build_generated_error
 
 #: When a batch contains a row that needs the row path, its size is divided by this factor, down to this minimum.
 _BATCH_DIVISOR, MIN_BATCH_ROWS = 8, 100
@@ -78,6 +82,7 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     elif isinstance(source, exp.Query):
         query: Any = source
         plan_ctx.stores_values = True
+        plan.reads_own_table = any(node.name == table.name for node in source.find_all(exp.Table))
         plan.query = plan_select(query, plan_ctx, for_write=True)
         if conflict is not None:
             proposed.set_extra_types(plan.query.columns or [])
@@ -86,8 +91,6 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
             raise mysql_error(1136, 1)
         for column in columns:
             plan.writer.refuse_generated(column)
-        if isinstance(plan.query, SelectPlan):
-            plan.query.latest = True
     else:
         raise mysql_error(1064, "", 1)
     if conflict is not None:
@@ -95,13 +98,6 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
             _compile_assignment(name, value, table, proposed.build_input_table(), plan_ctx)
             for name, value in assignments
         ]
-    elif len(plan.rows) == 1 and not plan.replace and not plan.ignore and len(plan.rows[0]) == len(plan.targets):
-        values = [
-            (column, source.constant if isinstance(source, RowExpression) else source)
-            for column, source in zip(plan.targets, plan.rows[0], strict=True)
-            if source is not None  # DEFAULT is the same as omitting the column
-        ]
-        plan.one_row = OneRowInsert.of(plan.writer, values, plan.params_per_row)
     return plan
 
 
@@ -192,11 +188,11 @@ class InsertPlan:
         #: Number of literals per row, and in ON DUPLICATE KEY UPDATE; the latter follow the first row's.
         self.params_per_row = self.tail_params = 0
         self.query: Plan | None = None
+        self.reads_own_table = False
         self.update: list[tuple[int, RowExpression | None]] | None = None
         self.extra_columns = 0
         #: If set, receives vectorized rows instead of the transaction.
         self.put_columns: PutColumns | None = None
-        self.one_row: OneRowInsert | None = None
         #: For each row, the generated columns that have explicit values.
         self.explicit_generated: list[list[Column]] = []
 
@@ -208,17 +204,22 @@ class InsertPlan:
             for position, _ in generated:
                 sources[position] = None
 
-    @property
-    def at_once(self) -> FastWrite | None:
-        """The non-blocking fast path, if there is one; see `WritePlan`."""
-        return None if self.one_row is None else self.one_row.at_once
+    @cached_property
+    def target(self) -> WritePlan:
+        """What the row writer does. It is built at the first execution, when the plan is complete."""
+        positions = [self.table.position[column.name.lower()] for column in self.targets]
+        rows = [[Assignment(*pair) for pair in zip(positions, row, strict=True)] for row in self.rows]
+        for row, columns in zip(rows, self.explicit_generated, strict=False):
+            row[:0] = [
+                Assignment(self.table.position[c.name.lower()], partial(_warn_of_generated, c, self.table))
+                for c in columns
+            ]
+        update = None if self.update is None else [Assignment(*pair) for pair in self.update]
+        # The values of a query that follow those of the columns are for ON DUPLICATE KEY UPDATE.
+        return WritePlan(self.writer, self.targets, rows, update, self.replace, self.ignore, start=len(self.targets))
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None
-        if self.one_row is not None:
-            fast_result = self.one_row.inside(ctx, tx, params)
-            if fast_result is not None:
-                return fast_result
         if any(self.explicit_generated) and ctx.settings.strict:
             self.writer.refuse_generated(next(c for columns in self.explicit_generated for c in columns))
         await tx.use_table(self.table)
@@ -227,18 +228,16 @@ class InsertPlan:
         several = self.query is not None or len(self.rows) > 1 or len(params) > one_row > 0
         if self.tail_params:
             row_params, params = params[:one_row], [*params[: self.params_per_row], *params[one_row:]]
-        rules = InsertRules(self.targets, self.replace, self.ignore, self.update)
-        inserter = ColumnInserter(
-            make_runtime_context(self.services, ctx), self.writer, rules, ctx, tx, row_params, several=several
-        )
+        inserter = ColumnInserter(self.target, ctx, tx, row_params, several=several)
         inserter.put_columns = self.put_columns
         if self.query is not None:
-            await self._insert_select(inserter, params)
+            async with queue_for_table(tx, self.table) if self.reads_own_table else nullcontext():
+                await self._insert_select(inserter, params)
             if self.update is not None or self.writer.triggers:
-                inserter.last_id = 0  # as in MySQL, only generated ids are reported in this case
+                inserter.native.set_counts(inserter.counts._replace(last_id=0))  # MySQL then reports only generated ids
         else:
             await self._insert_values(inserter, params)
-        return self._build_result(inserter, ctx, several=several)
+        return inserter.build_result()
 
     async def run_columns(
         self,
@@ -263,23 +262,12 @@ class InsertPlan:
             return None
         await tx.use_table(self.table)
         ctx.id_from_function = 0
-        rules = InsertRules(self.targets, self.replace, self.ignore, self.update)
-        inserter = ColumnInserter(
-            make_runtime_context(self.services, ctx), self.writer, rules, ctx, tx, params, several=True
-        )
-        inserter.expected_rows = len(texts[0])
+        inserter = ColumnInserter(self.target, ctx, tx, params, several=True)
+        inserter.expect_rows(len(texts[0]))
         if not await inserter.try_insert_columns(texts):
             inserter.release_ids()
             return None
-        return self._build_result(inserter, ctx, several=True)
-
-    @staticmethod
-    def _build_result(inserter: RowInserter, ctx: SessionContext, *, several: bool) -> Ok:
-        if inserter.first_id:
-            ctx.last_insert_id = inserter.first_id
-        info = f"Records: {inserter.number}  Duplicates: {inserter.duplicates}  Warnings: {len(ctx.warnings)}"
-        insert_id = inserter.first_id or ctx.id_from_function or inserter.explicit_id
-        return Ok(inserter.affected, insert_id, info if several else "")
+        return inserter.build_result()
 
     async def _insert_select(self, inserter: ColumnInserter, params: Sequence[Value]) -> None:
         """Insert the query's rows. All are read before the first is written."""
@@ -298,14 +286,8 @@ class InsertPlan:
             rows = result.rows
         else:
             rows = [row async for batch in result.rows for row in batch]
-        width = len(self.targets)
         for start in range(0, len(rows), BATCH_ROWS):
-            adapted_rows = convert_rows(rows[start : start + BATCH_ROWS], adapt)
-            if not self.extra_columns:
-                await inserter.insert_rows(adapted_rows)
-                continue
-            for row in adapted_rows:
-                await inserter.insert_row(row[:width], row[width:])
+            await inserter.insert_rows(convert_rows(rows[start : start + BATCH_ROWS], adapt))
 
     async def _insert_columnar_result(self, inserter: ColumnInserter, selected: ColumnRows) -> None:
         """Insert a columnar query result: vectorized until a batch is declined, then row by row."""
@@ -331,17 +313,18 @@ class InsertPlan:
         step = self.params_per_row
         # The fingerprint omits the row count, so derive it from the number of literals.
         count = len(params) // step if step else 1
-        inserter.expected_rows = len(self.rows) * count
+        inserter.expect_rows(len(self.rows) * count)
         only_literals = all(type(source) is int for source in self.rows[0])
         can_vectorize = count > 1 and not self.writer.triggers and not any(self.explicit_generated)
         if (
             not step
+            or count == 1
             or len(self.rows) > 1
             or not (only_literals or (can_vectorize and uses_only_literals(self.rows[0])))
         ):
             await self._insert_values_by_row(inserter, params, range(count))
             return
-        evaluator = ValuesEvaluator(self.rows[0], params, step, inserter.plan_ctx)
+        evaluator = ValuesEvaluator(self.rows[0], params, step, make_runtime_context(self.services, inserter.ctx))
         first, size = 0, count
         while first < count:
             rows = range(first, min(first + size, count))
@@ -359,35 +342,13 @@ class InsertPlan:
 
     async def _insert_values_by_row(self, inserter: RowInserter, params: Sequence[Value], numbers: range) -> None:
         """Insert the VALUES rows one by one, so that each row's expressions see the rows before it."""
-        step = self.params_per_row
-        for number in numbers:
-            shift = number * step
-            row_params = params[shift : shift + step] if step else params
-            for position, sources in enumerate(self.rows):
-                for column in self.explicit_generated[position] if self.explicit_generated else ():
-                    inserter.ctx.warn("Warning", 3105, build_generated_error(column, self.table).message)
-                values: list[Any] = []
-                for source in sources:
-                    if type(source) is int:
-                        values.append(params[source + shift])
-                    elif source is None:
-                        values.append(DEFAULT)
-                    else:
-                        values.append(await self._evaluate(inserter, source, row_params, values))
-                await inserter.insert_row(values)
+        if not (step := self.params_per_row):
+            await inserter.insert_values([params])
+        for start in range(0, len(numbers) if step else 0, BATCH_ROWS):
+            await inserter.insert_values(
+                [params[at * step : (at + 1) * step] for at in numbers[start : start + BATCH_ROWS]]
+            )
 
-    async def _evaluate(
-        self, inserter: RowInserter, source: RowExpression, params: Sequence[Value], before: Sequence[Value]
-    ) -> Value:
-        """Evaluate a VALUES expression. It sees the values to its left, and the defaults of the other columns."""
-        row: list[Value] = [None] * len(inserter.writer.columns)
-        by_position = dict(zip(inserter.positions, before, strict=False)) if source.reads else {}
-        for position in source.reads:
-            value = by_position.get(position, DEFAULT)
-            if value is DEFAULT:
-                value = self.writer.get_initial_value(inserter.writer.columns[position])
-            if value is not None:
-                # Conversion warnings are reported later, when the row is built.
-                value = inserter.converters[position](value, inserter.number + 1, lambda *_: None)
-            row[position] = value
-        return await source.evaluate(tuple(row), params, inserter.ctx, inserter.tx)
+
+async def _warn_of_generated(column: Column, table: Table, given: Row, row: Row, run: Run) -> None:
+    run.ctx.warn("Warning", 3105, build_generated_error(column, table).message)

@@ -7,7 +7,6 @@ from sqlglot import exp
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.translate.clauses.from_clause import resolve_table
-from aurora_mysql.sql.translate.lock_ranges import searched_ranges
 
 
 def check_safe_update(tree: exp.Expression, plan_ctx: PlanContext) -> None:
@@ -19,6 +18,7 @@ def check_safe_update(tree: exp.Expression, plan_ctx: PlanContext) -> None:
         return
     if where is None:
         raise mysql_error(1175)
-    searched = searched_ranges(where, resolve_table(source, plan_ctx), source.alias_or_name)
-    if searched is not None and not searched.columns:
+    # MySQL also searches an index for conditions such as `id <> 0`, which the access planner leaves to a scan.
+    leading = {index.parts[0].column.lower() for index in resolve_table(source, plan_ctx).indexes}
+    if not any(column.name.lower() in leading for column in where.find_all(exp.Column)):
         raise mysql_error(1175)

@@ -21,7 +21,6 @@ from aurora_mysql.sql.dml.insert import InsertPlan
 from aurora_mysql.sql.dml.join_view_writes import flatten_join_view, rewrite
 from aurora_mysql.sql.dml.multi_table_views import rewrite_target_views
 from aurora_mysql.sql.dml.privileges import filter_stored_relations, record_write_privileges
-from aurora_mysql.sql.dml.rows.table_writer import TableWriter
 from aurora_mysql.sql.dml.update import UpdatePlan
 from aurora_mysql.sql.dml.view_definition import (
     FlattenedView,
@@ -33,6 +32,7 @@ from aurora_mysql.sql.dml.view_definition import (
     map_to_base,
     resolve_assignable,
 )
+from aurora_mysql.sql.write.table_writer import TableWriter
 
 
 @dataclass
@@ -48,7 +48,7 @@ class ViewWrite:
             if isinstance(plan, InsertPlan):
                 writers = [plan.writer]
             elif isinstance(plan, UpdatePlan):
-                writers = [target.writer for target in plan.targets if target.alias == base.alias]
+                writers = [target.writer for alias, target in plan.by_alias.items() if alias == base.alias]
             cascaded = False
             for view, condition in base.where:
                 if condition is not None and (cascaded or view.check_option != "NONE"):

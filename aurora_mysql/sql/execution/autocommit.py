@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.transaction.locking import release_statement_locks
 from aurora_mysql.engine.transaction.read_view import allow_statement_view, end_statement_view
 from aurora_mysql.engine.transaction.transaction import Mark, Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -104,7 +103,6 @@ async def _run_in_transaction(
         raise
     finally:
         ctx.locks_program_reads = False
-        release_statement_locks(transaction)
         _end_statement_view(transaction, result)
 
 

@@ -7,14 +7,12 @@ from dataclasses import replace
 
 from sqlglot import exp
 
-from aurora_mysql.core import _native
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import check_explain
 from aurora_mysql.sql.admin import signal
 from aurora_mysql.sql.admin import unsupported as unsupported_sql
 from aurora_mysql.sql.admin.dispatch import plan_admin
 from aurora_mysql.sql.admin.fault_injection import plan_alter_system
-from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.ddl.dispatch import plan_ddl
@@ -31,8 +29,6 @@ from aurora_mysql.sql.dml.update import plan_update
 from aurora_mysql.sql.dml.view_writes import rewrite_view_write
 from aurora_mysql.sql.execution.hex_literals import restore_hex_literals
 from aurora_mysql.sql.execution.session_rewrites import apply_auto_is_null, apply_select_limit, remove_default_escapes
-from aurora_mysql.sql.native.planner import plan_natively
-from aurora_mysql.sql.native.refusal import NotNativeError
 from aurora_mysql.sql.query.explain.plan import plan_explain, plan_explain_write
 from aurora_mysql.sql.query.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.query.planner import plan_select
@@ -82,16 +78,6 @@ def plan_parameterized(shape: Fingerprint, statement: Statement, plan_ctx: PlanC
     if hint_error is not None:
         raise hint_error  # raised last, so that a missing privilege on the table takes precedence
     return MaterializingPlan(tables, plan) if tables else plan
-
-
-def plan_for_core(
-    shape: Fingerprint, plan_ctx: PlanContext, general: Plan, *, is_binary: bool, max_char_bytes: int
-) -> _native.Plan:
-    """Return the native plan of a statement whose plan in Python is `general`. Raises NotNativeError."""
-    if plan_ctx.has_non_utf8_literals or plan_ctx.settings.sql_safe_updates:
-        raise NotNativeError(PythonReason.SESSION_STATE)
-    tree = _parse(shape, plan_ctx.sql_text, plan_ctx)
-    return plan_natively(tree, plan_ctx, general, is_binary=is_binary, max_char_bytes=max_char_bytes)
 
 
 def _parse(shape: Fingerprint, text: str, plan_ctx: PlanContext) -> exp.Expression:

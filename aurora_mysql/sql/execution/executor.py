@@ -32,8 +32,9 @@ from aurora_mysql.sql.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.execution import prepared_plans, sql_prepare
 from aurora_mysql.sql.execution.autocommit import run_plan, writes_stored_tables
 from aurora_mysql.sql.execution.cache_budget import CachedPlan, detach_and_measure
-from aurora_mysql.sql.execution.fast_path import Encoding, Shortcuts, ShortcutTables
 from aurora_mysql.sql.execution.hints import applying_hints, read_hints
+from aurora_mysql.sql.execution.native_caches import NativeCaches
+from aurora_mysql.sql.execution.native_statements import NativeStatements, ResultFormat
 from aurora_mysql.sql.execution.planning import LONG_SQL_THRESHOLD, MAX_REPLANS
 from aurora_mysql.sql.execution.prepared_plans import bind_any, record_source, use_database_of
 from aurora_mysql.sql.execution.session_operations import SessionOperations
@@ -79,7 +80,7 @@ class Executor(SessionOperations):
         super().__init__(services)
         services.run_inner = self
         self._text_cache = KnownStatements(self.planning.memory)
-        self._shortcuts = ShortcutTables(services, self.planning, self._text_cache)
+        self._native_caches = NativeCaches(services, self.planning, self._text_cache)
 
     # -- statements ---------------------------------------------------------------------------------------------
 
@@ -230,9 +231,9 @@ class Executor(SessionOperations):
             raise error from None
         yield Ok(max(ctx.row_count, 0), 0, "", min(len(ctx.warnings), 65535))
 
-    def shortcuts(self, ctx: SessionContext, encoding: Encoding) -> Shortcuts | None:
-        """Return the fast-path plans that are valid in the session's current state."""
-        return self._shortcuts.of(ctx, encoding)
+    def find_native_statements(self, ctx: SessionContext, results: ResultFormat) -> NativeStatements | None:
+        """Return the compiled statements that are valid in the session's current state."""
+        return self._native_caches.find(ctx, results)
 
     def try_run_cached(
         self, ctx: SessionContext, sql: str, normalized: Cut | None

@@ -10,7 +10,7 @@ from collections.abc import Collection, Hashable, Sequence, Sized
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from aurora_mysql.sql.context.statement_record import ROW_STORE, FastPathFacts, StatementShape, uses_tables
+from aurora_mysql.sql.context.statement_record import ROW_STORE, StatementFacts, StatementShape, uses_tables
 from aurora_mysql.sql.execution.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.syntax.bound_values import to_literals
@@ -43,11 +43,11 @@ class KnownStatement:
     has_cells: bool = field(default=False, kw_only=True)
 
     @property
-    def facts(self) -> FastPathFacts:
+    def facts(self) -> StatementFacts:
         """The fields that the records of all executions outside the general path have in common."""
         needs = () if self.found is None else self.found.needs
         privileges = frozenset(privilege for required in needs for privilege in required.privileges)
-        return FastPathFacts(self.shape, ROW_STORE if uses_tables(privileges) else "", privileges)
+        return StatementFacts(self.shape, ROW_STORE if uses_tables(privileges) else "", privileges)
 
     def params(self, literals: Sequence[Value]) -> Sequence[Value]:
         """Return the plan's parameters, given the literals of a text."""

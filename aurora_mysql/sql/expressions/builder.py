@@ -22,6 +22,7 @@ from aurora_mysql.sql.expressions import types
 from aurora_mysql.sql.expressions.expression import TypedSql
 from aurora_mysql.sql.expressions.parameters import Now, ParamSource, warning_token
 from aurora_mysql.sql.expressions.scope import ResolvedNames
+from aurora_mysql.sql.expressions.tree import TableSource
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.sql_mode import SqlMode
 
@@ -106,6 +107,8 @@ class Builder:
     sources: list[ParamSource] = field(default_factory=list)
     #: The user tables that the statement reads.
     tables: list[Table] = field(default_factory=list)
+    #: Each occurrence of one of them.
+    table_sources: list[TableSource] = field(default_factory=list)
     #: The system tables that the statement reads.
     relations: list[SystemTableUse] = field(default_factory=list)
     #: False if the plan is valid for this execution only.

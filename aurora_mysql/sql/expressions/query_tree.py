@@ -32,6 +32,7 @@ class DerivedSource(Source):
     query: Query
     width: int
     readers: list[DerivedSource] = field(default_factory=list)
+    is_view: bool = False
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from aurora_mysql.sql.expressions import tree
+from aurora_mysql.sql.expressions import tree, types
 from aurora_mysql.sql.expressions.tree import ColumnRef, Expr, Query, TableSource
 from aurora_mysql.sql.plan.dependencies import Merged, resolve
 from aurora_mysql.sql.plan.indexes import has_stored_order
@@ -15,6 +15,7 @@ from aurora_mysql.sql.plan.indexes import has_stored_order
 _MAX_ALTERNATIVES = 128
 #: A double identifies a decimal of this many digits.
 _DOUBLE_DIGITS = 15
+_MEMBER_NUMBER = {"convert": "member_number"}
 
 Role = Literal["equal", "null_safe", "low", "high", "prefix"]
 _ROLES: dict[str, tuple[Role, Role]] = {
@@ -57,6 +58,14 @@ def split_conjuncts(condition: Expr) -> Iterator[Expr]:
             yield from split_conjuncts(operand)
     else:
         yield condition
+
+
+def _select_member(number: Expr, members: Sequence[Expr]) -> Expr:
+    """Return the member of an ENUM that has a number, or else the empty string, whose number is 0."""
+    branches = list[Expr]()
+    for at, member in enumerate(members, 1):
+        branches += tree.Comparison(types.BOOL, (number, tree.Constant(types.INT, value=at)), operator="="), member
+    return tree.Case(members[0].type, (*branches, tree.Constant(members[0].type, value="")))
 
 
 class RestrictionFinder:
@@ -107,6 +116,12 @@ class RestrictionFinder:
     def _apply(self, template: Restriction, operand: Expr, collation: str | None) -> Iterator[Restriction]:
         """Yield `template` for the column that `operand` reads, if an index compares its values in the same way."""
         local = resolve(operand, self._merged)
+        if isinstance(local, tree.Call) and local.opcode == _MEMBER_NUMBER:
+            column, *members = local.operands
+            if template.role == "equal" and template.is_one_value and len(members) <= _MAX_ALTERNATIVES:
+                member = _select_member(template.values[0], members)
+                yield from self._apply(Restriction(0, "equal", (member,)), column, column.type.collation)
+            return
         column = resolve(local.operands[0], self._merged) if isinstance(local, tree.LocalTime) else local
         if not isinstance(column, ColumnRef) or column.source is not self._source:
             return

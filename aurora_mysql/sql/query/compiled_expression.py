@@ -43,6 +43,7 @@ class CompiledExpression:
     sized: frozenset[int]
     is_constant: bool
     may_wait: bool
+    is_json: bool
 
     def compute(self, row: Row, params: Sequence[Value], ctx: SessionContext) -> Value:
         """Return the value. Raises RestartInDuckDB, without an effect, instead of waiting, warning or failing."""
@@ -87,7 +88,7 @@ def try_compile_expression(node: exp.Expression, table: Table, plan_ctx: PlanCon
     selects, scope = new_translator(node, own), Scope(database=plan_ctx.database)
     selects.builder.is_for_rows_only = True
     (relation,) = FromClause(selects, scope).base_table(table, table.name, selects.builder.alias()).relations
-    scope.add(relation)
+    scope.add(plan_ctx.track_temporary(relation))
     warning_count = len(plan_ctx.ctx.warnings)
     try:
         e = selects.translator.expr(node, scope)
@@ -110,4 +111,5 @@ def try_compile_expression(node: exp.Expression, table: Table, plan_ctx: PlanCon
         frozenset(own.sized_params),
         is_constant=not inputs,
         may_wait=program.needs_python and any(call.may_wait or call.is_slow for call in calls),
+        is_json=value.type.kind == "json",
     )

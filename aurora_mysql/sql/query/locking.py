@@ -1,18 +1,18 @@
-"""Find and lock the rows of SELECT ... FOR UPDATE and FOR SHARE."""
+"""Reads locking clauses, and locks the rows that DuckDB finds for them at READ COMMITTED and with SKIP LOCKED."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import Any, Literal
 
 from sqlglot import exp
 
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.columnstore.snapshot import QueryResult
 from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
-from aurora_mysql.engine.transaction.locking import get_last_lsn, has_whole_table, lock_keys, lock_ranges
+from aurora_mysql.engine.transaction.locking import get_last_lsn, lock_keys
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
@@ -20,12 +20,15 @@ from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.query.row_runner import Found, try_run
 from aurora_mysql.sql.query.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.query.system_table_scan import load_system_tables
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.translate.target_rows import RowsSql, translate_rows_query
 
+#: The meta key of a query that computes one of an INSERT's values. Such a query locks rows at READ COMMITTED too.
+IS_INSERT_VALUE = "insert_value"
 #: A locking read gives up after this many rounds of reading and locking a table that keeps changing.
 MAX_ROUNDS = 20
 #: The number of rows locked between chances to yield to the event loop.
@@ -34,16 +37,12 @@ _BATCH_ROWS = 2_000
 
 @dataclass(frozen=True, slots=True)
 class LockClause:
-    """The locking clause of a query. `mode` is X or S; `of` has table aliases, or is empty for all tables.
-
-    An `implied` clause belongs to the query of a write, and applies only at isolation levels that lock ranges.
-    """
+    """The locking clause of a query. `mode` is X or S; `of` has table aliases, or is empty for all tables."""
 
     mode: LockMode
     nowait: bool = False
     skip_locked: bool = False
     of: tuple[str, ...] = ()
-    implied: bool = False
 
 
 def lock_clause_of(ast: exp.Expression) -> LockClause | None:
@@ -55,6 +54,16 @@ def lock_clause_of(ast: exp.Expression) -> LockClause | None:
     of = tuple(t.name for lock in locks for t in lock.args.get("expressions") or [])
     update = any(lock.args.get("update") for lock in locks)
     return LockClause("X" if update else "S", wait is True, wait is False, of)
+
+
+def choose_lock_rules(ast: exp.Expression, clause: LockClause | None, *, locks_all: bool) -> LockRules:
+    """Return the locks of a query. With `locks_all`, it shares what its locking clause doesn't name."""
+    implied = Lock("S", at_read_committed=IS_INSERT_VALUE in ast.meta) if locks_all else Lock()
+    if clause is None:
+        return LockRules(implied, implied)
+    on_conflict: Literal["Wait", "Fail", "Skip"] = "Skip" if clause.skip_locked else "Fail" if clause.nowait else "Wait"
+    named = Lock(clause.mode, on_conflict, at_read_committed=True, is_required=True)
+    return LockRules(implied if clause.of else named, implied, {alias.lower(): named for alias in clause.of})
 
 
 def rows_to_lock(ast: exp.Select, clause: LockClause, plan_ctx: PlanContext) -> RowsSql | None:
@@ -108,18 +117,12 @@ async def lock_rows(
 ) -> list[set[KeyValues]]:
     """Lock the rows that `rows` finds, repeating until no new ones appear.
 
-    The searched ranges are locked against inserts, except with SKIP LOCKED. That locks at most `limit` rows, and
-    returns the locked keys of each target.
+    SKIP LOCKED locks at most `limit` rows, and returns the locked keys of each target.
 
     Raises:
         MySQLError: 1205, 1213, 3572, 1836.
     """
     locked: list[set[KeyValues]] = [set() for _ in rows.targets]
-    if rows.searched is not None and not clause.skip_locked:
-        ranges = rows.searched.bind(params, ctx)
-        await lock_ranges(tx, rows.searched.table, ranges, mode=clause.mode, nowait=clause.nowait)
-        if has_whole_table(tx, rows.searched.table, clause.mode):
-            return locked  # the table lock covers all rows
     calls = StoredCallRunner(rows, ctx, tx, services)
     for _ in range(MAX_ROUNDS):
         seen_lsns = [get_last_lsn(tx, table) for table in rows.tables]

@@ -11,17 +11,12 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext, ReadPlan
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import call_name
+from aurora_mysql.sql.plan.locks import LockRules
 from aurora_mysql.sql.query.literal_variants import LiteralVariants
-from aurora_mysql.sql.query.locking import LockClause, lock_clause_of, reads_all_rows, rows_to_lock
+from aurora_mysql.sql.query.locking import LockClause, choose_lock_rules, lock_clause_of, reads_all_rows, rows_to_lock
+from aurora_mysql.sql.query.locking_query import LockingQuery
 from aurora_mysql.sql.query.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
-from aurora_mysql.sql.query.named_lock_call import NamedLockCall, try_plan_named_lock
-from aurora_mysql.sql.query.read_locks.planner import has_single_search, plan_read_locks
-from aurora_mysql.sql.query.read_locks.statements import (
-    LockingQuery,
-    explicit_rules,
-    implied_rules,
-    needs_more_than_matching_rows,
-)
+from aurora_mysql.sql.query.named_lock_call import try_plan_named_lock
 from aurora_mysql.sql.query.result_clauses import (
     check_into,
     counts_all_rows,
@@ -80,20 +75,9 @@ def _plan_with_locks(
         or (plan_ctx.stores_values and plan_ctx.ctx.locks_program_reads)
         or reads_lock(plan_ctx.services, plan_ctx.ctx)
     )
-    if (clause is None and not locks_all) or ast.find(exp.Table) is None:
-        return _plan(ast, plan_ctx, clause, into, state, for_write=for_write)
-    original = plan_ctx.track_temporary(ast.copy())
-    if (clause is not None and clause.skip_locked) or has_single_search(ast, plan_ctx):
-        plan = _plan(ast, plan_ctx, clause or LockClause("S", implied=for_write), into, state, for_write=for_write)
-        if clause is not None or not for_write or not needs_more_than_matching_rows(ast, plan_ctx):
-            return plan
-    else:
-        plan = _plan(ast, plan_ctx, clause, into, state, for_write=for_write, latest=locks_all)
-    if isinstance(plan, NamedLockCall) or (isinstance(plan, RowQuery) and plan.lock is not None):
-        return plan  # it takes its own lock
-    rules = implied_rules(ast, plan_ctx) if clause is None else explicit_rules(ast, clause, locks_subqueries=locks_all)
-    locks = plan_read_locks(original, rules, plan_ctx)
-    return plan if locks is None else LockingQuery(locks, plan)
+    has_locks = (clause is not None or locks_all) and ast.find(exp.Table) is not None
+    rules = choose_lock_rules(ast, clause, locks_all=locks_all) if has_locks else None
+    return _plan(ast, plan_ctx, clause, into, state, rules, for_write=for_write)
 
 
 def _plan(
@@ -102,19 +86,25 @@ def _plan(
     clause: LockClause | None,
     into: list[str],
     state: StatefulStatement | None,
+    rules: LockRules | None,
     *,
     for_write: bool,
-    latest: bool = False,
-) -> ReadPlan | NamedLockCall:
-    """Plan a query that locks its result rows according to `clause`.
-
-    With `latest`, it reads the latest committed state of all its tables.
-    """
+) -> Plan:
+    """Plan a query. With `rules`, it takes locks and reads the newest rows of all its tables."""
+    latest = rules is not None
     count_all = counts_all_rows(ast)
     is_plain = clause is None and not into and not latest and state is None
     if count_all and is_plain:
         ast.meta[COUNTED_LIMITS] = {name: ast.args.get(name) for name in ("limit", "offset")}
     skipping = clause is not None and clause.skip_locked and isinstance(ast, exp.Select)
+    locks = None
+    if skipping and rules is not None:
+        # The row executor runs the query as it is written. For DuckDB, it is rewritten below.
+        written = plan_ctx.track_temporary(ast.copy())
+        locks = (
+            translate_select(written, plan_ctx, for_rows=not count_all, locks=rules).locks if state is None else None
+        )
+        rules = None
     offset_limit = take_offset_and_limit(ast) if count_all or skipping else None
     locked = None
     if clause is not None and isinstance(ast, exp.Select):
@@ -140,7 +130,7 @@ def _plan(
     else:
         if state is not None:
             state.hidden_items = hidden
-        select, exact = translate_select(ast, plan_ctx, for_rows=True, state=state), None
+        select, exact = translate_select(ast, plan_ctx, for_rows=True, state=state, locks=rules), None
     program, read_offset = select.program, read_count(ast.args.get("offset"))
     if is_plain:
         select.program = None  # `RowQuery` has tried it before
@@ -170,10 +160,10 @@ def _plan(
     ):
         plan.only_sleeps = not ast.args.get("from_") and call_name(ast.expressions[0].unalias()) == "sleep"
 
+    if (locks := locks or select.locks) is not None:
+        return LockingQuery(locks, plan)
     if program is None:
         return (is_plain and plan_ctx.uses_row_store and try_plan_named_lock(ast, plan_ctx, plan)) or plan
-    if clause is not None and program.key is not None and not (into or offset_limit or program.needs_python):
-        return RowQuery(program, plan, columns, plan.cacheable, clause)
     if not is_plain:
         return plan
     general: ReadPlan = plan

@@ -6,7 +6,7 @@ Every function returns None if DuckDB must run the query instead. The attempt ha
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from aurora_mysql.catalog.model import Table
@@ -24,20 +24,19 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.expressions.tree import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.rows.program import RowProgram, TableUse
+from aurora_mysql.sql.rows.program import Requested, RowProgram, TableUse
 
 #: DuckDB scans a larger table faster.
 MAX_SCANNED_ROWS = 3000
 #: What a request counts towards the executor's limit of 400,000 units of work. One that may wait queries DuckDB.
-_CALL_WORK, _WAITING_WORK = 200, 20_000
+_CALL_WORK, WAITING_WORK = 200, 20_000
 #: A function of a longer string runs in a thread.
 _MAX_INLINE_CHARS = 4096
 #: Longer results of functions are left to Python, which compares them with max_allowed_packet.
 _MAX_STRING_BYTES = 1 << 20
+#: Stands for the request of a long execution to let other sessions run.
+_PAUSE = PythonFunction(lambda _: None, may_wait=True)
 _REASONS = {"many_rows": DuckDbReason.MANY_ROWS, "not_in_row_store": DuckDbReason.NOT_IN_ROW_STORE}
-
-#: Returns the row with a primary key.
-Fetch = Callable[[Table, Row], Awaitable[Row | None]]
 
 
 class Found(NamedTuple):
@@ -54,9 +53,8 @@ async def try_run(
     params: Sequence[Value],
     *,
     latest: bool = False,
-    fetch: Fetch | None = None,
 ) -> Found | None:
-    """Run a program as a plain read, or with `latest` on the newest rows. `fetch` replaces the row store."""
+    """Run a program as a plain read, or with `latest` on the newest rows."""
     if program is None:
         return None
     if program.native.should_skip():
@@ -64,22 +62,23 @@ async def try_run(
         return None
     views: list[TableView | None] = []
     for use in program.tables:
-        views.append(None if fetch else await _open(tx, use, latest=latest))
-        if views[-1] is None and not fetch and (latest or not use.is_fetched):
+        views.append(await open_for_program(tx, use, latest=latest))
+        if views[-1] is None and (latest or not use.is_fetched):
             return None
     start_lsn, warning_count, fetched = tx.engine.visible_lsn, len(ctx.warnings), 0
     attempt, time_slice = (
-        _Attempt(program, Run(ctx, tx, params), _list_literals(params), views, start_lsn),
+        Attempt(program, Run(ctx, tx, params), list_literals(params), views, start_lsn),
         TimeSlice(ctx),
     )
     try:
         while (request := attempt.step()) is not None:
             target, arguments = request
             if isinstance(target, Table):
-                row, fetched = await (fetch or _make_reader(tx))(target, arguments), fetched + 1
+                row, fetched = await read_row(tx, target, arguments), fetched + 1
                 rows = () if row is None else duplicates_of(tx, target, arguments) or (row,)
-                attempt.execution.answer(rows, _CALL_WORK if target.temporary else _WAITING_WORK)
+                attempt.execution.answer(rows, _CALL_WORK if target.temporary else WAITING_WORK)
             else:
+                assert isinstance(target, PythonFunction)
                 await attempt.call(target, arguments)
             if time_slice.is_over():
                 await time_slice.yield_now()
@@ -92,29 +91,14 @@ async def try_run(
     return attempt.found
 
 
-def try_run_now(program: RowProgram, run: Run, views: Sequence[TableView]) -> Found | None:
-    """Run a program over open tables, unless that needs a wait or gives a warning. Raises MySQLError."""
-    if any(map(_is_too_large, program.tables, views)) or program.native.should_skip():
-        return None
-    attempt, warnings = _Attempt(program, run, _list_literals(run.params), views), run.ctx.warnings
-    warning_count = len(warnings)
-    try:
-        found = attempt.finish_now()
-        return found if len(warnings) == warning_count else None
-    except RestartInDuckDB:
-        return None
-    finally:
-        del warnings[warning_count:]
-
-
 def compute_now(program: RowProgram, inputs: Row, run: Run) -> Value:
     """Return the value of a program without tables. Raises RestartInDuckDB if that needs a wait, and MySQLError."""
-    return _Attempt(program, run, inputs, has_own_clock=False).finish_now().rows[0][0]
+    return Attempt(program, run, inputs, has_own_clock=False).finish_now().rows[0][0]
 
 
 async def compute_waiting(program: RowProgram, inputs: Row, run: Run) -> Value:
     """Return the value of a program without tables. Raises RestartInDuckDB for a rare value, and MySQLError."""
-    attempt = _Attempt(program, run, inputs, has_own_clock=False)
+    attempt = Attempt(program, run, inputs, has_own_clock=False)
     while (request := attempt.step()) is not None:
         assert isinstance(request[0], PythonFunction)
         await attempt.call(request[0], request[1])
@@ -123,8 +107,8 @@ async def compute_waiting(program: RowProgram, inputs: Row, run: Run) -> Value:
 
 async def run_stateful(program: RowProgram, run: Run, inputs: Row = ()) -> Found:
     """Run a program with effects and without tables, which must not start again. `inputs` follow the literals."""
-    attempt = _Attempt(program, run, _list_literals(run.params) + inputs, has_own_clock=False)
-    attempt.execution.remove_work_limit()
+    attempt = Attempt(program, run, list_literals(run.params) + inputs, has_own_clock=False)
+    attempt.execution.set_work_limit(None)
     time_slice = TimeSlice(run.ctx)
     while True:
         try:
@@ -146,46 +130,44 @@ async def predict_duckdb_reason(
     if program is None:
         return DuckDbReason.QUERY_FORM if ctx.settings.aurora_memory_plans else DuckDbReason.SESSION_STATE
     for use in program.tables:
-        if await _open(tx, use, latest=False) is None and not use.is_fetched:
+        if await open_for_program(tx, use, latest=False) is None and not use.is_fetched:
             return DuckDbReason.FULL_SCAN if use.is_scanned else DuckDbReason.NOT_IN_ROW_STORE
     return None
 
 
-def _list_literals(params: Sequence[Value]) -> Row:
+def list_literals(params: Sequence[Value]) -> Row:
     """Return the values of a query's first registers. A program requests a list parameter when it needs it."""
     return tuple([None if value.__class__ is tuple else value for value in params])
-
-
-def _make_reader(tx: Transaction) -> Fetch:
-    return lambda table, key: read_row(tx, table, key)
 
 
 def _is_slow(function: PythonFunction, arguments: Row) -> bool:
     return function.is_slow or any([isinstance(one, str | bytes) and len(one) > _MAX_INLINE_CHARS for one in arguments])
 
 
-def _is_too_large(use: TableUse, view: TableView) -> bool:
-    return use.is_scanned and view.stored.copy is not None and view.stored.copy.rows > MAX_SCANNED_ROWS
+def get_max_string_bytes(ctx: SessionContext) -> int:
+    return int(min(ctx.variables.get("max_allowed_packet") or _MAX_STRING_BYTES, _MAX_STRING_BYTES))
 
 
-async def _open(tx: Transaction, use: TableUse, *, latest: bool) -> TableView | None:
+async def open_for_program(tx: Transaction, use: TableUse, *, latest: bool, may_scan: bool = False) -> TableView | None:
+    """Return a table of a program, unless the row store lacks it. Without `may_scan`, only a small one is scanned."""
+    is_scanned = use.is_scanned and not may_scan
     try:
         view = await open_table(tx, use.table, latest=latest, only_if_small=use.is_scanned)
     except NotLoadedError:
         return None
-    if view is not None and _is_too_large(use, view):
+    if is_scanned and view is not None and view.stored.copy is not None and view.stored.copy.rows > MAX_SCANNED_ROWS:
         note_duckdb_reason(tx.ctx, DuckDbReason.FULL_SCAN)
         return None
     return view
 
 
-class _Attempt:
+class Attempt:
     """One execution. A table without a read view is read at `lsn`, so that a pause doesn't mix two states.
 
     Without `has_own_clock`, the program asks for the statement's time, which it shares with other executions.
     """
 
-    __slots__ = ("_program", "_views", "execution", "found", "reason", "run")
+    __slots__ = ("_program", "_views", "declined", "execution", "found", "reason", "run")
 
     found: Found
 
@@ -200,31 +182,36 @@ class _Attempt:
         has_own_clock: bool = True,
     ) -> None:
         self._program, self.run, self._views, self.reason = program, run, views, DuckDbReason.VALUE
+        #: The core's reason for ending the execution early.
+        self.declined = ""
         tables = [None if view is None else view.stored.open_for_search(min(view.lsn, lsn)) for view in views]
-        variables = run.ctx.variables
-        max_bytes = min(variables.get("max_allowed_packet") or _MAX_STRING_BYTES, _MAX_STRING_BYTES)
-        uses_real_time = has_own_clock and not variables.get("timestamp")
-        self.execution = Execution(program.native, inputs, tables, uses_real_time, max_bytes)
+        uses_real_time = has_own_clock and not run.ctx.variables.get("timestamp")
+        is_reader = run.tx is not None and not run.tx.engine.is_writer
+        self.execution = Execution(
+            program.native, inputs, tables, uses_real_time, get_max_string_bytes(run.ctx), is_reader
+        )
 
     def finish_now(self) -> Found:
         """Run to the end. Raises RestartInDuckDB, also if a request needs a wait."""
         while (request := self.step()) is not None:
             target, arguments = request
-            if isinstance(target, Table) or target.may_wait or _is_slow(target, arguments):
+            if not isinstance(target, PythonFunction) or target.may_wait or _is_slow(target, arguments):
                 raise RestartInDuckDB
             self.answer(target.call(self.run, *arguments), _CALL_WORK)
         return self.found
 
     async def call(self, function: PythonFunction, arguments: Row) -> None:
         """Answer the request for a function."""
-        if function.may_wait:
-            self.answer(await function.call(self.run, *arguments), _WAITING_WORK)
+        if function is _PAUSE:
+            await TimeSlice(self.run.ctx).yield_now()
+        elif function.may_wait:
+            self.answer(await function.call(self.run, *arguments), WAITING_WORK)
         elif _is_slow(function, arguments):
-            self.answer(await asyncio.to_thread(function.call, self.run, *arguments), _WAITING_WORK)
+            self.answer(await asyncio.to_thread(function.call, self.run, *arguments), WAITING_WORK)
         else:
             self.answer(function.call(self.run, *arguments), _CALL_WORK)
 
-    def step(self) -> tuple[PythonFunction | Table, Row] | None:
+    def step(self) -> tuple[Requested, Row] | None:
         """Continue. Return the next request, or None once the rows are `found`. Raises RestartInDuckDB."""
         tx = self.run.tx
         try:
@@ -233,9 +220,9 @@ class _Attempt:
             next(filter(None, self._views)).stored.report_failure(error)
             outcome = "not_in_row_store"
         if isinstance(outcome, tuple):
-            return self._program.calls[outcome[0]], outcome[1]
+            return _PAUSE if outcome[0] is None else self._program.calls[outcome[0]], outcome[1]
         if isinstance(outcome, str):
-            self.reason = _REASONS.get(outcome, DuckDbReason.VALUE)
+            self.declined, self.reason = outcome, _REASONS.get(outcome, DuckDbReason.VALUE)
             raise RestartInDuckDB
         self.found = Found(outcome, self.execution.found_rows)
         return None

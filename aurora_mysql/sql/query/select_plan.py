@@ -84,7 +84,7 @@ class SelectPlan:
     writes: bool = False
     is_ddl: bool = False
     needs_transaction: bool = True
-    #: Read the latest committed state instead of the read view, as the query of a write does.
+    #: Read the latest committed state instead of the read view, as a query with locks does.
     latest: bool = False
     #: If `select` is optimistic, the plan to fall back to.
     exact: SelectPlan | None = None
@@ -106,11 +106,11 @@ class SelectPlan:
         if self.exact is not None and await self._should_run_exact(tx):
             return await self.exact.run_packed(ctx, tx, params)
         select = self.select
-        needs_rows = self.offset_limit is not None or self.into or self.latest
+        needs_rows = self.offset_limit is not None or self.into
         if needs_rows or select.sleep_s or select.calls or select.stored_calls:
             return await self.run(ctx, tx, params)
         lock = self._effective_lock(tx)
-        may_offload = lock is None and self.was_slow and await can_offload(self.services, ctx, tx, select.tables)
+        may_offload = not self.latest and self.was_slow and await can_offload(self.services, ctx, tx, select.tables)
         if not (may_offload or await self._expects_many_rows(tx)):
             return await self.run(ctx, tx, params)
         try:
@@ -170,7 +170,7 @@ class SelectPlan:
                 select.sql,
                 bind_sources(select.sources, ctx, tx, params, later=True),
                 tables=select.tables,
-                latest=self.latest or self.lock is not None,
+                latest=self.latest,
                 relations=await load_system_tables(select.relations, ctx, self.services, params),
             )
         except duckdb.Error as error:
@@ -203,7 +203,7 @@ class SelectPlan:
                 project=encoder.project,
                 finish=encoder.finish,
                 batch_rows=encoder.batch_rows,
-                latest=newest or self.lock is not None,
+                latest=newest or self.latest,
                 relations=await load_system_tables(select.relations, ctx, self.services, params),
                 sql_cache=self.encoding_sql[binary],
             )
@@ -243,7 +243,7 @@ class SelectPlan:
 
     async def _try_rows(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> ResultSet | None:
         """Run a query that needs no further locks in the row executor, if it has a program for that."""
-        found = await try_run(self.select.program, ctx, tx, params, latest=self.latest or self.lock is not None)
+        found = await try_run(self.select.program, ctx, tx, params, latest=self.latest)
         if found is None:
             return None
         self.last_rows, ctx.found_rows = len(found.rows), found.total
@@ -284,12 +284,8 @@ class SelectPlan:
         return False
 
     def _effective_lock(self, tx: Transaction) -> LockClause | None:
-        """Return the lock clause in effect. An implied one needs range locking and a condition that maps to ranges."""
-        lock = self.lock
-        if lock is None or not lock.implied:
-            return lock
-        rows = self.locked_rows
-        return lock if tx.locks_sources and rows is not None and rows.searched is not None else None
+        """Return the lock clause if the rows that DuckDB finds need locks. Otherwise their ranges have them already."""
+        return self.lock if self.lock is not None and (self.lock.skip_locked or not tx.locks_ranges) else None
 
     async def _run_streaming(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result:
         select, columns = self.select, self.columns
@@ -385,7 +381,12 @@ class SelectPlan:
         if self.hidden_keys:
             assert self.locked_rows is not None and locked is not None
             rows = self._only_locked(rows, len(columns), locked)
-        total = self.last_rows = len(rows)
+        return self.finish(rows, ctx, params)
+
+    def finish(self, rows: list[Any], ctx: SessionContext, params: Sequence[Value]) -> Result:
+        """Apply the clauses that follow the query: a LIMIT that is not a part of it, and INTO."""
+        columns, total = self.columns or [], len(rows)
+        self.last_rows = total
         if self.offset_limit is not None:
             offset, count = self.offset_limit(params)
             rows = rows[offset:] if count is None else rows[offset : offset + count]
@@ -393,7 +394,7 @@ class SelectPlan:
         return store_into(self.into, rows, columns, ctx) if self.into else ResultSet(columns, rows)
 
     async def _read_all(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> list[Any]:
-        select, latest = self.select, self.latest or self.lock is not None
+        select, latest = self.select, self.latest
         if (found := await try_run(select.program, ctx, tx, params, latest=latest)) is not None:
             return found.rows
         relations = await load_system_tables(select.relations, ctx, self.services, params)

@@ -31,9 +31,13 @@ _MAX_CACHED_CHECKS = 256
 class TableTriggers:
     """The triggers of `table`, by timing and event."""
 
-    def __init__(self, table: Table, plan_ctx: PlanContext) -> None:
+    def __init__(self, table: Table, plan_ctx: PlanContext, *, is_enabled: bool = True) -> None:
         self._table, self._services = table, plan_ctx.services
-        triggers = () if table.temporary else plan_ctx.catalog.triggers_of.get((table.database, table.name), ())
+        triggers = (
+            ()
+            if table.temporary or not is_enabled
+            else plan_ctx.catalog.triggers_of.get((table.database, table.name), ())
+        )
         self._by_event: dict[tuple[str, str], list[Trigger]] = {}
         for trigger in triggers:
             self._by_event.setdefault((trigger.timing, trigger.event), []).append(trigger)
@@ -43,6 +47,9 @@ class TableTriggers:
 
     def __bool__(self) -> bool:
         return bool(self._by_event)
+
+    def list_events(self) -> list[tuple[str, str]]:
+        return list(self._by_event)
 
     def has(self, timing: str, event: str) -> bool:
         return (timing, event) in self._by_event

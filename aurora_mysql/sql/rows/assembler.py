@@ -16,9 +16,8 @@ from typing import Any
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
 from aurora_mysql.engine.ordering import load_collation
-from aurora_mysql.sql.expressions.tree import PythonFunction
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.rows.program import KeySources, NeedsDuckDB, RowProgram, TableUse
+from aurora_mysql.sql.rows.program import NeedsDuckDB, Requested, RowProgram, TableUse
 from aurora_mysql.sql.syntax.fingerprint import literal_key
 
 #: A part of a program, in the form that becomes JSON.
@@ -45,9 +44,9 @@ class Assembler:
         self._labels, self._cursors, self._buffers = count(1), count(), count(RESULT + 1)
         self._constants: dict[Any, tuple[Register, Value]] = {}
         self._collations: dict[str, int] = {}
-        self._calls: list[PythonFunction | Table] = []
+        self._calls: list[Requested] = []
         self._tables: dict[int, TableUse] = {}
-        self.needs_python = False
+        self.needs_python = self.is_locking = False
         self.found_rows: Register | None = None
 
     def emit(self, name: str, *operands: Data) -> None:
@@ -94,9 +93,19 @@ class Assembler:
     def in_prologue(self) -> Iterator[None]:
         """Run the block's instructions first. Those of a nested block precede those of the enclosing one."""
         outer, self._code = self._code, []
-        yield
-        self._prologue += self._code
-        self._code = outer
+        try:
+            yield
+            self._prologue += self._code
+        finally:
+            self._code = outer
+
+    @property
+    def length(self) -> int:
+        return len(self._code)
+
+    def truncate(self, length: int) -> None:
+        """Remove the instructions that were emitted since the code had this `length`."""
+        del self._code[length:]
 
     def make_cursor(self) -> int:
         return next(self._cursors)
@@ -131,7 +140,7 @@ class Assembler:
     def add_collation(self, name: str) -> int:
         return self._collations.setdefault(name, len(self._collations))
 
-    def add_call(self, target: PythonFunction | Table) -> int:
+    def add_call(self, target: Requested) -> int:
         self._calls.append(target)
         return len(self._calls) - 1
 
@@ -139,10 +148,9 @@ class Assembler:
         earlier = self._tables.get(table.id, TableUse(table))
         self._tables[table.id] = TableUse(table, earlier.is_scanned or is_scanned, earlier.is_fetched and is_fetched)
 
-    def finish(self, *, runs_body: bool = True, key: KeySources | None = None) -> RowProgram:
-        """Return the program. Unless it `runs_body`, it halts after the prologue, and the rest are fragments."""
+    def finish(self) -> RowProgram:
         instructions, labels = list[Data](), [0] * self.make_label()
-        for item in (*self._prologue, *([] if runs_body else ["Halt"]), *self._body, "Halt"):
+        for item in (*self._prologue, *self._body, "Halt"):
             if item.__class__ is int:
                 labels[item] = len(instructions)
             else:
@@ -155,6 +163,7 @@ class Assembler:
             "buffer_count": next(self._buffers),
             "constants": [register for register, _ in self._constants.values()],
             "tables": list(self._tables),
+            "is_locking": self.is_locking,
             "found_rows": self.found_rows,
         }
         text, constants = json.dumps(code, check_circular=False), tuple(value for _, value in self._constants.values())
@@ -167,7 +176,7 @@ class Assembler:
                 raise
             raise NeedsDuckDB from error  # a separator with bytes that are not UTF-8
         size_bytes = _BYTES_PER_CHAR * len(text) + sum(len(one) for one in constants if isinstance(one, str | bytes))
-        return RowProgram(native, tuple(self._tables.values()), tuple(self._calls), self.needs_python, size_bytes, key)
+        return RowProgram(native, tuple(self._tables.values()), tuple(self._calls), self.needs_python, size_bytes)
 
 
 def _describe(zone: tzinfo) -> bytes | int:

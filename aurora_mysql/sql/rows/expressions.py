@@ -16,6 +16,7 @@ from aurora_mysql.sql.expressions.parameters import Now, bind_sources
 from aurora_mysql.sql.expressions.query_tree import Select
 from aurora_mysql.sql.expressions.tree import Expr, PythonFunction, Query, Run, Source
 from aurora_mysql.sql.plan.joins import AccessPlanner
+from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.rows.assembler import Assembler, Buffer, Label, Register
 from aurora_mysql.sql.rows.program import NeedsDuckDB
 
@@ -48,7 +49,8 @@ class ExpressionCompiler(ABC):
         merged: the queries of the derived tables whose own tables are being read.
         fallbacks: other forms of some nodes, for a program that can't start again in DuckDB.
         parameters: the register of each literal that is not in the register with its index.
-        parameter_offset: added to the index of each literal, because the rows of an INSERT share one tree.
+        locks: set if the program reads the newest rows, with these locks.
+        keeps_order: False if the program only takes locks, so that the order of its rows doesn't matter.
     """
 
     def __init__(self, assembler: Assembler, planner: AccessPlanner) -> None:
@@ -58,8 +60,9 @@ class ExpressionCompiler(ABC):
         self.merged: dict[Source, Select] = {}
         self.fallbacks: Mapping[Expr, tree.PythonCall] = {}
         self.parameters: dict[int, Register] = {}
-        self.parameter_offset = 0
-        self._hoisted: dict[tuple[Expr, int], Register] = {}
+        self.locks: Mapping[tree.TableSource, Lock] | None = None
+        self.keeps_order = True
+        self._hoisted: dict[Expr, Register] = {}
         #: The instructions that are being emitted may run more than once.
         self.is_repeated = False
 
@@ -130,11 +133,10 @@ class ExpressionCompiler(ABC):
         if type(expr) in _LEAVES or not _is_from_literals(expr):
             return handler(self, expr)
         # As in MySQL, an invalid literal is reported even if no row is compared with it.
-        key = expr, self.parameter_offset
-        if key not in self._hoisted:
+        if expr not in self._hoisted:
             with self.code.in_prologue():
-                self._hoisted[key] = handler(self, expr)
-        return self._hoisted[key]
+                self._hoisted[expr] = handler(self, expr)
+        return self._hoisted[expr]
 
     def _compile_column(self, expr: tree.ColumnRef) -> Register:
         if (select := self.merged.get(expr.source)) is not None:
@@ -302,7 +304,7 @@ _HANDLERS: dict[type, Callable[[ExpressionCompiler, Any], Register]] = {
     ),
     **dict.fromkeys((tree.And, tree.Or), ExpressionCompiler._compile_connective),
     tree.Constant: lambda compiler, expr: compiler.code.add_constant(expr.value),
-    tree.Parameter: lambda compiler, expr: compiler.parameters.get(expr.index, expr.index + compiler.parameter_offset),
+    tree.Parameter: lambda compiler, expr: compiler.parameters.get(expr.index, expr.index),
     tree.Random: lambda compiler, _: compiler.code.compute("Random"),
     tree.ColumnRef: ExpressionCompiler._compile_column,
     tree.RollupKey: ExpressionCompiler._compile_rollup_key,

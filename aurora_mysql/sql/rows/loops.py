@@ -7,7 +7,7 @@ from contextlib import nullcontext
 from functools import partial
 
 from aurora_mysql.sql.expressions.query_tree import CurrentRow, DerivedSource, SuppliedSource
-from aurora_mysql.sql.expressions.tree import ROW_NUMBER, Expr, Query, Source
+from aurora_mysql.sql.expressions.tree import ROW_NUMBER, Expr, Query, Source, TableSource
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
 from aurora_mysql.sql.rows.assembler import Buffer, Register
 from aurora_mysql.sql.rows.expressions import ExpressionCompiler
@@ -57,12 +57,15 @@ class LoopCompiler:
             body()
             return
         loop, compiler, code = loops[0], self._compiler, self._code
+        cursor = None if loop.search is None else code.make_cursor()
 
         def emit_rest() -> None:
             was_repeated = compiler.is_repeated
             compiler.is_repeated |= loop.search is None or not loop.search.is_one_row
             with code.skippable() as end:
                 compiler.jump_unless(loop.filters, end)
+                if cursor is not None and compiler.locks is not None:
+                    code.emit("LockMatch", cursor, end)
                 self._emit_loops(loops[1:], body, wanted)
             compiler.is_repeated = was_repeated
 
@@ -70,9 +73,9 @@ class LoopCompiler:
             self._emit_optional(loop.optional, emit_rest, wanted)
         elif isinstance(loop.source, CurrentRow):
             emit_rest()
-        elif loop.source is not None and loop.search is not None:
-            cursor, registers = code.make_cursor(), self._registers[loop.source]
-            code.emit("Seek", cursor, compile_search(compiler, loop.search, wanted))
+        elif isinstance(loop.source, TableSource) and loop.search is not None:
+            registers = self._registers[loop.source]
+            code.emit("Seek", cursor, compile_search(compiler, loop.source, loop.search, wanted, len(registers)))
             with code.skippable() as end:
                 start = code.place(code.make_label())
                 code.emit("NextRow", cursor, registers[0] if registers else 0, len(registers), end)

@@ -8,10 +8,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.sql.expressions.tree import PythonFunction
-from aurora_mysql.sql.result import Value
-
-#: Where the values of a primary key come from: the index of a parameter, or a value in a tuple.
-KeySources = list[int | tuple[Value]]
+from aurora_mysql.sql.plan.searches import Search
 
 
 class NeedsDuckDB(Exception):
@@ -37,20 +34,31 @@ class TableUse:
 
 
 @dataclass(frozen=True, slots=True)
+class SuppliedSearch:
+    """A locking search whose rows Python finds if the row store lacks its table. The program reads `width` columns."""
+
+    search: Search
+    width: int
+    is_key_lookup: bool
+
+
+#: What a request refers to. For a table, the row with a primary key is wanted.
+Requested = PythonFunction | Table | SuppliedSearch
+
+
+@dataclass(frozen=True, slots=True)
 class RowProgram:
-    """A program with what its requests refer to: a function, or a table whose row is wanted by its key.
+    """A program with what its requests refer to.
 
     Attributes:
         needs_python: every execution makes a request, so the core's threads can't run the program.
-        key: set if the program only looks up one row of one table by its primary key, and tests nothing else.
     """
 
     native: _native.Program
     tables: tuple[TableUse, ...]
-    calls: tuple[PythonFunction | Table, ...]
+    calls: tuple[Requested, ...]
     needs_python: bool
     size_bytes: int
-    key: KeySources | None = None
 
     def __sizeof__(self) -> int:
         return self.size_bytes

@@ -9,13 +9,13 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.expressions import tree
 from aurora_mysql.sql.expressions.query_tree import CurrentRow, Recursion, Select, SetOperation
 from aurora_mysql.sql.expressions.tree import Expr, PythonFunction, Query, Run
-from aurora_mysql.sql.plan.dependencies import Input, resolve
+from aurora_mysql.sql.plan.dependencies import Input
 from aurora_mysql.sql.plan.joins import AccessPlanner
+from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.rows.assembler import RESULT, Assembler, Buffer, Register
 from aurora_mysql.sql.rows.blocks import BlockCompiler
 from aurora_mysql.sql.rows.expressions import Consumer, ExpressionCompiler
-from aurora_mysql.sql.rows.program import KeySources, NeedsDuckDB, RowProgram
-from aurora_mysql.sql.rows.searches import is_key_lookup
+from aurora_mysql.sql.rows.program import NeedsDuckDB, RowProgram
 
 #: See `ExpressionCompiler.fallbacks`.
 Fallbacks = Mapping[Expr, tree.PythonCall]
@@ -97,17 +97,23 @@ class QueryCompiler(ExpressionCompiler):
 
 
 def compile_query(
-    query: Query, planner: AccessPlanner, parameter_count: int, zone: tzinfo, fallbacks: Fallbacks | None = None
+    query: Query,
+    planner: AccessPlanner,
+    parameter_count: int,
+    zone: tzinfo,
+    fallbacks: Fallbacks | None = None,
+    *,
+    locks: Mapping[tree.TableSource, Lock] | None = None,
 ) -> RowProgram:
     """Return the program of a statement's query. Raises NeedsDuckDB."""
     code = Assembler(parameter_count, zone)
     compiler = QueryCompiler(code, planner)
-    compiler.fallbacks = fallbacks or {}
+    compiler.fallbacks, compiler.locks = fallbacks or {}, locks
     try:
         compiler.emit_query(query, lambda compile_row: code.emit("Append", RESULT, compile_row()), is_top=True)
     except RecursionError:
         raise NeedsDuckDB from None
-    return code.finish(key=find_key(query, planner))
+    return code.finish()
 
 
 def compile_function(
@@ -129,24 +135,3 @@ def compile_function(
     except RecursionError:
         raise NeedsDuckDB from None
     return code.finish()
-
-
-def find_key(query: Query, planner: AccessPlanner) -> KeySources | None:
-    """Return the primary key of the only row that a query can read, if that is all that its conditions ask for."""
-    if not isinstance(query, Select) or not isinstance(query.sources, tree.TableSource):
-        return None
-    loops = planner.plan(query).loops
-    search = loops.loops[0].search
-    if (
-        loops.filters
-        or loops.loops[0].filters
-        or search is None
-        or search.only_range is None
-        or not is_key_lookup(search)
-    ):
-        return None
-    values = [resolve(one.values[0], {}) for one in search.only_range.prefix]
-    literals = [one for one in values if isinstance(one, tree.Parameter | tree.Constant)]
-    if len(literals) < len(values):
-        return None
-    return [one.index if isinstance(one, tree.Parameter) else (one.value,) for one in literals]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -12,10 +11,9 @@ from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.xa.branch import Branch, XaState
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
-from aurora_mysql.sql.context.plan import LATER, FastWrite, Later, ResultCallback
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.result import Ok, Value
+from aurora_mysql.sql.result import Ok
 from aurora_mysql.sql.syntax.lexer import TokenCursor
 from aurora_mysql.sql.syntax.statement import Statement
 from aurora_mysql.sql.transactions import table_locks
@@ -189,47 +187,6 @@ def classify_native(statement: Statement) -> str | None:
         return None
     words = " ".join("?" if at in statement.literals else token.upper() for at, token in enumerate(statement.tokens))
     return classify_simple(statement) or _NATIVE_NAMES.get(_SESSION_SCOPE.sub("SET SESSION ", words))
-
-
-def get_fast_path(services: InstanceServices, statement: Statement) -> FastWrite | None:
-    """Return the fast path for a simple BEGIN, COMMIT or ROLLBACK, or None for any other statement."""
-    verb = classify_simple(statement)
-    if verb == "BEGIN":
-
-        def try_begin(
-            ctx: SessionContext, params: Sequence[Value], isolation: str, callback: ResultCallback
-        ) -> Ok | None:
-            if ctx.table_locks or (ctx.transaction is not None and not ctx.transaction.end_at_once()):
-                return None
-            ctx.transaction = None
-            begin(services, ctx, isolation=isolation)
-            return _OK
-
-        return try_begin
-    if verb == "COMMIT":
-
-        def try_commit(
-            ctx: SessionContext, params: Sequence[Value], isolation: str, callback: ResultCallback
-        ) -> Ok | Later | None:
-            is_done = True if ctx.transaction is None else ctx.transaction.commit_at_once(partial(callback, _OK))
-            if is_done is None:
-                return None
-            ctx.transaction = None
-            return _OK if is_done else LATER
-
-        return try_commit
-    if verb == "ROLLBACK":
-
-        def try_rollback(
-            ctx: SessionContext, params: Sequence[Value], isolation: str, callback: ResultCallback
-        ) -> Ok | None:
-            if ctx.transaction is not None and not ctx.transaction.end_at_once():
-                return None
-            ctx.transaction = None
-            return _OK
-
-        return try_rollback
-    return None
 
 
 def settings_flags(ctx: SessionContext) -> int:

@@ -36,6 +36,7 @@ from aurora_mysql.sql.result_types import (
     from_type,
     table_column,
 )
+from aurora_mysql.sql.rows.locks import LockPlan
 from aurora_mysql.sql.rows.program import RowProgram
 from aurora_mysql.sql.translate.metadata.definitions import TermSizer, choose_column_type, define_column
 from aurora_mysql.sql.translate.metadata.lengths import Lengths, measure_chars
@@ -304,6 +305,8 @@ class SelectSql:
     assumed: frozenset[SingleCase] = frozenset()
     #: The same query for the row executor, if it was asked for and there is one.
     program: RowProgram | None = field(default=None, kw_only=True)
+    #: Set instead of `program` if the query takes locks.
+    locks: LockPlan | None = field(default=None, kw_only=True)
     optional_sort: OptionalSort | None = field(default=None, kw_only=True)
 
     @property

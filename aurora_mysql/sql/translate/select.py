@@ -37,6 +37,8 @@ from aurora_mysql.sql.functions import column_coercion
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window, is_aggregate
 from aurora_mysql.sql.plan.dependencies import VOLATILE
 from aurora_mysql.sql.plan.joins import AccessPlanner
+from aurora_mysql.sql.plan.locks import LockRules
+from aurora_mysql.sql.rows.locks import LockPlan
 from aurora_mysql.sql.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.rows.queries import compile_query
 from aurora_mysql.sql.syntax.column_names import MAX_COLUMN_NAME_LENGTH
@@ -633,13 +635,14 @@ def translate_select(
     names: ResolvedNames | None = None,
     for_rows: bool = False,
     state: StatefulStatement | None = None,
+    locks: LockRules | None = None,
 ) -> SelectSql:
     """Translate a query. TIMESTAMP values are in the session's time zone.
 
     With `optimistic`, sums may be computed in 64 bits, and the query fails before its first row on overflow. The SQL
     may also rely on the current letter case statistics, which the caller must check again when it runs the query.
     `names` receives the results of name resolution. `for_rows` also asks for the row executor's program. With
-    `state`, the result is the ordinary query of a stateful statement.
+    `state`, the result is the ordinary query of a stateful statement. `locks` are those that it takes.
 
     Raises:
         MySQLError: the error that MySQL reports for the query, or 1235 if it is unsupported.
@@ -652,7 +655,7 @@ def translate_select(
         # The first branch of a set operation may give rows before the second one fails.
         return translate_select(ast, plan_ctx, for_rows=for_rows)
     plan_ctx.spelling = plan_ctx.spelling or selects.column_names.make_spelling()
-    return finish_translation(selects, query, for_rows=for_rows)
+    return finish_translation(selects, query, for_rows=for_rows, locks=locks)
 
 
 def translate_for_explain(ast: exp.Expression, plan_ctx: PlanContext) -> tuple[SelectSql, tree.Query, AccessPlanner]:
@@ -676,19 +679,28 @@ def describe_query(ast: exp.Expression, plan_ctx: PlanContext) -> list[OutputCol
     return selects.query(ast, None).columns
 
 
-def _try_compile_rows(selects: SelectTranslator, query: Query) -> RowProgram | None:
+def _try_compile_rows(selects: SelectTranslator, query: Query, locks: LockPlan | None = None) -> RowProgram | None:
     builder, plan_ctx = selects.builder, selects.builder.plan_ctx
     has_effects = builder.calls or builder.stored_calls or builder.sleeps or selects.translator.has_assignment
     if has_effects or not plan_ctx.uses_row_store or selects.translator.state or plan_ctx.single_use:
         return None
+    assigned = None if locks is None else locks.locks
     try:
-        return compile_query(query.bound, selects.planner, len(plan_ctx.params), plan_ctx.settings.tzinfo)
+        return compile_query(
+            query.bound, selects.planner, len(plan_ctx.params), plan_ctx.settings.tzinfo, locks=assigned
+        )
     except NeedsDuckDB:
         return None
 
 
-def finish_translation(selects: SelectTranslator, query: Query, *, for_rows: bool = False) -> SelectSql:
-    builder = selects.builder
+def finish_translation(
+    selects: SelectTranslator, query: Query, *, for_rows: bool = False, locks: LockRules | None = None
+) -> SelectSql:
+    builder, plan_ctx, lock_plan = selects.builder, selects.builder.plan_ctx, None
+    if locks is not None:
+        assigned = locks.assign(query.bound, builder.table_sources)
+        lock_plan = LockPlan(query.bound, assigned, len(plan_ctx.params), plan_ctx.settings.tzinfo)
+        lock_plan.program = _try_compile_rows(selects, query, lock_plan) if for_rows else None
     sql, sources = builder.finish(query.sql)
     columns = [c.definition() for c in query.columns]
     irregular = builder.plan_ctx.engine.irregular_values.for_tables(builder.tables)
@@ -696,5 +708,6 @@ def finish_translation(selects: SelectTranslator, query: Query, *, for_rows: boo
         sql, sources, builder.tables, columns, builder.relations, builder.cacheable, sum(builder.sleeps),
         query.columns, builder.calls, builder.stored_calls, builder.recursive, irregular, builder.narrowed,
         frozenset(builder.assumed),
-        program=_try_compile_rows(selects, query) if for_rows else None, optional_sort=selects.optional_sort,
+        program=_try_compile_rows(selects, query) if for_rows and locks is None else None,
+        locks=lock_plan, optional_sort=selects.optional_sort,
     )  # fmt: skip

@@ -17,13 +17,13 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.expressions import tree, types
 from aurora_mysql.sql.expressions.query_tree import Select
 from aurora_mysql.sql.expressions.scope import Relation, Scope
+from aurora_mysql.sql.plan.locks import LockRules
 from aurora_mysql.sql.plan.searches import Search
 from aurora_mysql.sql.translate.clauses.cte import with_clause
 from aurora_mysql.sql.translate.clauses.from_clause import FromClause
 from aurora_mysql.sql.translate.clauses.order import order_terms
 from aurora_mysql.sql.translate.clauses.row_order import Order, find_input_order
 from aurora_mysql.sql.translate.clauses.stateful_select import follows_index
-from aurora_mysql.sql.translate.lock_ranges import SearchedRanges, describe_search, search_under_limit, searched_ranges
 from aurora_mysql.sql.translate.output import OutputColumn, Query, SelectSql, bind_item, select_item
 from aurora_mysql.sql.translate.select import bind_query, finish_translation, new_translator
 from aurora_mysql.sql.translate.stateful import StatefulStatement, read_stored_column, refuse_form
@@ -48,8 +48,6 @@ class RowsSql(SelectSql):
 
     targets: list[Target] = field(default_factory=list)
     extra_start: int = 0
-    #: The index ranges that the condition searches. None for joins and other sources.
-    searched: SearchedRanges | None = None
     #: The rows come in the order of ORDER BY or of the searched index.
     ordered: bool = False
     keys_only: bool = False
@@ -81,6 +79,8 @@ def translate_rows_query(
     only: Sequence[str] | None = None,
     offset: exp.Expression | None = None,
     state: StatefulStatement | None = None,
+    locks: LockRules | None = None,
+    for_rows: bool = True,
 ) -> RowsSql:
     """Translate a query for the matching rows of `source` (an exp.Table with its joins, or an exp.From) and `joins`.
 
@@ -90,6 +90,7 @@ def translate_rows_query(
     `targets` are table names or aliases, or None for all base tables. A target without a match in an outer join is all
     NULL. `where` is a condition or an exp.Where, `order` an exp.Order and `limit` an exp.Limit. Rows that `offset`
     skips are included. Only the privileges for reading are recorded. The inputs of a stateful write come last.
+    `locks` and `for_rows` are as for `translate_select`.
 
     Raises:
         MySQLError: 1109 for a target that is not in FROM, 1288 for one that is not a base table; or as for SELECT.
@@ -179,12 +180,9 @@ def translate_rows_query(
         sql += selects.limit(exp.Select(limit=limit))
     if translator.has_assignment:
         raise refuse_form()
-    select = finish_translation(selects, Query(sql, columns, bound=bound), for_rows=state is None)
-    searched = None
-    if len(scope.relations) == len(out) == 1:
-        reads = {source: loop.search for source, loop in selects.planner.plan(bound).loops.list_reads()}
-        planned = describe_search(relations[0].source, reads.get(relations[0].source))
-        searched = searched_ranges(where, out[0].table, out[0].alias, planned)
+    select = finish_translation(
+        selects, Query(sql, columns, bound=bound), for_rows=for_rows and state is None, locks=locks
+    )
     return RowsSql(
         select.sql,
         select.sources,
@@ -202,10 +200,10 @@ def translate_rows_query(
         select.assumed,
         out,
         extra_start,
-        searched if limit is None else search_under_limit(searched),
         order is not None or follows_search or (limit is not None and len(scope.relations) == 1),
         keys_only,
         program=select.program,
+        locks=select.locks,
     )
 
 

@@ -1,28 +1,24 @@
 """Sessions that repeat each statement until the native core runs it, or until it is clear that the core won't.
 
-They need a server in this process, on which a statement is compiled at its second execution instead of its ninth.
+They need a server in this process.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from functools import partial
-from pathlib import Path
 from typing import NamedTuple
 
 import pymysql
-import pytest
 from pymysql.constants import COMMAND
 
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
-from aurora_mysql.sql.execution import native_statements
 from tests.rig.observation import Observation, record_warnings
 from tests.rig.servers import Session
 from tests.rig.ways.binary_protocol import Parameter, execute, prepare
 from tests.rig.ways.sessions import CachedPath, with_parameters
-from tests.support.local_server import LocalServer, run_local_server
+from tests.support.local_server import LocalServer
 
 _MAX_REPEATS = 5
 #: Another execution may be native after one of these.
@@ -40,13 +36,6 @@ class _Execution(NamedTuple):
     answer: Observation
     is_native: bool
     reasons: set[PythonReason]
-
-
-@contextmanager
-def run_warm_server(path: Path) -> Iterator[LocalServer]:
-    with pytest.MonkeyPatch.context() as patch, run_local_server(path) as server:
-        patch.setattr(native_statements, "COMPILE_AFTER", 1)
-        yield server
 
 
 class WarmPath(CachedPath):
@@ -81,7 +70,7 @@ class WarmPath(CachedPath):
             execution = run()
             if PythonReason.LITERAL in execution.reasons:
                 # The core has this statement with an earlier case's literals, and compiles a statement only once.
-                self._server.call(self._server.services.run_inner._shortcuts.rotate)
+                self._server.call(self._server.services.run_inner._native_caches.rotate)
             elif execution.is_native or execution.reasons.isdisjoint(_TRANSIENT_REASONS):
                 break
         return execution

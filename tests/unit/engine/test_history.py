@@ -20,13 +20,12 @@ from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.codec import CommitAssembler, encode_commit
 from aurora_mysql.redo.record import Commit, Row
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.storage.quorum.layout import Record
-from tests.support.engine_world import ITEMS, World, with_world
+from tests.support.engine_world import ITEMS, World, find_by_code, with_world
 from tests.support.exhaustive import mark_seeds
 
 CODE = ITEMS.indexes[1]
@@ -152,7 +151,7 @@ class Client:
         if what == "recode" and row is None:
             return
         code = self.dice.choice([*CODES, *[c.upper() for c in CODES], None])
-        other = None if code is None else await find_unique(tx, ITEMS, CODE, (code,))
+        other = None if code is None else await find_by_code(tx, code)
         if other is not None and other[0] != key:
             raise MySQLError(1062, "23000", "code")
         own[key] = new = (key, code, 0 if row is None else row[2])

@@ -1,14 +1,10 @@
-"""Test that the core computes Python's collation keys, and that its index ranges follow the order of the values."""
+"""Test that the core computes Python's collation keys."""
 
 from __future__ import annotations
 
-import datetime as dt
 import random
 from collections.abc import Sequence
-from decimal import Decimal
 from functools import cache
-from itertools import combinations_with_replacement, product
-from typing import Any
 
 import pytest
 
@@ -18,9 +14,6 @@ from aurora_mysql.catalog.collations.keys import collation_key, find_collator, p
 from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_COLLATIONS
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
 from aurora_mysql.catalog.collations.unicode.names import TABLE_NAMES
-from aurora_mysql.catalog.model import Column, ColumnType, Table
-from aurora_mysql.catalog.values.zero_date import ZeroDate
-from aurora_mysql.engine.locks.gaps import KeyRange, Leading
 from aurora_mysql.engine.ordering import load_collation
 
 #: The first and last code points of scripts, and of blocks that collations treat specially.
@@ -88,105 +81,3 @@ def test_the_core_computes_the_keys_of_python(name: str) -> None:
         if is_storable or name != "latin1_swedish_ci":
             key = text_sort_key(text, name)
             assert collation.compute_sort_key(text) == (key.encode() if isinstance(key, str) else key), ascii(text)
-
-
-def make_leading(*types: ColumnType) -> Leading:
-    columns = tuple(Column(f"c{at}", column_type) for at, column_type in enumerate(types))
-    return Leading(Table(1, "db", "t", columns), [column.name for column in columns])
-
-
-def make_text_type(collation: str) -> ColumnType:
-    return ColumnType("varchar", 20, charset=COLLATIONS[collation].charset, collation=collation)
-
-
-def contains(leading: Leading, key_range: KeyRange, *values: Any) -> bool:
-    return key_range.start <= leading.between(values, values).start < key_range.end
-
-
-def parse_decimals(text: str) -> list[Decimal]:
-    return [Decimal(word) for word in text.split()]
-
-
-NINES = "9" * 64
-ASCENDING: dict[str, tuple[ColumnType, Sequence[Any]]] = {
-    "decimal": (ColumnType("decimal", 12, 8), parse_decimals("-100 -99.9 -1 -0.11 -0.1 0 1E-8 0.1 0.11 9.9 10 1E+2")),
-    "65 digits": (
-        ColumnType("decimal", 65, 0),
-        parse_decimals(f"-{NINES}9 -{NINES}8 -{NINES} -1 0 9 10 {2**127 - 1} {2**127} {NINES} {NINES}8 {NINES}9"),
-    ),
-    "30 decimals": (
-        ColumnType("decimal", 65, 30),
-        parse_decimals(f"-2E-30 -1E-30 0 1E-30 1 1.{'0' * 29}1 {NINES[:35]}.{NINES[:29]}8 {NINES[:35]}.{NINES[:30]}"),
-    ),
-    "double": (ColumnType("double"), [-1.7e308, -1.5, -1.0, -5e-324, 0.0, 5e-324, 0.1, 1.0, 1.0 + 2**-52, 1.7e308]),
-    "date": (
-        ColumnType("date"),
-        [
-            ZeroDate(0, 0, 0), ZeroDate(0, 12, 31), ZeroDate(1, 0, 0), dt.date.min, dt.date(1969, 12, 31),
-            dt.date(2023, 12, 31), ZeroDate(2024, 0, 0), ZeroDate(2024, 0, 15), ZeroDate(2024, 1, 0),
-            dt.date(2024, 1, 1), dt.date(2024, 2, 29), ZeroDate(2024, 2, 31), dt.date(2024, 3, 1), dt.date.max,
-        ],
-    ),
-    "datetime": (
-        ColumnType("datetime", scale=6),
-        [
-            ZeroDate(0, 0, 0, 0), ZeroDate(0, 0, 0, 1), dt.datetime.min, dt.datetime(1969, 12, 31, 23, 59, 59, 999999),
-            dt.datetime(1970, 1, 1), dt.datetime(2023, 12, 31, 23), ZeroDate(2024, 0, 15, 0), ZeroDate(2024, 0, 15, 1),
-            dt.datetime(2024, 1, 1), dt.datetime.max,
-        ],
-    ),
-    "time": (
-        ColumnType("time", scale=6),
-        [dt.timedelta(seconds=seconds) for seconds in (-3020399, -86400, -1, -1e-6, 0, 1e-6, 1, 86400, 3020399)],
-    ),
-    "scripts": (
-        make_text_type("utf8mb4_0900_ai_ci"),
-        ["", "_", "😀", "9", "a", "a ", "Éa", "eb", "z", "α", "Ω", "е", "Я", "א", "ก", "가", "あ", "カ", "中", "文"],
-    ),
-    "czech": (make_text_type("utf8mb4_cs_0900_ai_ci"), ["c", "cz", "č", "d", "hz", "ch", "i"]),
-    "swedish": (make_text_type("latin1_swedish_ci"), ["a", "Éa", "eb", "Z", "å", "Ä", "ö"]),
-    "koi8r": (make_text_type("koi8r_general_ci"), ["z", "а", "Б", "в", "Ю", "я"]),
-    "bytes": (ColumnType("varbinary", 20), [b"", b"\0", b"\0\0", b"\x01", b"a", b"a\0", b"\xff", b"\xff\xff"]),
-}  # fmt: skip
-
-
-@pytest.mark.parametrize("case", ASCENDING)
-def test_a_range_has_exactly_the_values_between_its_bounds(case: str) -> None:
-    column_type, ascending = ASCENDING[case]
-    leading, values = make_leading(column_type, ColumnType("int")), [None, *ascending]
-    keys = [leading.between((value, -1), None).start for value in values]
-    bounds = combinations_with_replacement(range(len(values)), 2)
-    for (low, high), low_open, high_open in product(bounds, (False, True), (False, True)):
-        found = leading.between([values[low]], [values[high]], low_open=low_open, high_open=high_open)
-        inside = [at for at, key in enumerate(keys) if found.start <= key < found.end]
-        assert inside == list(range(low + low_open, high + 1 - high_open)), (values[low], values[high])
-    for at, value in enumerate(values):
-        assert [key < leading.between(None, [value]).end for key in keys].count(True) == at + 1
-    rows = [(value, 0) for value in values]
-    assert leading.sorted(rows[::-1], descending=False) == rows
-
-
-@pytest.mark.parametrize(
-    ("column_type", "one", "other"),
-    [
-        (ColumnType("decimal", 10, 2), Decimal("10.00"), Decimal("1E+1")),
-        (ColumnType("decimal", 10, 2), Decimal("-0.00"), 0),
-        (ColumnType("decimal", 65, 0), Decimal(NINES), int(NINES)),
-        (ColumnType("double"), -0.0, 0.0),
-        (ColumnType("datetime"), dt.datetime(2024, 1, 1), dt.date(2024, 1, 1)),
-        (make_text_type("utf8mb4_0900_ai_ci"), "Straße Ёж", "STRASSE еж"),
-        (make_text_type("utf8mb4_general_ci"), "Ωμέγα  ", "ωμεγα"),
-    ],
-)
-def test_equal_values_have_one_point(column_type: ColumnType, one: Any, other: Any) -> None:
-    leading = make_leading(column_type)
-    assert leading.between([one], [other]) == leading.between([other], [one])
-    assert leading.between([one], [other]).is_point
-
-
-@pytest.mark.parametrize("bound", [5, "2024-01-01", 1.5])
-def test_a_value_of_another_type_is_no_bound(bound: Any) -> None:
-    leading = make_leading(ColumnType("int"), ColumnType("date"))
-    found = leading.between([1, bound], [1, bound], low_open=True, high_open=True)
-    assert [contains(leading, found, number, dt.date.min) for number in range(3)] == [False, True, False]
-    assert contains(leading, found, 1, dt.date.max)

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::collation::Collation;
 use crate::error::{Error, Result};
+use crate::store::record::MAX_SORT_KEY_BYTES;
 use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value, Values};
 
 /// No encoded value starts with this byte, so `prefix + END` sorts after every key that starts with `prefix`.
@@ -18,8 +19,6 @@ const NULL: u8 = 0;
 const STRING: u8 = 1;
 const ZERO: u8 = 0x40;
 const DECIMAL_ZERO: u8 = 0x60;
-/// Stands for a value that is assigned later and will be above all others, as a new row's hidden key is.
-const UNASSIGNED: u8 = END - 1;
 
 /// The day numbers from which `catalog/values/zero_date.py` counts the dates of year 0, and the other zero dates.
 const YEAR_ZERO_DAY: i64 = *CALENDAR_DAYS.start() - 1000;
@@ -147,33 +146,36 @@ fn append_decimal(key: &mut Vec<u8>, text: &[u8]) {
     }
 }
 
-pub struct OrderedColumn {
-    pub position: usize,
-    pub kind: Kind,
-    pub collation: Option<Arc<Collation>>,
-    /// The column is the hidden key, which a new row doesn't have yet.
-    pub is_hidden_key: bool,
-}
-
-impl OrderedColumn {
-    /// Appends a value, and returns false without a change if it has no place among the column's values.
-    fn append(&self, key: &mut Vec<u8>, value: Value) -> bool {
-        match (self.kind, value, &self.collation) {
-            (_, Value::Text(text), Some(collation)) => {
-                let mut sort_key = Vec::with_capacity(text.len());
-                collation.append_sort_key(&mut sort_key, text);
-                append_string(key, &sort_key);
-            }
-            (Kind::Decimal, Value::Int(number), _) => append_decimal(key, number.to_string().as_bytes()),
-            (Kind::Date | Kind::DateTime, Value::Date(_) | Value::DateTime(_), _) => append_unchecked(key, value),
-            (Kind::Date | Kind::DateTime, Value::Int(_), _) => return false,
-            _ => return append(key, self.kind, value).is_ok(),
+/// Removes the encoded `value` of a column from the start of a key. For a string, returns the bytes that the key has.
+pub fn take_string(key: &mut &[u8], kind: Kind, value: Value) -> Option<Vec<u8>> {
+    let mut data = Vec::new();
+    if !matches!(value, Value::Text(_) | Value::Bytes(_)) {
+        append_number_as(&mut data, Some(kind), value);
+        *key = key.get(data.len()..)?;
+        return None;
+    }
+    key.split_off_first()?;
+    loop {
+        let byte = *key.split_off_first()?;
+        if byte == 0 && *key.split_off_first()? == 0 {
+            return Some(data);
         }
-        true
+        data.push(byte);
     }
 }
 
-/// The leading columns of an index, in MySQL's order.
+/// Returns whether two lists of normalized values name the same entry, as 1 and 1.0 do.
+pub fn are_equal(one: &[Value], other: &[Value]) -> bool {
+    let is_equal = |(&one, &other)| with_canonical(one, |one| with_canonical(other, |other| one == other));
+    one.iter().zip(other).all(is_equal)
+}
+
+pub struct OrderedColumn {
+    pub position: usize,
+    pub collation: Option<Arc<Collation>>,
+}
+
+/// The leading columns of an index. Its keys are in MySQL's order, and like those of the row store.
 pub struct OrderedIndex(pub Vec<OrderedColumn>);
 
 impl OrderedIndex {
@@ -184,22 +186,22 @@ impl OrderedIndex {
 
     /// Returns the key of an encoded row.
     pub fn encode_row(&self, row: &[u8]) -> Vec<u8> {
+        self.encode_values(self.0.iter().map(|column| Values(row).nth(column.position).unwrap_or(Value::Null)))
+    }
+
+    /// Returns the key of values of the first columns.
+    pub fn encode_values<'a>(&self, values: impl Iterator<Item = Value<'a>>) -> Vec<u8> {
         let mut key = Vec::with_capacity(32);
-        for column in &self.0 {
-            let value = Values(row).nth(column.position).unwrap_or(Value::Null);
-            if (column.is_hidden_key && value.is_null()) || !column.append(&mut key, value) {
-                key.push(UNASSIGNED);
+        for (column, value) in self.0.iter().zip(values) {
+            if let (Value::Text(text), Some(collation)) = (value, &column.collation) {
+                let mut sort_key = Vec::with_capacity(text.len());
+                collation.append_sort_key(&mut sort_key, text);
+                append_string(&mut key, &sort_key[..sort_key.len().min(MAX_SORT_KEY_BYTES)]);
+            } else {
+                append_unchecked(&mut key, value);
             }
         }
         key
-    }
-
-    /// Returns the key of values of the first columns, and whether it has all of them. It ends before a value that has
-    /// no place in its column.
-    pub fn encode_prefix<'a>(&self, values: impl Iterator<Item = Value<'a>>) -> (Vec<u8>, bool) {
-        let mut key = Vec::with_capacity(32);
-        let is_complete = self.0.iter().zip(values).all(|(column, value)| column.append(&mut key, value));
-        (key, is_complete)
     }
 }
 

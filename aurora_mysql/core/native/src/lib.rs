@@ -21,3 +21,4 @@ mod store;
 mod tls;
 mod transaction;
 mod value;
+mod write;

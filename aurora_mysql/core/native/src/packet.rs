@@ -15,8 +15,6 @@ pub enum Format {
     Unsigned(usize),
     /// UTF-8 text or bytes, unchanged.
     String,
-    /// The caller encodes the values.
-    Other,
 }
 
 /// Builds the packet of one row at a time.

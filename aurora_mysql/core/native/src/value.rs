@@ -100,6 +100,12 @@ impl Value<'_> {
     }
 }
 
+pub fn encode_values(values: &[Value]) -> Vec<u8> {
+    let mut row = Vec::with_capacity(values.iter().map(|value| 10 + value.count_bytes()).sum());
+    values.iter().for_each(|value| value.write(&mut row));
+    row
+}
+
 /// Iterates over the values of an encoded row.
 pub struct Values<'a>(pub &'a [u8]);
 

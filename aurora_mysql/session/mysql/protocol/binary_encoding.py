@@ -59,16 +59,6 @@ def column_encoder(column: ResultColumn, codec: str) -> BinaryEncoder:
     return text_encoding.column_encoder(column, codec)
 
 
-def choose_native_format(column: ResultColumn, codec: str) -> str:
-    """Return the format in which the native core encodes the column's usual values."""
-    size = _INT_SIZES.get(column.type_code)
-    if size is not None:
-        return f"uint{size}" if _is_unsigned(column) else f"int{size}"
-    if column.type_code in (*_TEMPORAL, constants.TYPE_FLOAT, constants.TYPE_DOUBLE, constants.TYPE_TIME):
-        return "other"
-    return text_encoding.choose_native_format(column, codec)
-
-
 def _is_unsigned(column: ResultColumn) -> bool:
     return bool(column.flags & constants.FLAG_UNSIGNED) or column.type_code == constants.TYPE_YEAR
 

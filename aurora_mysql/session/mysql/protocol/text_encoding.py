@@ -197,14 +197,5 @@ def column_encoder(column: ResultColumn, codec: str) -> Encoder:
     return text
 
 
-def choose_native_format(column: ResultColumn, codec: str) -> str:
-    """Return the format in which the native core encodes the column's usual values."""
-    if column.flags & FLAG_ZEROFILL or column.type_code == TYPE_JSON:
-        return "other"
-    if column.type_code in _INT_TYPES:
-        return "digits"
-    return "string" if codec == "utf-8" else "other"
-
-
 def row_encoders(columns: Sequence[ResultColumn], codec: str) -> list[Encoder]:
     return [column_encoder(column, codec) for column in columns]

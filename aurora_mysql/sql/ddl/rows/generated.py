@@ -21,7 +21,6 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.populate import open_scratch_table
-from aurora_mysql.sql.dml.rows.multi_valued_keys import multi_valued_keys
 from aurora_mysql.sql.expressions.parameters import bind_sources
 from aurora_mysql.sql.expressions.truth import is_true
 from aurora_mysql.sql.functions.column_coercion import for_column
@@ -30,6 +29,7 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.ddl.printer import backtick
 from aurora_mysql.sql.syntax.parser import parse_one_mysql
 from aurora_mysql.sql.translate.select import translate_select
+from aurora_mysql.sql.write.multi_valued_keys import multi_valued_keys
 
 _ROW_NUMBER = "#n"
 

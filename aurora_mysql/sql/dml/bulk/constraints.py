@@ -22,19 +22,18 @@ from aurora_mysql.engine.transaction.bulk_rows import (
     delete_columns,
     find_child_columns,
     insert_columns,
+    meets_gap_locks,
 )
-from aurora_mysql.engine.transaction.locking import get_last_lsn, has_whole_table, lock_table_now
-from aurora_mysql.engine.transaction.row_needs import checks_parents
+from aurora_mysql.engine.transaction.locking import get_last_lsn, has_whole_table, try_lock_whole_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
-from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.conversion import compute_diff_mask, to_storage_rows, try_convert_array
-from aurora_mysql.sql.dml.rows import foreign_keys
-from aurora_mysql.sql.dml.rows.cascaded_rows import is_checked, make_child_converter
-from aurora_mysql.sql.dml.rows.foreign_keys import list_children
-from aurora_mysql.sql.dml.rows.locked_rows import lock_columns
+from aurora_mysql.sql.write import foreign_keys
+from aurora_mysql.sql.write.cascaded_rows import is_checked, make_child_converter
+from aurora_mysql.sql.write.foreign_keys import checks_parents, list_children
+from aurora_mysql.sql.write.locked_rows import lock_columns
 
 _Result = TypeVar("_Result")
 #: Maximum attempts to find and lock child rows while other transactions change them.
@@ -44,8 +43,8 @@ _MAX_ATTEMPTS = 50
 class BulkConstraintChecker:
     """Applies one statement's bulk changes with constraint checks. Declines if a cascade visits a table twice."""
 
-    def __init__(self, plan_ctx: PlanContext, ctx: SessionContext, tx: Transaction) -> None:
-        self._plan_ctx, self._ctx, self._tx = plan_ctx, ctx, tx
+    def __init__(self, ctx: SessionContext, tx: Transaction) -> None:
+        self._ctx, self._tx = ctx, tx
         self._visited: set[int] = set()
         #: True once a change has been declined and left to the row path.
         self.declined = False
@@ -82,7 +81,7 @@ class BulkConstraintChecker:
             for fk in table.foreign_keys
         )
         if needs_parent_check and not await foreign_keys.columns_have_parents(
-            self._plan_ctx, self._ctx, tx, table, rows, cascading=cascading
+            self._ctx, tx, table, rows, cascading=cascading
         ):
             return False
         if not await self._cascade_to_children(table, old, rows, changing, depth):
@@ -93,19 +92,20 @@ class BulkConstraintChecker:
             tx.engine.auto_increment.bump(table, pc.max(rows.column(position)).as_py())
         if moved is None:
             change_columns(tx, table, rows, before)
-            return True
+            indexed = _column_positions(table, [name for index in table.indexes for name in index.columns])
+            return changing.isdisjoint(indexed) or not meets_gap_locks(tx, table)
         stay = pc.invert(moved)
         delete_columns(tx, table, ColumnRows(old.table.filter(moved)))
         insert_columns(tx, table, ColumnRows(rows.table.filter(moved)))
         if pc.any(stay).as_py():
             rest = ColumnsBefore(before.positions, before.table.filter(stay))
             change_columns(tx, table, ColumnRows(rows.table.filter(stay)), rest)
-        return True
+        return not meets_gap_locks(tx, table)
 
     async def _stays_unique(self, table: Table, rows: ColumnRows, old: ColumnRows, changing: set[int]) -> bool:
         """Return True if no row has or had any of the new unique values, so that row order does not matter."""
         unique = [index for index in table.unique_indexes if changing & _column_positions(table, index.columns)]
-        if unique and not (has_whole_table(self._tx, table) or lock_table_now(self._tx, table)):
+        if unique and not (has_whole_table(self._tx, table) or try_lock_whole_table(self._tx, table)):
             return False
         for index in unique:
             changed = await self._run_in_thread(_find_changed, rows, old, _column_positions(table, index.columns))
@@ -119,7 +119,7 @@ class BulkConstraintChecker:
         self, table: Table, old: ColumnRows, new: ColumnRows | None, changing: Collection[int], depth: int
     ) -> bool:
         """Apply the children's foreign key actions before `old` is updated, or deleted if `new` is None."""
-        children = list_children(self._plan_ctx, self._ctx, table)
+        children = list_children(self._tx.engine.catalog, self._ctx, table)
         for child, fk in children if checks_parents(self._ctx) else ():
             positions = [table.position[name.lower()] for name in fk.ref_columns]
             if new is not None and not set(positions) & set(changing):
@@ -146,7 +146,7 @@ class BulkConstraintChecker:
             return await self.delete(child, rows, depth + 1)
         if any(column.generated is not None for column in child.columns) or is_checked(child, fk):
             return False
-        parent = self._plan_ctx.engine.catalog.tables[fk.ref_database, fk.ref_table]
+        parent = self._tx.engine.catalog.tables[fk.ref_database, fk.ref_table]
         positions = [child.position[name.lower()] for name in fk.columns]
         arrays = []
         for number, (position, name) in enumerate(zip(positions, fk.ref_columns, strict=True)):
@@ -169,7 +169,7 @@ class BulkConstraintChecker:
 
     async def _lock_children(self, child: Table, fk: ForeignKey, values: Any) -> tuple[ColumnRows, Any] | None:
         """Lock and return the rows of `child` that reference `values`, with each row's index into `values`."""
-        parent = self._plan_ctx.engine.catalog.tables[fk.ref_database, fk.ref_table]
+        parent = self._tx.engine.catalog.tables[fk.ref_database, fk.ref_table]
         for _ in range(_MAX_ATTEMPTS):
             await self._tx.use_table(child)
             seen_lsn = get_last_lsn(self._tx, child)

@@ -33,9 +33,9 @@ from aurora_mysql.sql.dml.bulk.conversion import (
     to_storage_rows,
     try_convert_array,
 )
-from aurora_mysql.sql.dml.rows.table_writer import TableWriter
 from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.write.table_writer import TableWriter
 
 
 @dataclass(frozen=True, slots=True)

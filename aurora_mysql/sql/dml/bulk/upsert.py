@@ -20,11 +20,11 @@ from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.conversion import to_storage_rows
 from aurora_mysql.sql.dml.bulk.update import ColumnAssignment, Columns, compute_column, select_changed_rows
-from aurora_mysql.sql.dml.rows.one_row import changes_no_others
-from aurora_mysql.sql.dml.rows.row_expression import RowExpression
-from aurora_mysql.sql.dml.rows.table_writer import TableWriter
 from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.write.plan import Assignment
+from aurora_mysql.sql.write.row_expression import RowExpression
+from aurora_mysql.sql.write.table_writer import TableWriter
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,19 +37,24 @@ class UpsertChanges:
     count: int
 
 
-def vectorize_assignments(
-    writer: TableWriter, update: Sequence[tuple[int, RowExpression | None]]
-) -> list[ColumnAssignment] | None:
-    """Return the ON DUPLICATE KEY UPDATE assignments in vectorized form, or None if they need the row path."""
-    if not changes_no_others(writer, writer.engine, [position for position, _ in update]):
-        return None
-    if any(expression is None or expression.fast is None or expression.sets_insert_id for _, expression in update):
-        return None
-    return [
-        ColumnAssignment(position, expression.fast, expression.reads, is_column_ref=expression.is_column)
-        for position, expression in update
-        if expression is not None
+def vectorize_assignments(writer: TableWriter, update: Sequence[Assignment]) -> list[ColumnAssignment] | None:
+    """Return the ON DUPLICATE KEY UPDATE assignments in vectorized form, or None if they need the row writer."""
+    vectorized = [
+        ColumnAssignment(one.position, value.fast, value.reads, is_column_ref=value.is_column)
+        for one in update
+        if isinstance(value := one.source, RowExpression) and value.fast is not None and not value.sets_insert_id
     ]
+    return vectorized if len(vectorized) == len(update) and _changes_no_keys(writer, update) else None
+
+
+def _changes_no_keys(writer: TableWriter, update: Sequence[Assignment]) -> bool:
+    """Return whether the assignments can affect neither another row nor the AUTO_INCREMENT counter."""
+    table = writer.table
+    if table.temporary or (table.database, table.name) in writer.engine.catalog.referencing:
+        return False
+    changing = {one.position for one in update} | {at for at, c in enumerate(writer.columns) if c.on_update is not None}
+    keys = [*(index.columns for index in writer.unique), *(fk.columns for fk in table.foreign_keys)]
+    return changing.isdisjoint([writer.auto_position, *(table.position[name.lower()] for key in keys for name in key)])
 
 
 class BulkUpsert:

@@ -27,15 +27,17 @@ from aurora_mysql.sql.dml.files.s3.requests import S3Requests
 from aurora_mysql.sql.dml.files.s3.source import S3_KINDS, find_files
 from aurora_mysql.sql.dml.files.secure_file_priv import resolve_input_file
 from aurora_mysql.sql.dml.insert import is_default
-from aurora_mysql.sql.dml.rows.row_expression import RowExpression, evaluate_all_in_duckdb
-from aurora_mysql.sql.dml.rows.row_inserter import BATCH_ROWS, DEFAULT, InsertRules
-from aurora_mysql.sql.dml.rows.table_writer import TableWriter, get_implicit_value
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.result import LocalInfile, Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.result_types import make_string_type
 from aurora_mysql.sql.syntax.lexer import TokenCursor
 from aurora_mysql.sql.syntax.parser import parse_one_mysql
 from aurora_mysql.sql.translate.clauses.from_clause import resolve_table
+from aurora_mysql.sql.write.plan import WritePlan
+from aurora_mysql.sql.write.requests import DEFAULT
+from aurora_mysql.sql.write.row_expression import RowExpression, evaluate_all_in_duckdb
+from aurora_mysql.sql.write.row_inserter import BATCH_ROWS
+from aurora_mysql.sql.write.table_writer import TableWriter, get_implicit_value
 
 #: Read size for a file on the server.
 _CHUNK_BYTES = 1 << 20
@@ -200,6 +202,7 @@ class LoadPlan:
         if load.local and not self.plan_ctx.services.variables.get("local_infile", ctx):
             raise mysql_error(3948)
         await tx.use_table(load.table)
+        ctx.id_from_function = 0
         loader = _Loader(self, ctx, tx)
         if load.local:
             return LocalInfile(load.filename, loader.consume)
@@ -236,8 +239,8 @@ class _Loader:
         self.width = len(fields)
         self.assigned = [column for column, _ in load.assignments]
         columns = [f for f in fields if isinstance(f, Column) and f not in self.assigned]
-        rules = InsertRules([*columns, *self.assigned], load.replace, load.ignore)
-        self.inserter = ColumnInserter(plan.plan_ctx, plan.writer, rules, ctx, tx, (), several=True)
+        target = WritePlan(plan.writer, [*columns, *self.assigned], replace=load.replace, ignore=load.ignore)
+        self.inserter = ColumnInserter(target, ctx, tx, several=True)
         self.field_positions = [i for i, f in enumerate(fields) if isinstance(f, Column) and f not in self.assigned]
         self.field_columns = columns
         #: True if the fields map one-to-one to columns, with no variables and no SET clause.
@@ -285,14 +288,11 @@ class _Loader:
                 await self._load_rows(None)
         if data is not None:
             return None
-        inserter = self.inserter
-        warnings = len(self.ctx.warnings)
-        skipped = inserter.duplicates - inserter.deleted
-        info = f"Records: {self.lines_read}  Deleted: {inserter.deleted}  Skipped: {skipped}  Warnings: {warnings}"
-        if inserter.first_id:
-            self.ctx.last_insert_id = inserter.first_id
-        self.ctx.row_count = inserter.affected
-        return Ok(inserter.affected, inserter.first_id or inserter.explicit_id, info, min(warnings, 65535))
+        result, counts, warnings = self.inserter.build_result(), self.inserter.counts, len(self.ctx.warnings)
+        skipped = counts.duplicates - counts.deleted
+        info = f"Records: {self.lines_read}  Deleted: {counts.deleted}  Skipped: {skipped}  Warnings: {warnings}"
+        self.ctx.row_count = result.affected_rows
+        return Ok(result.affected_rows, result.insert_id, info, min(warnings, 65535))
 
     async def _load_block(self, columns: ColumnReader) -> None:
         """Insert the buffered complete lines, vectorized if possible. An incomplete last line stays buffered."""

@@ -280,7 +280,8 @@ class FromClause:
         if irregular := engine.irregular_values.get(table.id):
             for column in columns:
                 column.type = _allow_irregular(column.type, irregular)
-        relation = Relation(alias, table.database, sql_alias, columns, table, source=TableSource(alias, table, ignored))
+        self.builder.table_sources.append(source := TableSource(alias, table, ignored))
+        relation = Relation(alias, table.database, sql_alias, columns, table, source=source)
         return _leaf(f"{table.physical_name} AS {sql_alias}", relation)
 
     def restrict_to_partitions(self, tree: JoinTree, node: exp.Table) -> None:
@@ -329,7 +330,7 @@ class FromClause:
         if len(names) != len(query.columns):
             raise mysql_error(1356, view.database, view.name)
         relation = query.relation(alias, sql_alias, names)
-        relation.database = view.database
+        relation.database, relation.source = view.database, DerivedSource(alias, query.bound, len(names), is_view=True)
         for column, output in zip(relation.columns, query.columns, strict=True):
             column.result_column = replace(
                 output.definition(), org_name=column.name, table=alias, org_table=alias, schema=view.database

@@ -100,7 +100,9 @@ def _build_query(
     sql += f" FROM {block.from_sql}" if block.from_sql else ""
     sql += (f" WHERE {' AND '.join(conditions)}" if conditions else "") + group_sql
     sql += (f" ORDER BY {', '.join(terms)}" if terms else "") + block.limit_sql
-    return Query(sql, [column for _, column in items])
+    # The bound tree serves only to lock the rows that the query reads.
+    reads = Select(sources=block.bound.sources, where=block.bound.where, items=(tree.Unsupported(types.NULL),))
+    return Query(sql, [column for _, column in items], bound=reads)
 
 
 def follows_index(planner: AccessPlanner, scope: Scope, select: Select) -> bool:

@@ -1,4 +1,4 @@
-"""Test the lock manager: compatibility, queue order, timeouts, deadlocks and gap locks."""
+"""Test the lock manager: compatibility, queue order, timeouts and deadlocks."""
 
 from __future__ import annotations
 
@@ -10,11 +10,10 @@ from typing import Any
 import pytest
 
 from aurora_mysql.core.types import LockMode
-from aurora_mysql.engine.locks.gaps import KeyRange, Leading
 from aurora_mysql.engine.locks.manager import LockManager, LockOwner, Resource
-from aurora_mysql.engine.locks.report import count_held, get_latest_deadlock, list_locks
+from aurora_mysql.engine.locks.report import get_latest_deadlock, list_locks
 from aurora_mysql.errors import MySQLError
-from tests.support.engine_world import ITEMS, World, get_held, owner, until, waiting, with_world
+from tests.support.engine_world import World, get_held, owner, until, waiting, with_world
 from tests.support.standalone_core import row_lock, with_locks
 
 A, B, C, D, H, Q, R, S = map(row_lock, "abcdhqrs")
@@ -295,48 +294,6 @@ def test_granted_waiter_no_longer_counts_as_waiting() -> None:
         assert await closing
         locks.release_all(three)
         assert await behind
-
-    with_locks(work)
-
-
-def between(low: int, high: int) -> KeyRange:
-    return Leading(ITEMS, ["id"]).between((low,), (high,))
-
-
-def start_insert(locks: LockManager, who: LockOwner, key: int) -> asyncio.Task[None]:
-    return asyncio.create_task(locks.wait_for_gaps(who, ITEMS.id, (key, None, 0), None, 5))
-
-
-def test_gap_locks_coexist_and_block_inserts() -> None:
-    async def work(locks: LockManager) -> None:
-        one, two, three = (owner(locks, n) for n in (1, 2, 3))
-        locks.add_gap(one, ITEMS.id, between(1, 10))
-        locks.add_gap(one, ITEMS.id, between(1, 10))
-        locks.add_gap(two, ITEMS.id, between(5, 20))
-        assert locks.may_insert(three, ITEMS.id, (30, None, 0), None), "outside"
-        assert locks.may_insert(one, ITEMS.id, (3, None, 0), None), "one's own gap does not count"
-        task = start_insert(locks, three, 7)
-        await until(lambda: waiting(locks) == {3})
-        locks.add_gap(owner(locks, 4), ITEMS.id, between(100, 200))  # gaps never wait
-        locks.release_all(one)
-        assert waiting(locks) == {3}, "two covers 7 as well"
-        locks.release_all(two)
-        await task
-        assert count_held(locks, three.id).all == 0
-
-    with_locks(work)
-
-
-def test_two_gaps_and_two_insertions_are_a_deadlock() -> None:
-    async def work(locks: LockManager) -> None:
-        one, two = owner(locks, 1), owner(locks, 2)
-        locks.add_gap(one, ITEMS.id, between(1, 10))
-        locks.add_gap(two, ITEMS.id, between(1, 10))
-        task = start_insert(locks, one, 5)
-        await until(lambda: waiting(locks) == {1})
-        assert await errno(start_insert(locks, two, 5)) == 1213
-        locks.release_all(two)
-        await task
 
     with_locks(work)
 

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
 
 import pytest
 
 from aurora_mysql.engine.keys import TableKeys, make_normalizer
-from aurora_mysql.engine.locks.gaps import KeyRange, Leading
 from aurora_mysql.redo.record import Row
 from tests.support.engine_world import ITEMS
 from tests.support.standalone_core import WriteSet
@@ -24,25 +22,6 @@ def _compare(rows: WriteSet, chance: random.Random) -> None:
     code = chance.choice("abcde")
     assert sorted(rows.having((1,), CODE, CODE((code,)))) == sorted(r for r in there if (r[1] or "").lower() == code)
     assert sorted(rows.valued(0, low, high)) == sorted(r for r in there if low <= r[0] <= high)
-    searched, has = chance.choice(_ranges(chance.randrange(9)))
-    incoming = rows.handle.find_incoming(ITEMS.id, searched.index, [(searched.start, searched.end)])
-    assert incoming is not None
-    assert sorted(incoming) == sorted(r for r in there if has(-1 if r[2] is None else r[2], r[0]))
-
-
-def _ranges(value: int) -> list[tuple[KeyRange, Callable[[int, int], bool]]]:
-    """Return ranges, each with the same condition on `v` and `id`. NULL is passed to the condition as -1."""
-    one, two = Leading(ITEMS, ["v"]), Leading(ITEMS, ["v", "id"])
-    return [
-        (two.between((value,), (value,)), lambda v, _: v == value),
-        (
-            two.between((value, 20), (value + 2,), low_open=True, high_open=True),
-            lambda v, key: (v, key) > (value, 20) and v < value + 2,
-        ),
-        (one.between((value,), None), lambda v, _: v >= value),
-        (one.between(None, (value,), high_open=True), lambda v, _: v < value),
-        (one.between((None,), (None,)), lambda v, _: v == -1),
-    ]
 
 
 @pytest.mark.parametrize("seed", range(5))

@@ -16,10 +16,8 @@ from aurora_mysql.engine.rowstore import load_policy, loader, store_file
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.row_reads import read_row
-from aurora_mysql.engine.transaction.unique_values import find_unique, put_new
-from aurora_mysql.sql.query.planner import plan_select
-from tests.support.engine_world import ITEMS, insert, until, with_world
-from tests.support.query_session import QuerySession, encoder, flush_constantly, parse, rows_of, slow_queries
+from tests.support.engine_world import ITEMS, find_by_code, insert, until, with_world
+from tests.support.query_session import QuerySession, flush_constantly, rows_of, slow_queries
 from tests.support.schema_session import with_session
 
 VALUES = {
@@ -113,9 +111,8 @@ def test_unloaded_table_sees_keys_and_unique_values_that_duckdb_lacks(tmp_path):
         await update(w, [(2, "a", 1), (1, "c", 1)])
         for _ in ("unapplied", "applied"):
             tx = w.begin()
-            found = [await find_unique(tx, ITEMS, ITEMS.indexes[1], [code]) for code in "ABC"]
+            found = [await find_by_code(tx, code) for code in "ABC"]
             assert found == [(2, "a", 1), None, (1, "c", 1)]
-            assert not await put_new(tx, ITEMS, [(3, "C", 0)], ITEMS.indexes)
             assert await get(w, 2) == (2, "a", 1)
             await tx.rollback()
             await w.rows()
@@ -183,23 +180,6 @@ def test_file_is_released_when_the_disk_is_nearly_full(tmp_path, monkeypatch, re
         assert await get(w, 1) == (1, "a", 0)
 
     with_world(tmp_path, work, row_store_bytes=1 << 20)
-
-
-@pytest.mark.parametrize(
-    "collation", ["utf8mb4_0900_ai_ci", "utf8mb4_general_ci", "utf8mb4_bin", "utf8mb4_cs_0900_ai_ci"]
-)
-def test_encoded_rows_are_sorted_and_grouped_like_tuples(collation, tmp_path):
-    async def work(schema):
-        await schema.run(f"CREATE TABLE t (id INT PRIMARY KEY, s VARCHAR(9) COLLATE {collation})")
-        await schema.rows("t", list(enumerate(["b", "a ", "A", "_", "ch", "d", "a", "", "1", "a\1", "á", None])))
-        q = QuerySession(schema)
-        for last in range(8, 12):
-            sql = f"SELECT DISTINCT s FROM t WHERE id BETWEEN 0 AND {last} ORDER BY s"
-            assert await slow_queries(q, [sql]) == []
-            read = plan_select(parse(sql), q.context(sql)).reader(q.engine, encoder)
-            assert read(q.ctx, ()) == await q.select(sql)
-
-    with_session(tmp_path, work)
 
 
 def test_damaged_file_is_rebuilt(tmp_path):

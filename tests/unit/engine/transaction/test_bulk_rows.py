@@ -24,12 +24,11 @@ from aurora_mysql.engine.transaction.bulk_rows import try_insert_columns, try_lo
 from aurora_mysql.engine.transaction.locking import get_for_update, lock_keys
 from aurora_mysql.engine.transaction.queries import query_columns, run_query
 from aurora_mysql.engine.transaction.row_reads import read_row
-from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import RowsBefore, TableChange
 from tests.support.column_rows import to_columns
-from tests.support.engine_world import ITEMS, World, until, with_world
+from tests.support.engine_world import ITEMS, World, find_by_code, until, with_world
 from tests.support.standalone_core import WriteSet
 
 KEYS = TableKeys(ITEMS)
@@ -148,7 +147,7 @@ def test_bulk_rows_reach_duckdb_and_other_sessions(tmp_path: Path) -> None:
         assert await read_row(late, ITEMS, (13,)) == row(13)
         found = await run_query(late, "SELECT id, code FROM t1 ORDER BY id", tables=[ITEMS])
         assert [r[0] for r in found.rows] == [5, 10, 11, 12, 13]
-        assert await find_unique(late, ITEMS, ITEMS.indexes[1], ["CODE 11"], lock=False) == row(11)
+        assert await find_by_code(late, "CODE 11") == row(11)
         await late.rollback()
 
     with_world(tmp_path, work)

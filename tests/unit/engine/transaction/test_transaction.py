@@ -19,9 +19,8 @@ from aurora_mysql.engine.transaction.queries import query_stream, run_query
 from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.errors import MySQLError, StalePlanError
-from tests.support.engine_world import ITEMS, World, insert, until, waiting, with_world
+from tests.support.engine_world import ITEMS, World, find_by_code, insert, until, waiting, with_world
 
 CODE = ITEMS.indexes[1]
 OTHER = replace(ITEMS, id=2, name="other")
@@ -166,16 +165,15 @@ def test_unique_check_finds_unapplied_applied_and_own_rows(tmp_path: Path) -> No
         tx = w.begin()
         await insert(tx, ITEMS, (3, "Own", 1))
         for code, expected in (("OLD", 1), ("dirty", 2), ("oWN", 3)):
-            found = await find_unique(tx, ITEMS, CODE, (code,))
+            found = await find_by_code(tx, code)
             assert found is not None and found[0] == expected
-        assert await find_unique(tx, ITEMS, CODE, ("other",)) is None
-        assert await find_unique(tx, ITEMS, CODE, (None,)) is None
+        assert await find_by_code(tx, "other") is None
         row = await get_for_update(tx, ITEMS, (2,))
         assert row is not None
         tx.update(ITEMS, row, (2, "moved", 1))
-        assert await find_unique(tx, ITEMS, CODE, ("dirty",)) is None
+        assert await find_by_code(tx, "dirty") is None
         await remove(tx, 1)
-        assert await find_unique(tx, ITEMS, CODE, ("old",)) is None
+        assert await find_by_code(tx, "old") is None
         await tx.rollback()
 
     with_world(tmp_path, work, apply_interval_s=100.0)
@@ -189,7 +187,7 @@ def test_a_unique_value_is_found_again_after_a_savepoint(tmp_path: Path) -> None
         tx.update(ITEMS, (1, "a", 1), (1, "b", 1))
         await insert(tx, ITEMS, (2, "a", 1))
         await tx.rollback_to_savepoint("S")
-        found = await find_unique(tx, ITEMS, CODE, ("a",))
+        found = await find_by_code(tx, "a")
         assert found == (1, "a", 1), "else another row could get the same value"
         await tx.rollback()
 
@@ -214,7 +212,7 @@ def test_a_stale_unique_value_is_no_duplicate(tmp_path: Path, monkeypatch: pytes
 
         for module in (row_reads, unique_values):
             monkeypatch.setattr(module, "with_cursor", overtaken)
-        assert await find_unique(tx, ITEMS, CODE, ("a",)) is None
+        assert await find_by_code(tx, "a") is None
         await tx.rollback()
 
     with_world(tmp_path, work, apply_interval_s=100.0)

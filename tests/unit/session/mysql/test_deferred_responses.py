@@ -133,12 +133,14 @@ def test_response_waits_for_durability_and_blocks_the_next_command(tmp_path: Pat
     async def work(server: SqlServer, session: SchemaSession, client: Client) -> None:
         session.volume.holding = True
         status = session.services.status
+        session.services.statements.flush()
         questions, updates = status["Questions"], status["Com_update"]
         client.send(
             UPDATE, "SELECT n FROM t WHERE id = 1", UPDATE, "INSERT INTO t (n) VALUES (7)", "SELECT ROW_COUNT()"
         )
         await until(lambda: session.volume.next > session.volume.vdl)
         assert client.answers() == [] and client.connection.busy
+        session.services.processes.refresh()
         assert (client.ctx.command, client.ctx.info) == ("Query", UPDATE)
         session.volume.make_durable()
         await until(lambda: session.volume.next > session.volume.vdl)
@@ -152,6 +154,8 @@ def test_response_waits_for_durability_and_blocks_the_next_command(tmp_path: Pat
         session.volume.make_durable()
         await until(lambda: client.is_idle)
         assert client.answers()[0][:4] == b"\1\0\1\3", "the insert id"
+        session.services.processes.refresh()
+        session.services.statements.flush()
         assert client.ctx.command == "Sleep" and client.ctx.info is None
         assert status["Questions"] == questions + 5 and status["Com_update"] == updates + 2
 

@@ -15,7 +15,6 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.postgresql.errors import PgError, translate_error
 from aurora_mysql.postgresql.session.recording import Recording
 from aurora_mysql.session.mysql import native_session
-from aurora_mysql.sql.execution import native_statements
 from tests.support.cluster import wait_for
 from tests.support.local_server import query, run_local_server
 from tests.support.native_twins import PacketClient
@@ -74,20 +73,16 @@ def wait_until_running(admin, sql):
 
 
 @pytest.mark.parametrize(
-    ("compile_after", "before", "sql"),
+    ("before", "sql"),
     [
-        pytest.param(1, [UPDATE] * 4, UPDATE, id="native"),
-        pytest.param(math.inf, [UPDATE] * 4, UPDATE, id="fast path"),
-        pytest.param(math.inf, [], f"{UPDATE} /* general path */", id="general path"),
-        pytest.param(math.inf, ["BEGIN", UPDATE], "COMMIT", id="COMMIT"),
-        pytest.param(math.inf, ["BEGIN", UPDATE], "CREATE TABLE later (id INT)", id="implicit commit"),
-        pytest.param(math.inf, ["XA START 'x'", UPDATE, "XA END 'x'"], "XA COMMIT 'x' ONE PHASE", id="XA"),
+        pytest.param([UPDATE] * 4, UPDATE, id="native"),
+        pytest.param([], UPDATE, id="first execution"),
+        pytest.param(["BEGIN", UPDATE], "COMMIT", id="COMMIT"),
+        pytest.param(["BEGIN", UPDATE], "CREATE TABLE later (id INT)", id="implicit commit"),
+        pytest.param(["XA START 'x'", UPDATE, "XA END 'x'"], "XA COMMIT 'x' ONE PHASE", id="XA"),
     ],
 )
-def test_killed_commit_reports_its_unknown_outcome(
-    server, connect, background, monkeypatch, compile_after, before, sql
-):
-    monkeypatch.setattr(native_statements, "COMPILE_AFTER", compile_after)
+def test_killed_commit_reports_its_unknown_outcome(server, connect, background, monkeypatch, before, sql):
     monkeypatch.setattr(server.volume.log, "_timeout_s", 0.2)
     monkeypatch.setattr(server.volume, "is_advancing", True)
     session, admin = connect(), connect()
@@ -157,7 +152,6 @@ def test_time_limit_does_not_end_a_commit(server, connect, background, sql):
     [("BEGIN", OTHER_UPDATE), ("BEGIN", OTHER_UPDATE, OTHER_UPDATE), ("SET autocommit = 0", OTHER_UPDATE)],
 )
 def test_queued_native_commit_survives_a_kill(server, connect, background, monkeypatch, transaction, lend_after):
-    monkeypatch.setattr(native_statements, "COMPILE_AFTER", 1)
     monkeypatch.setattr(native_session, "LEND_AFTER", lend_after)
     monkeypatch.setattr(native_commits, "_MAX_WAIT_S", 60)
     first, session, admin = connect(), connect(), connect()

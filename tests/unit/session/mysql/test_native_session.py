@@ -14,7 +14,6 @@ import pytest
 
 from aurora_mysql.session.mysql import native_session
 from aurora_mysql.session.mysql.protocol.wire import frame
-from aurora_mysql.sql.execution import native_statements
 from tests.support.cluster import wait_for
 from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.transfers import run_transfers
@@ -26,7 +25,6 @@ INSERT = "INSERT INTO t (n, s) VALUES (5, 'x')"
 
 @pytest.fixture(params=["event_loop", "worker"])
 def server(request, tmp_path, monkeypatch):
-    monkeypatch.setattr(native_statements, "COMPILE_AFTER", 1)
     for name in ("LEND_AFTER", "_MAX_LEND_AFTER"):
         monkeypatch.setattr(native_session, name, 1 if request.param == "worker" else math.inf)
     with run_local_server(tmp_path) as running:

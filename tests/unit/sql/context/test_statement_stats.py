@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from aurora_mysql.sql.context.statement_stats import KINDS, SAMPLE_INTERVAL, StatementTimes, counter_of, kind_of
+from aurora_mysql.sql.context.statement_stats import StatementTimes, counter_of, kind_of
 
 
 @pytest.mark.parametrize(
@@ -24,18 +24,7 @@ def test_statement_type_maps_to_counter_and_kind(verb: str, counter: str, kind: 
     assert (counter_of(verb), kind_of(counter_of(verb))) == (counter, kind)
 
 
-def test_sampled_timings_represent_all_statements() -> None:
-    times = StatementTimes()
-    began = [times.sample() for _ in range(100_000)]
-    assert began[0], "the first one is timed, so that there is something to see"
-    for began_s in filter(None, began):
-        times.record_sample("Com_select", began_s)
-    counts = {kind: times.by_kind[kind].cumulative()[-1] for kind in KINDS}
-    assert counts["select"] % SAMPLE_INTERVAL == 0 and 0.9 < counts["select"] / len(began) < 1.1
-    assert sum(counts.values()) == counts["select"]
-
-
-def test_unsampled_statement_counts_once() -> None:
+def test_statement_counts_once() -> None:
     times = StatementTimes()
     times.record("Com_update", 0.0)
     assert times.by_kind["update"].cumulative()[-1] == 1 and times.by_kind["update"].sum_s > 0

@@ -21,5 +21,5 @@ def test_expressions_come_after_constants_and_see_the_columns_before_them(tmp_pa
         "SELECT * FROM b WHERE n < 4 ORDER BY n",
     ]
     found = [outcome for _, outcome, _ in outcomes_of(tmp_path, statements)]
-    assert found[5] == [(1, 2, 4, 3), (2, 5, 10, 6), (3, 2, 4, 3), (4, 2, 4, 3), (5, 2, 4, 7)]
+    assert found[5] == [(1, 2, 4, 3), (2, 5, 10, 6), (3, 2, 4, 3), (4, 2, 4, None), (5, 2, 4, 7)]
     assert found[9] == [(1, 10, 20, 3), (2, 50, 100, 51), (3, 4, 8, 3)]

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from aurora_mysql.catalog.model import User
-from aurora_mysql.engine.transaction import fast_path, queries
+from aurora_mysql.engine.transaction import queries
 from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
@@ -19,6 +19,7 @@ from aurora_mysql.sql.execution.executor import Executor
 from aurora_mysql.sql.query import row_runner
 from aurora_mysql.sql.result import Ok
 from tests.support.outcomes import Outcome, outcomes_of
+from tests.support.query_session import bypass_row_store
 from tests.support.schema_session import SchemaSession, with_session
 from tests.support.statement_scripts import run_text
 
@@ -79,19 +80,13 @@ def test_row_store_writes_match_duckdb(seed: int, tmp_path: Path, monkeypatch: p
         monkeypatch.setattr(module, "open_table", noting)
     from_memory = outcomes(tmp_path / "memory", seed)
     assert len(found) - found.count(None) > 10
-
-    async def nothing(*_: Any, **__: Any) -> None:
-        return None
-
-    for module in (row_runner, queries):
-        monkeypatch.setattr(module, "open_table", nothing)
-    monkeypatch.setattr(fast_path, "writable_now", lambda *_: None)
+    bypass_row_store(monkeypatch)
     assert from_memory == outcomes(tmp_path / "duckdb", seed)
 
 
 @pytest.mark.parametrize("change", ["UPDATE line SET v = 1", "DELETE FROM line"])
 def test_searched_range_is_locked(change: str, tmp_path: Path) -> None:
-    """The search waits for other sessions' rows in the range and blocks later inserts, also on the fast path."""
+    """The search waits for other sessions' rows in the range and blocks later inserts."""
     change += " WHERE w = 1 AND d = 1"
 
     async def work(session: SchemaSession) -> None:

@@ -9,7 +9,6 @@ from aurora_mysql.binlog.row_reader import MISSING
 from aurora_mysql.replication.replica.table_applier import TableApplier
 from aurora_mysql.replication.source.row_order import order_rows
 from aurora_mysql.sql.context.plan import make_runtime_context
-from aurora_mysql.sql.execution import native_statements
 from tests.support.local_server import query, run_local_server
 from tests.support.schema_session import with_session
 
@@ -63,9 +62,8 @@ def list_events(server, commit):
         ("INSERT INTO t (id) VALUES (1) ON DUPLICATE KEY UPDATE f = -f", 2),
     ],
 )
-def test_sign_changes_on_every_path(server, session, commits, monkeypatch, sql, affected):
-    """The repeated statement runs on the general path, on the fast path and, if it is covered, natively."""
-    monkeypatch.setattr(native_statements, "COMPILE_AFTER", 4)
+def test_sign_changes_on_every_path(server, session, commits, sql, affected):
+    """The repeated statement is planned, and then runs from the caches."""
     for _ in range(8):
         (old,) = read_rows(session)
         assert session.cursor().execute(sql) == affected

@@ -10,13 +10,12 @@ from decimal import Decimal
 
 import pytest
 
-from aurora_mysql.sql.execution.native_statements import COMPILE_AFTER
 from tests.rig.observation import observe
 from tests.rig.ways.binary_protocol import execute, prepare
 from tests.support.local_server import query, run_local_server
 
 #: After this many executions, a statement has passed through every cache.
-WARM = COMPILE_AFTER + 4
+WARM = 6
 
 
 @pytest.fixture(scope="module")

@@ -10,12 +10,11 @@ from contextlib import closing
 import pymysql
 import pytest
 
-from aurora_mysql.sql.execution.native_statements import COMPILE_AFTER
 from tests.rig.observation import observe
 from tests.rig.ways.binary_protocol import execute, prepare
 from tests.support.local_server import query, run_local_server
 
-WARM = COMPILE_AFTER + 4
+WARM = 6
 
 
 @pytest.fixture(scope="module")

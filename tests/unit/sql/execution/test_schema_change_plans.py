@@ -10,7 +10,7 @@ import pytest
 from aurora_mysql.sql.execution.invalidation import list_affected_names
 from aurora_mysql.sql.syntax.statement import split
 from tests.support.schema_session import with_session
-from tests.unit.sql.dml.test_write_fast_path import Harness
+from tests.unit.sql.dml.test_concurrent_writes import Harness
 
 SETUP = (
     "CREATE TABLE t (id INT PRIMARY KEY, n INT)",

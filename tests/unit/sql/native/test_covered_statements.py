@@ -173,7 +173,6 @@ def test_unusual_statements_are_left_to_python(twins: Twins) -> None:
         "SELECT k DIV (k - k) FROM p WHERE id = 1",
         "SELECT (SELECT id FROM p) FROM c",
         "UPDATE p SET c = 'much too long' WHERE id = 1",
-        "UPDATE p SET c = 'a' WHERE k = 1",
         "INSERT INTO c VALUES (7, 7, 999)",
         "INSERT INTO p (u) VALUES ('same'), ('SAME')",
         "DELETE FROM p WHERE id = 1",
@@ -181,11 +180,11 @@ def test_unusual_statements_are_left_to_python(twins: Twins) -> None:
         assert not runs_natively(twins, sql), sql
 
 
-def test_absent_key_needs_python_only_in_a_transaction(twins: Twins) -> None:
+def test_absent_key_needs_no_python(twins: Twins) -> None:
     twins.set_up(*_SCHEMA)
     assert runs_natively(twins, "DELETE FROM p WHERE id = 99")
     twins.compare("BEGIN")
-    assert not twins.compare("DELETE FROM p WHERE id = 99")
+    assert twins.compare("DELETE FROM p WHERE id = 99")
 
 
 def test_writes_lock_their_rows_and_parents(twins: Twins) -> None:

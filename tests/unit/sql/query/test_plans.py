@@ -42,7 +42,7 @@ def run(path: Path, work: Callable[[QuerySession], Awaitable[None]]) -> None:
 
 def is_key_lookup(q: QuerySession, sql: str) -> bool:
     plan = plan_select(parse(sql), q.context(sql))
-    return isinstance(plan, RowQuery) and plan.program.key is not None
+    return isinstance(plan, RowQuery) and all(use.is_fetched for use in plan.program.tables)
 
 
 def test_key_lookup_bypasses_duckdb(tmp_path: Path) -> None:

@@ -11,8 +11,7 @@ from typing import Any
 import pytest
 
 from aurora_mysql.catalog.model import Table, User
-from aurora_mysql.engine.locks.gaps import KeyRange
-from aurora_mysql.engine.locks.manager import LockManager, LockOwner
+from aurora_mysql.engine.locks.report import list_locks
 from aurora_mysql.engine.rowstore import row_store
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -23,7 +22,7 @@ from tests.support.engine_world import get_held
 from tests.support.exhaustive import mark_seeds
 from tests.support.query_session import (
     QuerySession,
-    encoder,
+    bypass_row_store,
     flush_constantly,
     parse,
     rows_of,
@@ -290,16 +289,11 @@ def test_row_store_matches_duckdb_under_random_writes(
             for text in rng.sample(QUERIES, 9):
                 sql = text.format(**random_parameters(rng))
                 plan = plans.setdefault(sql, plan_of(q, sql))
-                read = plan.reader(schema.engine, encoder)
-                assert read is not None
-                short = read(ctx, ())
                 tx = ctx.transaction or schema.engine.begin(ctx, autocommit=True)
                 general = await rows_of(through_duckdb(plan), ctx, tx)
                 memory = await plan._try_run(ctx, tx, ())
                 if memory is not None:
                     assert [tuple(row) for row in memory.rows] == general, sql
-                if short is not None:
-                    assert list(short) == general, sql
                 if ctx.transaction is None:
                     await tx.rollback()
                 await schema.engine.row_store.loader.wait_until_idle()
@@ -326,15 +320,8 @@ def test_every_query_is_answered_from_memory(tmp_path: Path) -> None:
 def test_locking_reads_return_and_lock_expected_rows(
     text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A table that is not in the row store gets the same locks."""
     rng = random.Random(text)
-    gaps_of: dict[int, set[tuple[int, KeyRange]]] = {}
-    add_gap = LockManager.add_gap
-
-    def noting(locks: LockManager, owner: LockOwner, table_id: int, gap: KeyRange) -> None:
-        gaps_of.setdefault(owner.id, set()).add((table_id, gap))
-        add_gap(locks, owner, table_id, gap)
-
-    monkeypatch.setattr(LockManager, "add_gap", noting)
 
     async def main(schema: SchemaSession) -> None:
         await fill(schema, rng)
@@ -350,15 +337,17 @@ def test_locking_reads_return_and_lock_expected_rows(
             level = rng.choice(["REPEATABLE-READ", "READ-COMMITTED"])
             sql, seed = text.format(**random_parameters(rng)), rng.random()
             ctx, found = schema.ctx, []
-            for setting in (0, 1):
-                ctx.set_variables({"aurora_memory_plans": setting})
+            for is_loaded in (False, True):
                 tx = schema.engine.begin(ctx, isolation=level)
                 if round_ % 2:
                     await write_random_rows(tx, tables, random.Random(seed))
                 ctx.used_duckdb = False
-                rows = await rows_of(plan_of(q, sql), ctx, tx)
+                with monkeypatch.context() as patch:
+                    if not is_loaded:
+                        bypass_row_store(patch)
+                    rows = await rows_of(plan_of(q, sql), ctx, tx)
                 await schema.engine.row_store.loader.wait_until_idle()
-                gaps = gaps_of.pop(tx.id, set())
+                gaps = {one.resource for one in list_locks(schema.engine.locks) if one.resource[0] == "g"}
                 held = {
                     resource: mode for resource, mode in get_held(schema.engine.locks, tx.owner).items() if mode != "IX"
                 }

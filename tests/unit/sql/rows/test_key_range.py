@@ -14,7 +14,7 @@ from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.row_query import RowQuery, through_duckdb
-from tests.support.query_session import QuerySession, flush_constantly, parse
+from tests.support.query_session import QuerySession, flush_constantly, parse, slow_queries
 from tests.support.schema_session import SchemaSession, with_session
 
 CREATE = """CREATE TABLE r (id INT PRIMARY KEY, k INT, s VARCHAR(20), t CHAR(9) COLLATE utf8mb4_bin NOT NULL,
@@ -59,15 +59,6 @@ def rows(rng: random.Random) -> list[tuple[Any, ...]]:
     ]
 
 
-def try_fast_path(q: QuerySession, plan: RowQuery) -> list[tuple[Any, ...]] | None:
-    """Return the rows of the fast path, or None if the query needs the general path."""
-    columns = len(plan.columns or ())
-    read = plan.reader(q.engine, lambda positions: lambda row: tuple(row[at] for at in positions))
-    assert read is not None and columns
-    rows = read(q.ctx, ())
-    return None if rows is None else list(rows)
-
-
 async def answer(q: QuerySession, plan: Plan) -> list[tuple[Any, ...]]:
     tx = q.engine.begin(q.ctx, autocommit=True)
     try:
@@ -99,8 +90,7 @@ def test_row_store_matches_duckdb(query: str, large: bool, tmp_path: Path, monke
                 found = await answer(q, plan)
                 assert found == general, sql
                 await schema.engine.row_store.loader.wait_until_idle()
-            short = try_fast_path(q, plan)
-            assert short == general, sql
+            assert await slow_queries(q, [sql]) == []
             tx = schema.engine.begin(schema.ctx)
             for key in rng.sample(range(1, 400), 20):
                 row = await get_for_update(tx, table, (key,))

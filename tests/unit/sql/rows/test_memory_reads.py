@@ -1,12 +1,10 @@
-"""Test that non-blocking row store reads match DuckDB at the same snapshot, inside and outside transactions."""
+"""Test that row store reads match DuckDB at the same snapshot, inside and outside transactions."""
 
 from __future__ import annotations
 
 import asyncio
 import itertools
 import random
-from collections.abc import Callable
-from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -15,12 +13,11 @@ import pytest
 from aurora_mysql.catalog.model import Table, User
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.locking import get_for_update
-from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.row_query import RowQuery, through_duckdb
 from tests.support.exhaustive import mark_seeds
-from tests.support.query_session import QuerySession, parse
+from tests.support.query_session import QuerySession, parse, try_row_executor
 from tests.support.schema_session import SchemaSession, with_session
 
 CREATE = "CREATE TABLE r (id INT PRIMARY KEY, k INT, v INT NOT NULL, KEY by_k (k))"
@@ -37,12 +34,6 @@ RANGES = [
     "SELECT k, v FROM r WHERE id = {a} UNION SELECT k, v FROM r WHERE k = {k} UNION SELECT k, v FROM r WHERE k = {l}",
     "SELECT * FROM r WHERE id = {a} UNION ALL (SELECT * FROM r WHERE id > {b} ORDER BY id LIMIT 3)",
 ]
-
-
-@lru_cache
-def encoder(positions: tuple[int, ...]) -> Callable[[Row], tuple[Any, ...]]:
-    """Return one shared encoder for equal positions, so that pages can cache their encoded rows."""
-    return lambda row: tuple(row[at] for at in positions)
 
 
 class Reader:
@@ -63,11 +54,13 @@ class Reader:
             if self.ctx.transaction is None:
                 await tx.rollback()
 
-    def at_once(self, plan: RowQuery) -> list[tuple[Any, ...]] | None:
-        read = plan.reader(self.engine, lambda positions: encoder(tuple(positions)))
-        assert read is not None
-        rows = read(self.ctx, ())
-        return None if rows is None else list(rows)
+    async def try_row_executor(self, plan: RowQuery) -> list[tuple[Any, ...]] | None:
+        tx = self.ctx.transaction or self.engine.begin(self.ctx, autocommit=True)
+        try:
+            return await try_row_executor(plan, self.ctx, tx)
+        finally:
+            if self.ctx.transaction is None:
+                await tx.rollback()
 
 
 async def write_random_rows(engine: Engine, ctx: SessionContext, table: Table, rng: random.Random) -> None:
@@ -90,7 +83,7 @@ async def compare(reader: Reader, q: QuerySession, rng: random.Random, served: d
         sql = text.format(a=a, b=b, c=c, k=k, l=other)
         plan = plan_select(parse(sql), q.context(sql))
         assert isinstance(plan, RowQuery), sql
-        short = reader.at_once(plan)
+        short = await reader.try_row_executor(plan)
         long = await reader.run(plan)
         general = await reader.run(through_duckdb(plan))
         assert long == general, sql
@@ -103,7 +96,7 @@ async def compare(reader: Reader, q: QuerySession, rng: random.Random, served: d
     sql = f"SELECT id, k, v FROM r WHERE id BETWEEN {b} AND {b}"
     other_plan = plan_select(parse(sql), q.context(sql))
     assert isinstance(other_plan, RowQuery)
-    one = reader.at_once(point)
+    one = await reader.try_row_executor(point)
     if one is not None:
         served["point"] = served.get("point", 0) + 1
         assert one == await reader.run(through_duckdb(other_plan))

@@ -24,11 +24,11 @@ from aurora_mysql.sql.query.row_query import RowQuery, through_duckdb
 from tests.support.exhaustive import mark_seeds
 from tests.support.query_session import (
     QuerySession,
-    encoder,
     flush_constantly,
     parse,
     rows_of,
     slow_queries,
+    try_row_executor,
 )
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -189,10 +189,7 @@ def test_ordered_scans_match_duckdb_under_random_writes(
                 assert await rows_of(plan, ctx, tx) == expected, sql
                 if rng.random() < 0.7:  # else rows change while an index is built
                     await schema.engine.row_store.loader.wait_until_idle()
-                read = plan.reader(schema.engine, encoder)
-                short = None if read is None else read(ctx, ())
-                if short is not None:
-                    assert list(short) == expected, sql
+                assert await try_row_executor(plan, ctx, tx) in (None, expected), sql
                 if ctx.transaction is None:
                     await tx.rollback()
         for ctx in sessions:
@@ -244,13 +241,11 @@ def test_second_index_column_is_scanned_backwards(tmp_path: Path, monkeypatch: p
         sql = "SELECT id FROM event WHERE kind = 'New' AND at > '2024-01-01 01:00' ORDER BY at DESC, id DESC LIMIT 5"
         tx = schema.engine.begin(schema.ctx, autocommit=True)
         plan, expected = await plan_and_run(q, sql, schema.ctx, tx)
-        read = plan.reader(schema.engine, encoder)
         for _ in range(3):
             assert await rows_of(plan, schema.ctx, tx) == expected
             await schema.engine.row_store.loader.wait_until_idle()
+        assert await try_row_executor(plan, schema.ctx, tx) == expected and len(expected) == 5
         await tx.rollback()
-        found = None if read is None else read(schema.ctx, ())
-        assert found is not None and list(found) == expected and len(expected) == 5
 
     with_session(tmp_path, main)
 
@@ -271,9 +266,6 @@ def test_full_64_bit_keys_are_found(tmp_path: Path) -> None:
                 tx = schema.engine.begin(schema.ctx)
                 plan, expected = await plan_and_run(q, sql, schema.ctx, tx)
                 assert await rows_of(plan, schema.ctx, tx) == expected, sql
-                read = plan.reader(schema.engine, encoder)
-                short = None if read is None else read(schema.ctx, ())
-                assert short is None or list(short) == expected, sql
                 await tx.rollback()
             await schema.engine.row_store.loader.wait_until_idle()
 

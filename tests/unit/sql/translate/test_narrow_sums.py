@@ -13,6 +13,7 @@ from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.query import select_plan
+from aurora_mysql.sql.query.locking_query import LockingQuery
 from aurora_mysql.sql.query.planner import plan_select
 from aurora_mysql.sql.query.row_query import through_duckdb
 from aurora_mysql.sql.query.select_plan import SelectPlan
@@ -42,6 +43,7 @@ def run(path: Path, work: Callable[[QuerySession], Awaitable[None]], largest: st
 
 def planned(q: QuerySession, sql: str) -> SelectPlan:
     plan = through_duckdb(plan_select(parse(sql), q.context(sql)))
+    plan = plan._general if isinstance(plan, LockingQuery) else plan
     assert isinstance(plan, SelectPlan)
     return plan
 

@@ -5,12 +5,13 @@ use bumpalo::collections::Vec as ArenaVec;
 
 use super::machine::{Cursor, Execution};
 use super::plan::{CursorId, Index, Search};
-use super::ranges::{encode_key, make_prefix_range};
+use super::ranges::encode_key;
 use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, SEARCH_WORK};
 use crate::context::{Attempt, Declined, TableSnapshot, require};
 use crate::key;
 use crate::store::record::MAX_SORT_KEY_BYTES;
 use crate::store::scan::{KeyRange, Scan};
+use crate::transaction::context::Context;
 use crate::value::{Value, Values};
 
 /// If the first rows of a range were not enough, the range is read again with a limit that is this much larger.
@@ -48,7 +49,7 @@ pub struct TableCursor<'a> {
 }
 
 impl<'a> TableCursor<'a> {
-    pub fn of_rows(rows: &'a [StoredRow<'a>]) -> Self {
+    fn of_rows(rows: &'a [StoredRow<'a>]) -> Self {
         Self { rows, ..Self::default() }
     }
 
@@ -61,8 +62,7 @@ impl<'a> Execution<'a, '_> {
     /// Starts a search. Returns `None` if its table is not in the row store.
     pub fn open_search(&mut self, search: &'a Search) -> Attempt<Option<TableCursor<'a>>> {
         let (state, table) = (&mut *self.state, search.scans[0].index.table);
-        let number = state.program.code.tables.iter().position(|&other| other == table).ok_or(Declined::Value)?;
-        let Some(snapshot) = state.snapshots[number].clone() else { return Ok(None) };
+        let Some(snapshot) = state.snapshots[state.find_table(table)?].clone() else { return Ok(None) };
         let [scan] = &search.scans[..] else {
             let mut rows = Vec::new();
             for scan in &search.scans {
@@ -78,14 +78,17 @@ impl<'a> Execution<'a, '_> {
         if !search.backwards {
             ranges.reverse();
         }
-        let wanted = match search.wanted.map(|register| state.registers[register]) {
-            Some(Value::Int(count)) => usize::try_from(count.max(1)).unwrap_or(usize::MAX),
-            _ => usize::MAX,
-        };
+        let wanted = state.count_wanted(search);
         Ok(Some(TableCursor { ranges, source: Some((search, snapshot)), wanted, ..TableCursor::default() }))
     }
 
     pub fn next_row(&mut self, at: CursorId) -> Attempt<Option<StoredRow<'a>>> {
+        if matches!(self.state.cursors[at], Cursor::Locking(_)) {
+            let Cursor::Locking(mut cursor) = std::mem::take(&mut self.state.cursors[at]) else { return Ok(None) };
+            let row = self.next_locked(&mut cursor);
+            self.state.cursors[at] = Cursor::Locking(cursor);
+            return row;
+        }
         loop {
             let Cursor::Table(cursor) = &mut self.state.cursors[at] else { return Err(Declined::Value) };
             if let Some(row) = cursor.rows.get(cursor.returned) {
@@ -118,7 +121,7 @@ impl<'a> Execution<'a, '_> {
     }
 
     /// Declines if rows may be out of order, because the index has only the common start of their long texts.
-    fn check_order(&mut self, index: &Index, rows: &[StoredRow<'a>], is_complete: bool) -> Attempt<()> {
+    pub(super) fn check_order(&mut self, index: &Index, rows: &[StoredRow<'a>], is_complete: bool) -> Attempt<()> {
         for part in index.parts.iter().filter(|part| part.is_sorted && (rows.len() > 1 || !is_complete)) {
             let mut truncated = None;
             for row in rows {
@@ -134,19 +137,14 @@ impl<'a> Execution<'a, '_> {
     }
 
     /// Returns the normalized values that `row` has in an index.
-    pub fn extract_key(&mut self, index: &Index, row: &[Value<'a>]) -> Attempt<Row<'a>> {
+    fn extract_key(&mut self, index: &Index, row: &[Value<'a>]) -> Attempt<Row<'a>> {
         let arena = self.state.arena;
         Ok(arena
             .alloc_slice_try_fill_iter(index.parts.iter().map(|part| self.state.normalize(part, row[part.position])))?)
     }
 
-    /// Returns the first row that has the normalized `values` in an index.
-    pub fn find(&mut self, snapshot: &TableSnapshot, index: &Index, values: Row) -> Attempt<Option<StoredRow<'a>>> {
-        Ok(self.fetch(snapshot, index, &make_prefix_range(index, values)?, 1, false)?.first().copied())
-    }
-
     /// Returns the first `limit` rows of a range, as the transaction sees them.
-    fn fetch(
+    pub fn fetch(
         &mut self,
         snapshot: &TableSnapshot,
         index: &Index,
@@ -156,8 +154,9 @@ impl<'a> Execution<'a, '_> {
     ) -> Attempt<&'a [StoredRow<'a>]> {
         self.state.charge(SEARCH_WORK)?;
         let own_index = self.update_own_index(index)?;
-        let (arena, writes, mut work) =
-            (self.state.arena, self.context.writes(index.table).map(|writes| &*writes), self.state.work);
+        let (arena, max_work, mut work) = (self.state.arena, self.state.max_work, self.state.work);
+        let transaction = self.context.map(Context::transaction);
+        let writes = transaction.as_ref().and_then(|it| it.writes.get(index.table)).filter(|it| it.count_rows() > 0);
         let row_work = if index.number == 0 { ROW_WORK } else { SEARCH_WORK };
         let mut rows = ArenaVec::new_in(self.state.arena);
         let ranges = std::slice::from_ref(range);
@@ -167,7 +166,7 @@ impl<'a> Execution<'a, '_> {
             if writes.is_none_or(|writes| writes.get(key).is_none()) {
                 rows.push(copy_row(arena, key, data));
             }
-            rows.len() < limit && work <= MAX_WORK
+            rows.len() < limit && work <= max_work
         });
         // After a storage error, the event loop repeats the read and replaces the store.
         let cost = cost.unwrap_or_else(|error| {
@@ -186,12 +185,13 @@ impl<'a> Execution<'a, '_> {
             let mut found = writes.search(own_index.as_ref().map(|name| &name[..]), low, high);
             while let Some((key, change)) = if backwards { found.next_back() } else { found.next() } {
                 work += ROW_WORK + change.row.len() / BYTES_PER_WORK;
-                if work > MAX_WORK || rows.len() - committed == limit {
+                if work > max_work || rows.len() - committed == limit {
                     break;
                 }
                 rows.extend(change.after().map(|data| copy_row(arena, key, data)));
             }
         }
+        drop(transaction);
         self.state.charge(work - self.state.work)?;
         if rows.len() > committed.max(1) {
             self.restore_order(index, &mut rows, backwards)?;
@@ -200,7 +200,7 @@ impl<'a> Execution<'a, '_> {
         Ok(rows.into_bump_slice())
     }
 
-    fn encode_entry(&mut self, index: &Index, row: &[u8]) -> Attempt<Vec<u8>> {
+    pub(super) fn encode_entry(&mut self, index: &Index, row: &[u8]) -> Attempt<Vec<u8>> {
         let row = self.state.decode(self.state.arena.alloc_slice_copy(row));
         encode_key(index, self.extract_key(index, row)?)
     }
@@ -210,7 +210,10 @@ impl<'a> Execution<'a, '_> {
     /// The rows stay indexed even if there are too many for this statement, so a later one can succeed.
     fn update_own_index(&mut self, index: &Index) -> Attempt<Option<[u8; 3]>> {
         let name = [0, index.number as u8, index.parts.len() as u8];
-        while let Some(writes) = self.context.writes(index.table).filter(|_| index.number > 0) {
+        let Some(mut transaction) = self.context.filter(|_| index.number > 0).map(Context::transaction) else {
+            return Ok(None);
+        };
+        while let Some(writes) = transaction.writes.get_mut(index.table).filter(|writes| writes.count_rows() > 0) {
             let changes = writes.list_unindexed(&name, OWN_ROWS_PER_STEP);
             let (mut keys, mut work) = (Vec::with_capacity(changes.len()), 0);
             for (slot, change) in &changes {
@@ -220,10 +223,10 @@ impl<'a> Execution<'a, '_> {
                     break;
                 }
             }
-            match self.context.writes(index.table) {
-                Some(writes) if !keys.is_empty() => writes.add_to_index(&name, keys),
-                _ => return Ok(Some(name)),
+            if keys.is_empty() {
+                return Ok(Some(name));
             }
+            writes.add_to_index(&name, keys);
             self.state.charge(work)?;
         }
         Ok(None)

@@ -11,11 +11,17 @@ use bumpalo::Bump;
 use super::access::TableCursor;
 use super::buffer::Buffer;
 use super::functions::{Environment, Zone};
-use super::plan::{BufferId, CallId, Code, CollationId, CursorId, Expr, Instruction, Label, RESULT, Register, Test};
+use super::locking::{LockingCursor, SuppliedRows};
+use super::plan::{
+    BufferId, CallId, Code, CollationId, CursorId, Instruction, KeyPart, Label, RESULT, Register, Search, Test,
+};
 use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, compare, temporal};
 use crate::collation::Collation;
-use crate::context::{Attempt, Context, Declined, SessionFlags, TableSnapshot, require};
+use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot, require};
 use crate::error::Error;
+use crate::ids::TableId;
+use crate::key::{OrderedColumn, OrderedIndex};
+use crate::transaction::context::Context;
 use crate::value::{Value, Values};
 
 /// A program that has exceeded `MAX_WORK` this often in a row is tried ever more rarely, up to the second number.
@@ -30,7 +36,7 @@ pub struct Program {
     /// The encoded values of `Code::constants`.
     constants: Vec<u8>,
     pub collations: Vec<Arc<Collation>>,
-    zone: Zone,
+    pub zone: Zone,
     /// The number of consecutive executions that exceeded `MAX_WORK`, or were skipped for that reason.
     overruns: AtomicU32,
 }
@@ -38,6 +44,15 @@ pub struct Program {
 impl Program {
     pub fn new(code: Code, constants: Vec<u8>, collations: Vec<Arc<Collation>>, zone: Zone) -> Self {
         Self { code, constants, collations, zone, overruns: 0.into() }
+    }
+
+    /// Returns the index that has the sort keys of these columns.
+    pub fn order_by(&self, parts: &[KeyPart]) -> OrderedIndex {
+        let describe = |part: &KeyPart| OrderedColumn {
+            position: part.position,
+            collation: part.collation.map(|at| self.collations[at].clone()),
+        };
+        OrderedIndex(parts.iter().map(describe).collect())
     }
 
     /// Returns true if an execution would probably be in vain, and counts it as skipped.
@@ -56,6 +71,7 @@ pub enum Cursor<'a> {
     #[default]
     Closed,
     Table(TableCursor<'a>),
+    Locking(Box<LockingCursor<'a>>),
     /// The number of the next row.
     Buffer(BufferId, usize),
 }
@@ -66,10 +82,13 @@ pub enum Destination {
     Register(Register),
     Buffer(BufferId),
     Cursor(CursorId),
+    /// The rows go to `State::supplied`, and the search starts again.
+    Search,
 }
 
 pub struct Request<'a> {
-    pub call: CallId,
+    /// `None` if a long execution only lets other sessions run.
+    pub call: Option<CallId>,
     pub arguments: Row<'a>,
     pub destination: Destination,
 }
@@ -83,10 +102,12 @@ pub struct State<'a> {
     pub buffers: Vec<Buffer<'a>>,
     /// The snapshot of each table of the program, unless it is not in the row store.
     pub snapshots: Vec<Option<TableSnapshot>>,
+    pub supplied: Option<SuppliedRows<'a>>,
     position: usize,
-    start_time_us: Option<i64>,
+    pub start_time_us: Option<i64>,
     pub work: usize,
     pub max_work: usize,
+    next_pause: usize,
     on_failure: Option<Label>,
     /// Space for the collation key that is being computed.
     key: Vec<u8>,
@@ -117,10 +138,12 @@ impl<'a> State<'a> {
             cursors: std::iter::repeat_with(Cursor::default).take(code.cursor_count).collect(),
             buffers: std::iter::repeat_with(Buffer::default).take(code.buffer_count).collect(),
             snapshots,
+            supplied: None,
             position: code.labels[0],
             start_time_us: None,
             work: 0,
             max_work: MAX_WORK,
+            next_pause: MAX_WORK,
             on_failure: None,
             key: Vec::new(),
             failure: None,
@@ -148,6 +171,7 @@ impl<'a> State<'a> {
             }
             Destination::Buffer(at) => self.buffers[at].rows = rows.iter().map(|row| self.decode(row)).collect(),
             Destination::Cursor(at) => self.cursors[at] = Cursor::Table(TableCursor::of_data(&rows, self.arena)),
+            Destination::Search => {}
         }
     }
 
@@ -157,7 +181,23 @@ impl<'a> State<'a> {
     }
 
     pub fn decode(&self, data: &'a [u8]) -> Row<'a> {
-        bumpalo::collections::Vec::from_iter_in(Values(data), self.arena).into_bump_slice()
+        self.decode_mut(data)
+    }
+
+    pub fn decode_mut(&self, data: &'a [u8]) -> &'a mut [Value<'a>] {
+        bumpalo::collections::Vec::from_iter_in(Values(data), self.arena).into_bump_slice_mut()
+    }
+
+    /// Returns the number of a table's snapshot.
+    pub fn find_table(&self, table: TableId) -> Attempt<usize> {
+        self.program.code.tables.iter().position(|&other| other == table).ok_or(Declined::Value)
+    }
+
+    pub fn count_wanted(&self, search: &Search) -> usize {
+        match search.wanted.map(|register| self.registers[register]) {
+            Some(Value::Int(count)) => usize::try_from(count.max(1)).unwrap_or(usize::MAX),
+            _ => usize::MAX,
+        }
     }
 
     pub fn collect(&self, registers: &[Register]) -> Row<'a> {
@@ -174,10 +214,6 @@ impl<'a> State<'a> {
     #[inline]
     pub fn charge_for(&mut self, value: Value) -> Attempt<()> {
         self.charge(1 + value.count_bytes() / BYTES_PER_WORK)
-    }
-
-    pub fn set_registers(&mut self, first: Register, values: &[Value<'a>]) {
-        self.registers[first..][..values.len()].copy_from_slice(values);
     }
 
     /// Replaces text with its sort key or its equality key, and returns other values unchanged.
@@ -198,36 +234,31 @@ impl<'a> State<'a> {
 /// An execution while it runs.
 pub struct Execution<'a, 'r> {
     pub state: &'r mut State<'a>,
-    pub context: &'r mut dyn Context,
+    pub flags: SessionFlags,
+    /// `None` if the program needs neither locks nor the transaction's own rows.
+    pub context: Option<&'r Context<'r>>,
+}
+
+/// Returns the microseconds since 1970, unless `SET timestamp` has fixed the session's time.
+pub fn read_clock(flags: SessionFlags) -> Option<i64> {
+    UNIX_EPOCH.elapsed().ok().filter(|_| flags.uses_real_time)?.as_micros().try_into().ok()
 }
 
 impl<'a> Execution<'a, '_> {
-    /// Runs the instructions from `label`, and declines if they need Python.
-    pub fn run_to_halt(&mut self, label: Label) -> Attempt<()> {
-        let position = std::mem::replace(&mut self.state.position, self.state.program.code.labels[label]);
-        require(self.run()?.is_none(), Declined::Value)?;
-        self.state.position = position;
-        Ok(())
-    }
-
-    pub fn evaluate(&mut self, Expr(label, result): &Expr) -> Attempt<Value<'a>> {
-        label.map(|label| self.run_to_halt(label)).transpose()?;
-        Ok(self.state.registers[*result])
-    }
-
     /// Continues the program. Returns `None` when it has halted, or a request to `answer` before the next call.
     pub fn run(&mut self) -> Attempt<Option<Request<'a>>> {
         use Instruction::*;
         let (program, arena) = (self.state.program, self.state.arena);
         let code = &program.code;
-        let SessionFlags { max_string_bytes, results, .. } = self.context.flags();
+        let SessionFlags { max_string_bytes, results, .. } = self.flags;
         let environment = Environment { arena, zone: &program.zone, max_string_bytes, results };
         loop {
             let state = &mut *self.state;
             state.charge(1)?;
             let instruction = &code.instructions[state.position];
             state.position += 1;
-            let request = |call: &CallId, arguments, destination| self::Request { call: *call, arguments, destination };
+            let request =
+                |call: &CallId, arguments, destination| self::Request { call: Some(*call), arguments, destination };
             let mut jump = None;
             match instruction {
                 Copy(to, from) => state.registers[*to] = state.registers[*from],
@@ -260,13 +291,11 @@ impl<'a> Execution<'a, '_> {
                 SortKey(to, from, collation) => {
                     state.registers[*to] = state.compute_key(*collation, state.registers[*from], true)?;
                 }
-                Now(to, _, call) if !self.context.flags().uses_real_time => {
-                    return Ok(Some(request(call, &[], Destination::Register(*to))));
-                }
-                Now(to, digits, _) => {
-                    let read_clock = || UNIX_EPOCH.elapsed().ok()?.as_micros().try_into().ok();
-                    state.start_time_us = state.start_time_us.or_else(read_clock);
-                    let time_us = state.start_time_us.ok_or(Declined::Value)?;
+                Now(to, digits, call) => {
+                    state.start_time_us = state.start_time_us.or_else(|| read_clock(self.flags));
+                    let Some(time_us) = state.start_time_us else {
+                        return Ok(Some(request(call, &[], Destination::Register(*to))));
+                    };
                     state.registers[*to] = Value::DateTime(temporal::truncate(time_us, *digits));
                 }
                 Random(to) => {
@@ -277,6 +306,10 @@ impl<'a> Execution<'a, '_> {
                     return Ok(Some(request(call, state.collect(registers), Destination::Register(*to))));
                 }
 
+                Jump(label) if state.work > state.next_pause => {
+                    (state.position, state.next_pause) = (code.labels[*label], state.work + MAX_WORK);
+                    return Ok(Some(self::Request { call: None, arguments: &[], destination: Destination::Search }));
+                }
                 Jump(label) => jump = Some(label),
                 JumpIf(test, register, label) => jump = passes(*test, state.registers[*register])?.then_some(label),
                 Once(flag, label) => {
@@ -285,16 +318,12 @@ impl<'a> Execution<'a, '_> {
                 OnFailure(label) => state.on_failure = *label,
                 Halt => return Ok(None),
 
-                Seek(cursor, search) => match self.open_search(search)? {
-                    Some(opened) => self.state.cursors[*cursor] = Cursor::Table(opened),
-                    None => {
-                        let (call, key) = search.fetch.as_ref().ok_or(Declined::NotInRowStore)?;
-                        return Ok(Some(request(call, self.state.collect(key), Destination::Cursor(*cursor))));
+                Seek(cursor, search) => {
+                    if let Some(request) = self.seek(*cursor, search)? {
+                        return Ok(Some(request));
                     }
-                },
-                Lock(cursor, search) => {
-                    self.state.cursors[*cursor] = Cursor::Table(TableCursor::of_rows(self.lock_rows(search, false)?));
                 }
+                LockMatch(cursor, label) => jump = (!self.lock_match(*cursor)?).then_some(label),
                 NextRow(cursor, first, width, label) => match self.next_row(*cursor)? {
                     Some(row) => self.load(*first, *width, row.data),
                     None => jump = Some(label),
@@ -327,15 +356,35 @@ impl<'a> Execution<'a, '_> {
         }
     }
 
+    /// Opens a cursor, or returns the request for the rows of a table that is not in the row store.
+    fn seek(&mut self, at: CursorId, search: &'a Search) -> Attempt<Option<Request<'a>>> {
+        let opened = match &search.locking {
+            Some(locking) => self.open_locking(search, locking)?.map(|cursor| Cursor::Locking(Box::new(cursor))),
+            None => self.open_search(search)?.map(Cursor::Table),
+        };
+        if let Some(cursor) = opened {
+            self.state.cursors[at] = cursor;
+            return Ok(None);
+        }
+        let (call, arguments, destination) = if let Some(locking) = &search.locking {
+            self.state.position -= 1;
+            (locking.supply, self.describe_ranges(search)?, Destination::Search)
+        } else {
+            let (call, key) = search.fetch.as_ref().ok_or(Declined::NotInRowStore)?;
+            (*call, self.state.collect(key), Destination::Cursor(at))
+        };
+        Ok(Some(Request { call: Some(call), arguments, destination }))
+    }
+
     /// Decodes the first `width` columns of a stored row into registers.
-    pub fn load(&mut self, first: Register, width: usize, data: &'a [u8]) {
+    fn load(&mut self, first: Register, width: usize, data: &'a [u8]) {
         self.state.work += width;
         self.state.registers[first..][..width].iter_mut().zip(Values(data)).for_each(|(at, value)| *at = value);
     }
 }
 
 #[inline]
-pub fn passes(test: Test, value: Value) -> Attempt<bool> {
+fn passes(test: Test, value: Value) -> Attempt<bool> {
     Ok(match (test, value) {
         (Test::Null, _) => value.is_null(),
         (Test::NotNull, _) => !value.is_null(),

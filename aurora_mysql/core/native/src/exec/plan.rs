@@ -7,6 +7,7 @@ use serde::Deserialize;
 
 use super::functions::Function;
 use crate::ids::TableId;
+use crate::locks::mode::Mode;
 use crate::value::Kind;
 
 pub type Register = usize;
@@ -32,8 +33,9 @@ pub struct Code {
     pub buffer_count: usize,
     /// The registers of the program's constants.
     pub constants: Vec<Register>,
-    /// The tables of plain reads.
     pub tables: Vec<TableId>,
+    /// The program reads the newest rows, and all its searches have a `Locking`.
+    pub is_locking: bool,
     /// Has the value of FOUND_ROWS() in the end, unless that is the number of result rows.
     pub found_rows: Option<Register>,
 }
@@ -65,8 +67,9 @@ pub enum Instruction {
 
     /// Opens a cursor on a search. `NextRow` decodes the first columns of its next row, or jumps after the last row.
     Seek(CursorId, Box<Search>),
-    Lock(CursorId, Box<LockedSearch>),
     NextRow(CursorId, Register, usize, Label),
+    /// Follows the conditions of a locking search. Jumps if SKIP LOCKED passes over the cursor's row.
+    LockMatch(CursorId, Label),
 
     Clear(BufferId),
     Append(BufferId, Vec<Register>),
@@ -118,10 +121,6 @@ pub enum Test {
     NotNull,
 }
 
-/// An expression of a write: the instructions from a label to the next `Halt`, if it needs any, and their result.
-#[derive(Deserialize)]
-pub struct Expr(pub Option<Label>, pub Register);
-
 /// The leading columns of an index of the row store. Index 0 is the primary key.
 #[derive(Deserialize)]
 pub struct Index {
@@ -149,6 +148,38 @@ pub struct Search {
     pub wanted: Option<Register>,
     /// Finds the rows by a whole primary key if the table is not in the row store.
     pub fetch: Option<(CallId, Vec<Register>)>,
+    pub locking: Option<Locking>,
+}
+
+/// How a search of the newest rows locks what it reads.
+#[derive(Deserialize)]
+pub struct Locking {
+    /// `None` for a table that the statement reads without locks.
+    pub mode: Option<Mode>,
+    pub on_conflict: OnConflict,
+    /// The rows are also locked at the isolation levels that lock no gaps.
+    pub at_read_committed: bool,
+    /// At those levels, the search doesn't wait for a row whose committed version fails the conditions.
+    pub is_semi_consistent: bool,
+    /// Each range has at most one row. If that exists, the range needs no gap lock.
+    pub is_unique: bool,
+    /// The program depends on the order of the rows.
+    pub keeps_order: bool,
+    /// The columns of the primary key.
+    pub key: Vec<KeyPart>,
+    /// The same ranges in the order of the index, if the search uses the equality keys of strings.
+    pub gaps: Option<IndexScan>,
+    /// Supplies the rows if the table is not in the row store.
+    pub supply: CallId,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+pub enum OnConflict {
+    Wait,
+    /// NOWAIT
+    Fail,
+    /// SKIP LOCKED
+    Skip,
 }
 
 #[derive(Deserialize)]
@@ -174,21 +205,6 @@ pub enum Choices {
     NullSafe(Register),
     /// The first column of a buffer.
     Buffer(BufferId),
-}
-
-/// Locks the rows that whole primary or unique keys name. Declines if one of them fails `filters`.
-#[derive(Deserialize)]
-pub struct LockedSearch {
-    pub index: Index,
-    pub keys: Vec<Choices>,
-    pub primary_key: Index,
-    /// Where `filters` read the row.
-    pub first_register: Register,
-    pub width: usize,
-    pub filters: Vec<Expr>,
-    pub is_exclusive: bool,
-    pub may_wait: bool,
-    pub limit: Option<Register>,
 }
 
 /// Its numbers are registers, or in a window the columns of a row.

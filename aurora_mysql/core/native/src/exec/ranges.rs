@@ -12,7 +12,7 @@ use crate::store::scan::KeyRange;
 use crate::value::{Kind, Value};
 
 /// Sorts after all that follows a prefix of an entry, even the two bytes of length after the whole primary key.
-const AFTER_PREFIX: [u8; 3] = [key::END; 3];
+pub const AFTER_PREFIX: [u8; 3] = [key::END; 3];
 /// Above this, several integers are equal to one double.
 const MAX_EXACT_DOUBLE: f64 = (1u64 << f64::MANTISSA_DIGITS) as f64;
 
@@ -78,8 +78,8 @@ impl<'a> State<'a> {
         converted.ok_or(Declined::Value)
     }
 
-    /// Returns the combinations of the normalized values of the first columns.
-    pub fn list_prefixes(&mut self, index: &Index, prefix: &[Choices]) -> Attempt<Vec<Row<'a>>> {
+    /// Returns the combinations of the values of the first columns: normalized if `is_for_index`, or else as given.
+    pub fn list_prefixes(&mut self, index: &Index, prefix: &[Choices], is_for_index: bool) -> Attempt<Vec<Row<'a>>> {
         let mut prefixes = vec![Row::default()];
         for (part, choices) in index.parts.iter().zip(prefix) {
             let given = match choices {
@@ -92,7 +92,8 @@ impl<'a> State<'a> {
             self.charge(prefixes.len().saturating_mul(given.len()).saturating_mul(ROW_WORK))?;
             let earlier = std::mem::take(&mut prefixes);
             for &value in given.iter().filter(|value| !value.is_null() || matches!(choices, Choices::NullSafe(_))) {
-                let (value, is_equal) = self.convert(part, value, Rounding::Floor)?;
+                let (value, is_equal) =
+                    if is_for_index { self.convert(part, value, Rounding::Floor)? } else { (value, true) };
                 if is_equal || part.is_sorted {
                     prefixes.extend(earlier.iter().map(|prefix| self.extend_row(prefix, &[value])));
                 }
@@ -105,7 +106,7 @@ impl<'a> State<'a> {
     pub fn list_ranges(&mut self, scan: &IndexScan) -> Attempt<Vec<KeyRange>> {
         let mut ranges = Vec::new();
         for range in &scan.ranges {
-            for prefix in self.list_prefixes(&scan.index, &range.prefix)? {
+            for prefix in self.list_prefixes(&scan.index, &range.prefix, true)? {
                 ranges.extend(self.make_range(&scan.index, prefix, range)?);
             }
         }

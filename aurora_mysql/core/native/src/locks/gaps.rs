@@ -89,8 +89,9 @@ pub fn find_new_entry(index: &OrderedIndex, row: &[u8], before: Option<&[u8]>) -
 }
 
 impl LockManager {
-    /// Locks a gap. This never waits, because gap locks don't conflict with each other.
-    pub fn add_gap(&mut self, owner: Owner, table: TableId, index: &Arc<OrderedIndex>, range: KeyRange) {
+    /// Locks a gap. This never waits, because gap locks don't conflict with each other. Returns false if the owner
+    /// had all of it.
+    pub fn add_gap(&mut self, owner: Owner, table: TableId, index: &Arc<OrderedIndex>, range: KeyRange) -> bool {
         let held = self.owners.entry(owner.id).or_insert_with(|| Held::new(owner.session));
         let all = self.gaps.0.entry((table, owner.id)).or_insert_with(|| {
             held.gap_tables.push(table);
@@ -101,7 +102,9 @@ impl LockManager {
             all.push(IndexGaps { name, index: index.clone(), ranges: RangeSet::default() });
             all.len() - 1
         });
-        held.gap_count += usize::from(all[position].ranges.insert(range));
+        let is_new = all[position].ranges.insert(range);
+        held.gap_count += usize::from(is_new);
+        is_new
     }
 
     /// Returns the indexes of a table in which other sessions have gap locks.

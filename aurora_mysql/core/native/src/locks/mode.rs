@@ -1,6 +1,6 @@
 //! Lock modes, and which of them conflict.
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Deserialize)]
 pub enum Mode {
     /// On a table: the owner reads rows with locks.
     IntentShared,
@@ -8,9 +8,12 @@ pub enum Mode {
     IntentExclusive,
     /// On a row: it may change, but may not be deleted or get other unique or referenced values.
     KeyShare,
+    #[serde(rename = "S")]
     Shared,
     /// On a row: the owner changes it, but neither deletes it nor changes its unique or referenced values.
+    #[serde(rename = "U")]
     Update,
+    #[serde(rename = "X")]
     Exclusive,
 }
 

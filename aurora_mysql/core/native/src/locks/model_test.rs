@@ -35,12 +35,12 @@ struct World {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let column = |position| OrderedColumn { position, kind: Kind::Int, collation: None, is_hidden_key: false };
+        let column = |position| OrderedColumn { position, collation: None };
         Self {
             random: Random(seed),
             locks: LockManager { ignores_row_deadlocks: seed.is_multiple_of(10), ..LockManager::default() },
             model: Model { sessions: std::array::from_fn(get_home_session), ..Model::default() },
-            names: std::array::from_fn(|key| Name::of_key(TableId(0), None, &[Value::Int(key as i128)])),
+            names: std::array::from_fn(|key| Name::of_key(TableId(0), None, [Value::Int(key as i128)])),
             indexes: [0, 1].map(|position| Arc::new(OrderedIndex(vec![column(position)]))),
             marks: Default::default(),
         }

@@ -22,14 +22,14 @@ pub enum Kind {
     Unique,
     /// Stands for a table's gap locks in reports.
     Gaps,
-    /// Lets statements that read the same ranges and then write run one after the other.
-    RangeQueue,
+    /// Lets the statements that read a table and then insert into it run one after the other.
+    InsertQueue,
 }
 
 use Kind::*;
 
 impl Kind {
-    pub const ALL: [Self; 9] = [Global, Schema, Named, Metadata, Table, Row, Unique, Gaps, RangeQueue];
+    pub const ALL: [Self; 9] = [Global, Schema, Named, Metadata, Table, Row, Unique, Gaps, InsertQueue];
 
     /// Returns the first item of Python's tuple for a resource. Prepared XA transactions store these tuples.
     pub fn label(self) -> &'static str {
@@ -63,9 +63,9 @@ impl Name {
     }
 
     /// Names a row, or with `index` a value of a unique index.
-    pub fn of_key(table: TableId, index: Option<&str>, key: &[Value]) -> Self {
+    pub fn of_key<'a>(table: TableId, index: Option<&'a str>, key: impl IntoIterator<Item = Value<'a>>) -> Self {
         let values = [Some(Value::Int(table.0.into())), index.map(|index| Value::Text(index.as_bytes()))];
-        Self::new(if index.is_some() { Unique } else { Row }, values.into_iter().flatten().chain(key.iter().copied()))
+        Self::new(if index.is_some() { Unique } else { Row }, values.into_iter().flatten().chain(key))
     }
 
     pub fn kind(&self) -> Kind {

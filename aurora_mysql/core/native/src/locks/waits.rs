@@ -107,7 +107,7 @@ impl LockManager {
         Some(state)
     }
 
-    fn downgrade(&mut self, owner: Owner, name: &Name, mode: Mode) {
+    pub fn downgrade(&mut self, owner: Owner, name: &Name, mode: Mode) {
         let Some(lock) = self.locks.get_mut(name) else { return };
         if let Some(holding) = lock.get(owner.id) {
             lock.set(owner.id, Holding { mode, ..holding });

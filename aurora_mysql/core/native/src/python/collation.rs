@@ -1,18 +1,16 @@
-//! Builds collations from Python's weight tables, and orders index keys with them.
+//! Builds collations from Python's weight tables.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyString, PyTuple};
+use pyo3::types::{PyBytes, PyString};
 
-use super::convert::encode_row;
 use crate::collation::legacy::{RunTable, TableCollation};
 use crate::collation::unicode::{self, Collator, Run};
 use crate::collation::{self, Rules};
-use crate::key::{self, OrderedColumn};
-use crate::value::{Kind, Values};
+use crate::value::Kind;
 
 #[pyclass(frozen)]
 pub struct WeightTable(Arc<unicode::WeightTable>);
@@ -112,24 +110,4 @@ impl Collation {
 
 pub fn parse_kind(name: &str) -> PyResult<Kind> {
     Kind::parse(name).ok_or_else(|| PyValueError::new_err("unknown column kind"))
-}
-
-#[pyclass(frozen)]
-pub struct OrderedIndex(pub Arc<key::OrderedIndex>);
-
-#[pymethods]
-impl OrderedIndex {
-    #[new]
-    fn new(columns: Vec<(usize, String, Option<Bound<Collation>>, bool)>) -> PyResult<Self> {
-        let columns = columns.into_iter().map(|(position, kind, collation, is_hidden_key)| {
-            let collation = collation.map(|collation| collation.get().0.clone());
-            Ok(OrderedColumn { position, kind: parse_kind(&kind)?, collation, is_hidden_key })
-        });
-        Ok(Self(Arc::new(key::OrderedIndex(columns.collect::<PyResult<_>>()?))))
-    }
-
-    fn encode_prefix<'py>(&self, values: &Bound<'py, PyTuple>) -> PyResult<(Bound<'py, PyBytes>, bool)> {
-        let (key, is_complete) = self.0.encode_prefix(Values(&encode_row(values)?));
-        Ok((PyBytes::new(values.py(), &key), is_complete))
-    }
 }

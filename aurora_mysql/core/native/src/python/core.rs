@@ -14,8 +14,6 @@ use super::store::Table;
 use super::transaction::Transaction;
 use super::write_set::{NetChanges, convert_changes};
 use crate::ids::{Lsn, OwnerId, SessionId, TableId};
-use crate::locks::mode::Mode;
-use crate::locks::name::{Kind, Name};
 use crate::session::{self, Notices};
 
 type Tuples<'py> = Vec<Bound<'py, PyTuple>>;
@@ -84,10 +82,8 @@ impl Core {
     }
 
     fn list_writers(&self, table: TableId) -> Vec<Transaction> {
-        let state = self.0.shared.latch();
-        let holders = state.locks.list_holders(&Name::of_table(Kind::Table, table)).into_iter();
-        let writers = holders.filter(|(_, mode)| mode.intention() == Mode::IntentExclusive).map(|(owner, _)| owner.id);
-        writers.filter_map(|id| Some(Transaction::wrap(&self.0, id, state.transactions.get(&id)?.clone()))).collect()
+        let writers = self.0.shared.latch().list_writers(table);
+        writers.into_iter().map(|(owner, handle)| Transaction::wrap(&self.0, owner.id, handle)).collect()
     }
 
     fn take_commits<'py>(&self, py: Python<'py>) -> PyResult<(Vec<SessionId>, f64, TableChanges<'py>)> {

@@ -8,15 +8,17 @@ use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyList, PyTuple};
 
+use super::collation::parse_kind;
 use super::convert::{encode_row, to_object};
 use super::plan::Program;
 use super::store::Table;
 use super::transaction::Transaction;
-use crate::context::{Attempt, Context, Declined, LockRequest, SessionFlags, TableSnapshot};
+use super::write_set::encode_key;
+use crate::context::{SessionFlags, TableSnapshot};
+use crate::exec::StoredRow;
 use crate::exec::machine::{self, Destination, State};
-use crate::ids::{Lsn, TableId};
-use crate::locks::mode::Mode;
-use crate::transaction::write_set::{RowChange, TableWrites, WriteSet};
+use crate::ids::Lsn;
+use crate::transaction::context::Context;
 use crate::value::Value;
 
 struct Storage {
@@ -39,59 +41,15 @@ struct MovableState(StateCell);
 #[allow(unsafe_code)]
 unsafe impl Send for MovableState {}
 
-/// Python has opened the tables and takes all locks, so a query needs only the transaction's own rows.
-struct ReadContext<'a> {
-    flags: SessionFlags,
-    writes: Option<&'a mut WriteSet>,
-}
-
-impl Context for ReadContext<'_> {
-    fn flags(&self) -> SessionFlags {
-        self.flags
-    }
-
-    fn writes(&mut self, table: TableId) -> Option<&mut TableWrites> {
-        self.writes.as_mut()?.get_mut(table).filter(|writes| writes.count_rows() > 0)
-    }
-
-    fn is_autocommit(&self) -> bool {
-        false
-    }
-
-    fn read(&mut self, _: TableId) -> Attempt<TableSnapshot> {
-        Err(Declined::SessionState)
-    }
-
-    fn lock(&mut self, _: LockRequest) -> Attempt<TableSnapshot> {
-        Err(Declined::SessionState)
-    }
-
-    fn read_latest(&mut self, _: TableId, _: Mode) -> Attempt<TableSnapshot> {
-        Err(Declined::SessionState)
-    }
-
-    fn check_no_gap_locks(&mut self, _: TableId, _: &[u8], _: Option<&[u8]>) -> Attempt<()> {
-        Err(Declined::SessionState)
-    }
-
-    fn write(&mut self, _: TableId, _: &[u8], _: RowChange) -> Attempt<()> {
-        Err(Declined::SessionState)
-    }
-
-    fn generate_ids(&mut self, _: TableId, _: u64) -> Attempt<u64> {
-        Err(Declined::SessionState)
-    }
-
-    fn record_id(&mut self, _: TableId, _: u64) -> Attempt<()> {
-        Err(Declined::SessionState)
-    }
-}
-
 #[pyclass]
 pub struct Execution {
     state: Mutex<MovableState>,
     flags: SessionFlags,
     awaited: Option<Destination>,
+    #[pyo3(get)]
+    has_new_locks: bool,
+    #[pyo3(get)]
+    is_queued: bool,
 }
 
 fn convert_row<'py>(py: Python<'py>, row: &[Value]) -> PyResult<Bound<'py, PyTuple>> {
@@ -107,6 +65,7 @@ impl Execution {
         tables: Vec<Option<(Bound<Table>, Lsn)>>,
         uses_real_time: bool,
         max_string_bytes: usize,
+        skips_locks: bool,
     ) -> PyResult<Self> {
         let open = |(table, lsn): (Bound<Table>, Lsn)| {
             let Table { store, table } = table.get();
@@ -120,18 +79,27 @@ impl Execution {
         });
         Ok(Self {
             state: Mutex::new(MovableState(state)),
-            flags: SessionFlags { uses_real_time, max_string_bytes, ..Default::default() },
+            flags: SessionFlags { uses_real_time, max_string_bytes, skips_locks, ..Default::default() },
             awaited: None,
+            has_new_locks: false,
+            is_queued: false,
         })
     }
 
     fn step<'py>(&mut self, py: Python<'py>, transaction: Option<&Transaction>) -> PyResult<Bound<'py, PyAny>> {
         let (flags, awaited) = (self.flags, &mut self.awaited);
         self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| {
-            let mut open = transaction.map(|transaction| transaction.handle.lock().unwrap());
-            let context = &mut ReadContext { flags, writes: open.as_mut().map(|open| &mut open.writes) };
-            let outcome = machine::Execution { state, context }.run();
-            drop(open);
+            let context = transaction.map(|it| Context::assisted(&it.core.shared, &it.handle, flags));
+            if let Some(context) = context.as_ref().filter(|_| state.program.code.is_locking && state.work > 0) {
+                // The store forgets old snapshots during a long pause.
+                let lsn = context.get_visible_lsn();
+                state.snapshots.iter_mut().flatten().for_each(|snapshot| snapshot.lsn = lsn);
+            }
+            let outcome = machine::Execution { state, flags, context: context.as_ref() }.run();
+            if let Some(context) = context {
+                self.has_new_locks |= context.has_new_locks.get();
+                self.is_queued = context.is_queued.get();
+            }
             match outcome {
                 Ok(None) => {
                     let rows = state.get_result().iter().map(|row| convert_row(py, row));
@@ -158,8 +126,26 @@ impl Execution {
         Ok(())
     }
 
-    fn remove_work_limit(&mut self) {
-        self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| state.max_work = usize::MAX);
+    fn supply(
+        &mut self,
+        rows: Vec<(Bound<PyTuple>, Bound<PyTuple>)>,
+        key_kinds: Vec<String>,
+        is_partial: bool,
+    ) -> PyResult<()> {
+        let kinds = key_kinds.iter().map(|name| parse_kind(name)).collect::<PyResult<Vec<_>>>()?;
+        self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| {
+            let (arena, supplied) = (state.arena, state.supplied.get_or_insert_default());
+            supplied.is_partial = is_partial;
+            for (key, row) in &rows {
+                let [key, data] = [encode_key(key, &kinds)?, encode_row(row)?].map(|it| &*arena.alloc_slice_copy(&it));
+                supplied.rows.push(StoredRow { key, data });
+            }
+            Ok(())
+        })
+    }
+
+    fn set_work_limit(&mut self, max_work: Option<usize>) {
+        self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| state.max_work = max_work.unwrap_or(usize::MAX));
     }
 
     fn recover(&mut self) -> bool {

@@ -7,11 +7,9 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyString, PyTuple};
 
-use super::collation::OrderedIndex;
-use super::convert::{encode_row, encode_value, to_object, to_tuple};
+use super::convert::{encode_value, to_object, to_tuple};
 use super::core::Core;
 use crate::ids::{OwnerId, SessionId, TableId};
-use crate::locks::gaps::Insertion;
 use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
 use crate::locks::report::{Counts, Entry};
@@ -33,7 +31,7 @@ pub fn parse_mode(label: &str) -> PyResult<Mode> {
     Mode::ALL.into_iter().find(|mode| mode.label() == label).ok_or_else(|| PyValueError::new_err("unknown lock mode"))
 }
 
-pub fn parse_resource(resource: &Bound<PyTuple>) -> PyResult<Name> {
+fn parse_resource(resource: &Bound<PyTuple>) -> PyResult<Name> {
     let first = resource.get_borrowed_item(0)?;
     let label = first.cast::<PyString>()?;
     let label = label.to_str()?;
@@ -80,22 +78,6 @@ pub struct Locks(Arc<crate::session::Core>);
 impl Locks {
     fn shared(&self) -> &Shared {
         &self.0.shared
-    }
-
-    /// Returns `None` if no other session has a gap lock in the table.
-    fn describe_insertion(
-        &self,
-        owner: Owner,
-        table: TableId,
-        row: &Bound<PyTuple>,
-        before: Option<&Bound<PyTuple>>,
-    ) -> PyResult<Option<Insertion>> {
-        let indexes = self.shared().latch().locks.list_gap_indexes(owner, table);
-        if indexes.is_empty() {
-            return Ok(None);
-        }
-        let (row, before) = (encode_row(row)?, before.map(encode_row).transpose()?);
-        Ok(Some(Insertion::new(table, &indexes, &row, before.as_deref())))
     }
 }
 
@@ -170,37 +152,8 @@ impl Locks {
         self.shared().change(|state| state.locks.release_all(owner.0, usize::MAX));
     }
 
-    fn add_gap(&self, owner: Ids, table: TableId, index: &OrderedIndex, start: &[u8], end: &[u8]) {
-        self.shared().latch().locks.add_gap(to_owner(owner), table, &index.0, start.to_vec()..end.to_vec());
-    }
-
     fn has_gaps(&self, owner: Ids, table: TableId) -> bool {
         !self.shared().latch().locks.list_gap_indexes(to_owner(owner), table).is_empty()
-    }
-
-    fn may_insert(
-        &self,
-        owner: Ids,
-        table: TableId,
-        row: &Bound<PyTuple>,
-        before: Option<&Bound<PyTuple>>,
-    ) -> PyResult<bool> {
-        let owner = to_owner(owner);
-        let insertion = self.describe_insertion(owner, table, row, before)?;
-        Ok(insertion.is_none_or(|one| self.shared().latch().locks.find_gap_holders(owner, &one).next().is_none()))
-    }
-
-    fn request_insertion(
-        &self,
-        owner: Ids,
-        table: TableId,
-        row: &Bound<PyTuple>,
-        before: Option<&Bound<PyTuple>>,
-        written_rows: usize,
-    ) -> PyResult<bool> {
-        let waiter = Waiter { owner: to_owner(owner), written_rows, waker: Waker::EventLoop };
-        let insertion = self.describe_insertion(waiter.owner, table, row, before)?;
-        Ok(insertion.is_none_or(|one| self.shared().change(|state| state.locks.request_insertion(waiter, one))))
     }
 
     fn count_resources(&self) -> usize {

@@ -4,7 +4,6 @@ mod collation;
 mod convert;
 mod core;
 mod counters;
-mod encoder;
 mod execution;
 mod journal;
 mod literals;
@@ -17,6 +16,7 @@ mod store;
 mod tls;
 mod transaction;
 mod write_set;
+mod writer;
 
 use pyo3::create_exception;
 use pyo3::exceptions::PyException;
@@ -41,11 +41,10 @@ mod _native {
     #[pymodule_export]
     use super::{
         StoreError, UnstorableError,
-        collation::{Collation, OrderedIndex, WeightTable},
+        collation::{Collation, WeightTable},
         convert::register_zero_dates,
         core::Core,
         counters::Counters,
-        encoder::{RowEncoder, join_packets},
         execution::Execution,
         journal::{CopyFiles, JournalCompletions, JournalThread},
         literals::split_literals,
@@ -58,6 +57,7 @@ mod _native {
         tls::{TlsConfig, TlsError, TlsSession},
         transaction::Transaction,
         write_set::TableWrites,
+        writer::{RowWriter, TableDescription, WritePlan, summarize_update},
     };
 
     #[pymodule_export]

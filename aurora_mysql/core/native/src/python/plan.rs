@@ -8,10 +8,10 @@ use pyo3::types::{PyBytes, PyTuple};
 
 use super::collation::Collation;
 use super::convert::encode_row;
-use crate::context::Executable;
-use crate::exec::command::Command;
+use super::writer::WritePlan;
 use crate::exec::functions::Zone;
 use crate::exec::machine;
+use crate::session::command::Command;
 
 pub fn to_value_error(error: impl ToString) -> PyErr {
     PyValueError::new_err(error.to_string())
@@ -44,13 +44,14 @@ impl Program {
 }
 
 #[pyclass(frozen)]
-pub struct Plan(pub Arc<dyn Executable>);
+pub struct Plan(pub Arc<Command>);
 
 #[pymethods]
 impl Plan {
     #[new]
-    fn new(program: &Program, json: &str) -> PyResult<Self> {
+    fn new(program: Option<&Program>, writes: Vec<Bound<WritePlan>>, json: &str) -> PyResult<Self> {
         let description = serde_json::from_str(json).map_err(to_value_error)?;
-        Ok(Self(Arc::new(Command { program: program.0.clone(), description })))
+        let writes = writes.iter().map(|plan| plan.get().0.clone()).collect();
+        Ok(Self(Arc::new(Command { program: program.map(|program| program.0.clone()), writes, description })))
     }
 }

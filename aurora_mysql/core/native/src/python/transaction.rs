@@ -9,20 +9,14 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
-use super::collation::OrderedIndex;
 use super::convert::to_tuple;
 use super::core::Core;
-use super::locks::parse_resource;
 use super::write_set::TableWrites;
 use crate::ids::{Lsn, OwnerId, SessionId, TableId};
 use crate::locks::Owner;
-use crate::locks::mode::Mode;
 use crate::session;
 use crate::transaction::{self, Handle, Isolation, Mark, Options, SLICE};
 use crate::value::Values;
-
-/// A locking read waits for no more of another transaction's rows. The first wait lasts until that transaction ends.
-const MAX_INCOMING_ROWS: usize = 1000;
 
 type TableRow<'py> = (TableId, Bound<'py, PyTuple>);
 
@@ -35,7 +29,7 @@ pub fn parse_isolation(label: &str) -> PyResult<Isolation> {
 pub struct Transaction {
     #[pyo3(get)]
     id: OwnerId,
-    core: Arc<session::Core>,
+    pub core: Arc<session::Core>,
     pub handle: Handle,
 }
 
@@ -140,26 +134,6 @@ impl Transaction {
     fn open_writes(&self, table: TableId, key_kinds: Vec<String>) -> PyResult<TableWrites> {
         let kinds = key_kinds.iter().map(|name| super::collation::parse_kind(name));
         Ok(TableWrites::new(self.handle.clone(), table, kinds.collect::<PyResult<_>>()?))
-    }
-
-    fn find_incoming<'py>(
-        &self,
-        py: Python<'py>,
-        table: TableId,
-        index: &OrderedIndex,
-        ranges: Vec<(Vec<u8>, Vec<u8>)>,
-    ) -> PyResult<Option<Vec<Bound<'py, PyTuple>>>> {
-        let ranges: Vec<_> = ranges.into_iter().map(|(start, end)| start..end).collect();
-        let rows = self.lock().find_incoming(table, &index.0, &ranges, MAX_INCOMING_ROWS);
-        rows.map(|rows| rows.iter().map(|row| to_tuple(py, Values(row))).collect()).transpose()
-    }
-
-    fn lock_own_row(&self, resource: &Bound<PyTuple>) -> PyResult<()> {
-        let (name, transaction) = (parse_resource(resource)?, self.lock());
-        if transaction.is_registered() {
-            self.core.shared.latch().locks.try_acquire(transaction.owner, &name, Mode::Exclusive);
-        }
-        Ok(())
     }
 
     fn mark(&self) -> Mark {

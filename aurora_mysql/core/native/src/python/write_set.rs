@@ -22,7 +22,7 @@ pub type NetChanges<'py> = (Tuples<'py>, Vec<Option<Bound<'py, PyTuple>>>, Tuple
 
 /// Encodes a key. Equal numbers of different types have the same key, as they do in Python. With the `kinds` of a
 /// primary key's columns, the result is the row store's key.
-fn encode_key(values: &Bound<PyTuple>, kinds: &[Kind]) -> PyResult<Vec<u8>> {
+pub fn encode_key(values: &Bound<PyTuple>, kinds: &[Kind]) -> PyResult<Vec<u8>> {
     let mut encoded = Vec::with_capacity(32);
     for (at, value) in Values(&encode_row(values)?).enumerate() {
         key::append_number_as(&mut encoded, kinds.get(at).copied(), value);

@@ -35,12 +35,12 @@ pub struct Group {
 }
 
 impl Group {
-    fn add(&mut self, core: &Core, id: SessionId, runner: &mut Runner) {
+    fn add(&mut self, id: SessionId, runner: &mut Runner) {
         // The queue still lists a session that Python has taken back.
         let Some(Wait::Commit { is_submitted: is_submitted @ false, .. }) = &mut runner.wait else { return };
         *is_submitted = true;
         let mut transaction = runner.transaction.as_ref().expect("a commit has a transaction").lock().unwrap();
-        transaction.complete_statement(&core.shared);
+        transaction.complete_statement();
         for (table, writes) in transaction.writes.list_tables().filter(|(_, writes)| writes.count_rows() > 0) {
             self.changes.entry(table).or_default().extend(writes.list(0).cloned());
         }
@@ -102,7 +102,7 @@ impl CommitQueue {
                 break;
             };
             drop(state);
-            core.with_session(id, |connection| group.add(core, id, &mut connection.runner));
+            core.with_session(id, |connection| group.add(id, &mut connection.runner));
         }
         group
     }

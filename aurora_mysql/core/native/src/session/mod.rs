@@ -2,6 +2,7 @@
 //!
 //! A thread locks at most one session at a time, and takes every other lock after that one.
 
+pub mod command;
 pub mod commits;
 pub mod connection;
 pub mod prepared;

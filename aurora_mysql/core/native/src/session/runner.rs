@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bumpalo::Bump;
 
 use super::Core;
+use super::command::Command;
 use super::prepared::PreparedStatements;
 use super::protocol::{
     COM_PING, COM_QUERY, COM_STMT_CLOSE, COM_STMT_EXECUTE, COM_STMT_PREPARE, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
@@ -14,11 +15,11 @@ use super::protocol::{
 };
 use super::statement::{Action, Setting, Statement, StatementCache};
 use super::statistics::{Measurement, Record, Source};
-use crate::context::{Attempt, Declined, Executable, Outcome, SessionFlags, SessionResults, Tag, Written, require};
+use crate::context::{Attempt, Declined, Outcome, SessionFlags, SessionResults, Tag, Written, require};
 use crate::ids::{Lsn, SessionId};
 use crate::literals::Query;
 use crate::locks::{Ending, Owner, WaitState, Waker};
-use crate::transaction::execution::Execution;
+use crate::transaction::context::Context;
 use crate::transaction::{Handle, Isolation, Options, Transaction};
 use crate::value::Value;
 
@@ -119,7 +120,7 @@ impl Runner {
         }
         out.truncate(start);
         if let (Some(_), Some(transaction)) = (&self.wait, &self.transaction) {
-            transaction.lock().unwrap().undo_changes(&core.shared);
+            transaction.lock().unwrap().undo_changes();
             return Ok(());
         }
         self.cancel(core);
@@ -192,7 +193,7 @@ impl Runner {
         let (statement, given) = found.ok_or(Declined::NotCompiled)?;
         let values = statement.template.fill(given);
         let outcome = match &statement.action {
-            Action::Run(plan) => self.execute(core, &statement, &**plan, &values, out, waker)?,
+            Action::Run(plan) => self.execute(core, &statement, plan, &values, out, waker)?,
             &Action::Set(setting) => return self.set(core, &statement, setting, &values, command, out),
             action => self.control_transaction(core, action).map(|()| Outcome::Written(Written::default()))?,
         };
@@ -202,11 +203,10 @@ impl Runner {
             if ends && !transaction.writes.is_empty() {
                 let Outcome::Written(written) = outcome else { return Err(Declined::Value) };
                 require(transaction.is_small(&core.shared), Declined::LargeTransaction)?;
-                transaction.raise_counters(&core.shared);
                 self.wait = Some(Wait::Commit { statement: statement.clone(), written, is_submitted: false });
                 return Ok(());
             }
-            transaction.complete_statement(&core.shared);
+            transaction.complete_statement();
             drop(transaction);
             if ends {
                 self.end_transaction(core);
@@ -323,7 +323,7 @@ impl Runner {
         &mut self,
         core: &Core,
         statement: &Arc<Statement>,
-        plan: &dyn Executable,
+        plan: &Command,
         values: &[Value],
         out: &mut Vec<u8>,
         waker: Waker,
@@ -334,8 +334,8 @@ impl Runner {
         let handle =
             self.transaction.take().unwrap_or_else(|| self.begin(core, status & STATUS_AUTOCOMMIT != 0, false));
         let handle = &*self.transaction.insert(handle);
-        let mut transaction = handle.lock().unwrap();
-        let status = status | describe_status(transaction.options);
+        let context = Context::new(&core.shared, handle, flags, lock_timeout.and(Some(waker)));
+        let status = status | describe_status(context.options);
         let mut sequence = 1;
         if let Some((header, next)) = &statement.header {
             out.extend_from_slice(header);
@@ -345,10 +345,8 @@ impl Runner {
                 sequence = sequence.wrapping_add(1);
             }
         }
-        let mut execution =
-            Execution::new(&core.shared, handle, &mut transaction, flags, lock_timeout.and(Some(waker)));
-        let result = plan.execute(&mut execution, values, out, sequence);
-        if execution.is_queued {
+        let (result, transaction) = (plan.execute(&context, values, out, sequence), context.transaction());
+        if context.is_queued.get() {
             self.wait =
                 Some(Wait::Lock { statement: statement.clone(), owner: transaction.owner, since: Instant::now() });
             return Err(Declined::LockWait);

@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, RwLock};
 
+use super::command::Command;
 use super::statistics::Totals;
 use super::template::Template;
-use crate::context::{Executable, Tag};
+use crate::context::Tag;
 use crate::transaction::Isolation;
 
 /// The most plans of one text. They differ in the values or the kinds of its parameters.
@@ -17,7 +18,7 @@ pub enum Action {
     Commit,
     Rollback,
     Set(Setting),
-    Run(Arc<dyn Executable>),
+    Run(Arc<Command>),
 }
 
 #[derive(Clone, Copy)]

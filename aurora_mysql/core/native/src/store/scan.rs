@@ -24,6 +24,7 @@ const MAX_ENTRIES: usize = 200_000;
 const MAX_RESULT_BYTES: usize = 8 << 20;
 const MAX_READ_TIME: Duration = Duration::from_millis(50);
 
+#[derive(Clone)]
 pub enum KeyRange {
     /// One whole primary key.
     Point(Vec<u8>),

@@ -1,13 +1,12 @@
 //! Transactions: a read view, a write set and savepoints. Their locks are in the lock manager.
 //!
 //! The core and Python run statements in the same transaction, one statement at a time. Other sessions read its write
-//! set for dirty reads and gap locks. A native statement holds the transaction's mutex from start to end, so another
-//! session never finds a row that has passed the gap locks but is not written yet.
+//! set for dirty reads and gap locks.
 //!
 //! Committed rows change only on Python's event loop, which makes a commit visible before its locks are released.
 
+pub mod context;
 pub mod counters;
-pub mod execution;
 #[cfg(test)]
 mod model_test;
 pub mod shared;
@@ -17,12 +16,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use crate::context::{Attempt, Declined, require};
 use crate::ids::{Lsn, TableId};
 use crate::key::OrderedIndex;
 use crate::locks::Owner;
 use crate::locks::gaps::{KeyRange, find_new_entry};
-use crate::store::record::Bytes;
-use execution::StatementLog;
+use context::StatementLog;
 use shared::{Shared, State, View};
 use write_set::WriteSet;
 
@@ -45,6 +44,11 @@ pub enum Isolation {
 
 impl Isolation {
     pub const ALL: [Self; 4] = [Self::ReadUncommitted, Self::ReadCommitted, Self::RepeatableRead, Self::Serializable];
+
+    /// Returns whether locking reads and writes keep the ranges that they search free of new rows.
+    pub fn locks_gaps(self) -> bool {
+        matches!(self, Self::RepeatableRead | Self::Serializable)
+    }
 
     /// Returns the value of the variable transaction_isolation.
     pub fn label(self) -> &'static str {
@@ -162,34 +166,29 @@ impl Transaction {
         })
     }
 
-    /// Returns up to `limit` of the rows that this transaction has brought into `ranges` of an index.
+    /// Passes the stored key and the data of a row that this transaction has brought into a range to `accept`.
     ///
-    /// `None` means that the caller must call again: this call has indexed only some of many rows, or the table has
-    /// batches that Python must expand.
-    pub fn find_incoming(
+    /// Declines if the caller must call again: this call has indexed only some of many rows, or the table has batches
+    /// that Python must expand.
+    pub fn find_incoming<T>(
         &mut self,
         table: TableId,
         index: &OrderedIndex,
-        ranges: &[KeyRange],
-        limit: usize,
-    ) -> Option<Vec<Bytes>> {
-        let Some(writes) = self.writes.get_mut(table).filter(|_| self.is_registered) else { return Some(Vec::new()) };
-        if writes.count_batch_rows() > 0 {
-            return None;
-        }
+        range: &KeyRange,
+        accept: impl Fn(&[u8], &[u8]) -> T,
+    ) -> Attempt<Option<T>> {
+        let Some(writes) = self.writes.get_mut(table).filter(|_| self.is_registered) else { return Ok(None) };
+        require(writes.count_batch_rows() == 0, Declined::BulkRows)?;
         let name = [b"gaps ", &index.compute_name()[..]].concat();
         let keys: Vec<_> = (writes.list_unindexed(&name, SLICE).into_iter())
             .map(|(slot, one)| (slot, one.after().and_then(|row| find_new_entry(index, row, one.before.as_deref()))))
             .collect();
         let is_complete = keys.len() < SLICE;
         writes.add_to_index(&name, keys);
-        let writes = &*writes;
-        let found = ranges.iter().flat_map(|range| {
-            // A row that was in the range before is found and locked like any committed row.
-            let is_new =
-                |before: &Option<Bytes>| before.as_ref().is_none_or(|row| !range.contains(&index.encode_row(row)));
-            writes.search(Some(&name), &range.start, &range.end).filter(move |(_, change)| is_new(&change.before))
-        });
-        is_complete.then(|| found.take(limit).map(|(_, change)| change.row.clone()).collect())
+        require(is_complete, Declined::BulkRows)?;
+        // A row that was in the range before is found and locked like any committed row.
+        let is_new = |before: Option<&[u8]>| before.is_none_or(|row| !range.contains(&index.encode_row(row)));
+        let mut found = writes.search(Some(&name), &range.start, &range.end);
+        Ok(found.find(|(_, change)| is_new(change.before.as_deref())).map(|(key, change)| accept(key, &change.row)))
     }
 }

@@ -9,6 +9,8 @@ use super::Handle;
 use super::counters::Counters;
 use crate::context::{Attempt, Declined, TableSnapshot};
 use crate::ids::{Lsn, OwnerId, TableId};
+use crate::locks::mode::Mode;
+use crate::locks::name::{Kind, Name};
 use crate::locks::{LockManager, Owner, Waker};
 use crate::store::{Store, Table};
 
@@ -43,6 +45,13 @@ impl State {
         let (store, table) = self.readable.get(&id).ok_or(Declined::NotInRowStore)?.clone();
         *self.hits.entry(id).or_default() += 1;
         Ok(TableSnapshot { store, table, lsn: self.visible_lsn })
+    }
+
+    /// Returns the transactions that may have uncommitted rows in a table.
+    pub fn list_writers(&self, table: TableId) -> Vec<(Owner, Handle)> {
+        let holders = self.locks.list_holders(&Name::of_table(Kind::Table, table)).into_iter();
+        let writers = holders.filter(|(_, mode)| mode.intention() == Mode::IntentExclusive);
+        writers.filter_map(|(owner, _)| Some((owner, self.transactions.get(&owner.id)?.clone()))).collect()
     }
 
     pub fn end_view(&mut self, transaction: OwnerId) {

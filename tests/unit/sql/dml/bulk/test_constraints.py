@@ -17,9 +17,9 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.dml.bulk.constraints import BulkConstraintChecker
-from aurora_mysql.sql.dml.rows import locked_rows
 from aurora_mysql.sql.execution.executor import Executor
 from aurora_mysql.sql.result import ResultSet
+from aurora_mysql.sql.write import locked_rows
 from tests.support.exhaustive import mark_seeds
 from tests.support.outcomes import outcomes_of
 from tests.support.schema_session import SchemaSession, with_session

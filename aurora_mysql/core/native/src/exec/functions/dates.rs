@@ -20,7 +20,7 @@ pub enum Zone {
 }
 
 impl Zone {
-    fn find_offset_us(&self, utc_us: i64) -> Option<i64> {
+    pub fn find_offset_us(&self, utc_us: i64) -> Option<i64> {
         let offset_s = match self {
             Self::Fixed { offset_s } => *offset_s,
             Self::Named(zone) => zone.find_local_time_type(utc_us.div_euclid(SECOND_US)).ok()?.ut_offset(),
@@ -29,7 +29,7 @@ impl Zone {
     }
 
     /// Returns the least and the greatest offset that a local time may have.
-    fn find_offsets_us(&self, local_us: i64) -> Option<(i64, i64)> {
+    pub fn find_offsets_us(&self, local_us: i64) -> Option<(i64, i64)> {
         let (before, after) = (self.find_offset_us(local_us - DAY_US)?, self.find_offset_us(local_us + DAY_US)?);
         Some((before.min(after), before.max(after)))
     }

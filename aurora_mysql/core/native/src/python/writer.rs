@@ -1,0 +1,256 @@
+//! Runs the row writer on the event loop, where it pauses for Python's answers.
+
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+use std::task::{self, Poll, Waker};
+
+use bumpalo::Bump;
+use pyo3::IntoPyObjectExt;
+use pyo3::exceptions::{PyRuntimeError, PyValueError};
+use pyo3::prelude::*;
+use pyo3::types::{PyFloat, PyInt, PyList, PyString, PyTuple};
+
+use super::convert::{encode_row, encode_value, to_object, to_tuple};
+use super::plan::{Program, to_value_error};
+use super::transaction::Transaction;
+use crate::context::{Declined, SessionFlags, Written};
+use crate::session::Core;
+use crate::transaction::Handle;
+use crate::transaction::context::Context;
+use crate::value::{Value, Values, encode_values};
+use crate::write::description::{Plan, Table};
+use crate::write::operation::Operation;
+use crate::write::progress::{Progress, describe_update};
+use crate::write::{Answer, Exchange, Input, Mark, Outcome, Stop, Writer};
+
+fn unwrap_programs(programs: Vec<Bound<Program>>) -> Vec<Arc<crate::exec::machine::Program>> {
+    programs.iter().map(|program| program.get().0.clone()).collect()
+}
+
+#[pyclass(frozen)]
+pub struct TableDescription(Arc<Table>);
+
+#[pymethods]
+impl TableDescription {
+    #[new]
+    fn new(json: &str, keys: &Program, programs: Vec<Bound<Program>>, initial: &Bound<PyTuple>) -> PyResult<Self> {
+        let (definition, programs) = (serde_json::from_str(json).map_err(to_value_error)?, unwrap_programs(programs));
+        Ok(Self(Arc::new(Table { definition, keys: keys.0.clone(), programs, initial: encode_row(initial)? })))
+    }
+}
+
+#[pyclass(frozen)]
+pub struct WritePlan(pub Arc<Plan>);
+
+#[pymethods]
+impl WritePlan {
+    #[new]
+    fn new(
+        table: &TableDescription,
+        json: &str,
+        programs: Vec<Bound<Program>>,
+        constants: &Bound<PyTuple>,
+    ) -> PyResult<Self> {
+        let (rules, programs) = (serde_json::from_str(json).map_err(to_value_error)?, unwrap_programs(programs));
+        Ok(Self(Arc::new(Plan { table: table.0.clone(), rules, programs, constants: encode_row(constants)? })))
+    }
+}
+
+/// An input row, with the marks of its values unless all are plain.
+#[derive(Default)]
+struct EncodedInput(Vec<u8>, Vec<Mark>);
+
+impl EncodedInput {
+    /// `default` is the object that stands for the keyword DEFAULT.
+    fn new(row: &Bound<PyAny>, default: &Bound<PyAny>) -> PyResult<Self> {
+        let mut input = Self::default();
+        for object in row.try_iter()? {
+            let object = object?;
+            let is_subclass = (object.is_instance_of::<PyString>() && !object.is_exact_instance_of::<PyString>())
+                || (object.is_instance_of::<PyInt>() && !object.is_exact_instance_of::<PyInt>())
+                || (object.is_instance_of::<PyFloat>() && !object.is_exact_instance_of::<PyFloat>());
+            input.1.push(if object.is(default) || encode_value(&object, &mut input.0).is_err() {
+                Value::Null.write(&mut input.0);
+                if object.is(default) { Mark::Default } else { Mark::Special }
+            } else if is_subclass {
+                Mark::Special
+            } else {
+                Mark::Plain
+            });
+        }
+        Ok(input)
+    }
+
+    fn decode<'a>(&'a self, arena: &'a Bump, number: usize) -> Input<'a> {
+        let values = bumpalo::collections::Vec::from_iter_in(Values(&self.0), arena).into_bump_slice();
+        Input { values, marks: &self.1, number }
+    }
+}
+
+/// What all operations of a statement share.
+struct Statement {
+    core: Arc<Core>,
+    handle: Handle,
+    plan: Arc<Plan>,
+    flags: SessionFlags,
+    literals: EncodedInput,
+}
+
+impl Statement {
+    /// Returns the encoded rows that the operation produces.
+    async fn run(
+        &self,
+        operation: Operation,
+        inputs: &[EncodedInput],
+        exchange: &Exchange,
+        progress: &mut Progress,
+    ) -> Outcome<Vec<Vec<u8>>> {
+        let (context, arena) = (Context::assisted(&self.core.shared, &self.handle, self.flags), Bump::new());
+        let mut writer =
+            Writer::new(&context, Some(exchange), &self.plan, self.literals.decode(&arena, 0), &arena, progress);
+        let mut rows = Vec::new();
+        for (number, input) in inputs.iter().enumerate() {
+            rows.extend(writer.run(operation, input.decode(&arena, number)).await?.map(encode_values));
+        }
+        Ok(rows)
+    }
+}
+
+struct Running {
+    future: Pin<Box<dyn Future<Output = (Progress, Outcome<Vec<Vec<u8>>>)>>>,
+    exchange: Rc<Exchange>,
+}
+
+// SAFETY: Python's garbage collector may drop a writer on any thread. All references to the future's arena and to the
+// exchange are in this struct and move with it, and the future holds no mutex while it pauses.
+#[allow(unsafe_code)]
+unsafe impl Send for Running {}
+
+#[pyclass]
+pub struct RowWriter {
+    statement: Arc<Statement>,
+    default: Py<PyAny>,
+    progress: Progress,
+    running: Mutex<Option<Running>>,
+}
+
+/// The fields of `WriterOptions` in `core/types.py`.
+#[derive(FromPyObject)]
+struct Options {
+    counts_found_rows: bool,
+    checks_foreign_keys: bool,
+    start_time_us: i64,
+    id_step: Option<i128>,
+    max_string_bytes: usize,
+}
+
+fn convert_written(written: Written) -> (u64, u64, String) {
+    (written.affected_rows, written.insert_id, written.info)
+}
+
+#[pyfunction]
+pub fn summarize_update(matched: u64, changed: u64, counts_found_rows: bool, warnings: u64) -> (u64, u64, String) {
+    convert_written(describe_update(matched, changed, counts_found_rows, warnings))
+}
+
+impl RowWriter {
+    fn poll<'py>(&mut self, py: Python<'py>, answer: Option<Answer>) -> PyResult<Bound<'py, PyAny>> {
+        let slot = self.running.get_mut().unwrap();
+        let running = slot.as_mut().ok_or_else(|| PyRuntimeError::new_err("no operation is running"))?;
+        running.exchange.answer.set(answer);
+        if let Poll::Ready((progress, outcome)) =
+            running.future.as_mut().poll(&mut task::Context::from_waker(Waker::noop()))
+        {
+            (self.progress, *slot) = (progress, None);
+            let rows = outcome.map_err(|stop| {
+                let reason = if let Stop::Declined(reason) = stop { reason } else { Declined::Constraint };
+                PyRuntimeError::new_err(format!("the row writer has stopped: {reason:?}"))
+            })?;
+            let rows = rows.iter().map(|row| to_tuple(py, Values(row))).collect::<PyResult<Vec<_>>>()?;
+            return PyList::new(py, rows)?.into_bound_py_any(py);
+        }
+        let request = running.exchange.request.take().ok_or_else(|| PyRuntimeError::new_err("there is no request"))?;
+        let values = Values(&request.values).map(|value| to_object(py, value));
+        let rows = request.rows.iter().map(|row| to_tuple(py, Values(row)).map(Bound::into_any));
+        (request.name, request.table, values.chain(rows).collect::<PyResult<Vec<_>>>()?).into_bound_py_any(py)
+    }
+}
+
+#[pymethods]
+impl RowWriter {
+    #[new]
+    fn new(
+        plan: &WritePlan,
+        transaction: &Transaction,
+        literals: &Bound<PyAny>,
+        default: Bound<PyAny>,
+        options: Options,
+    ) -> PyResult<Self> {
+        let Options { counts_found_rows, checks_foreign_keys, start_time_us, id_step, max_string_bytes } = options;
+        let statement = Arc::new(Statement {
+            core: transaction.core.clone(),
+            handle: transaction.handle.clone(),
+            plan: plan.0.clone(),
+            flags: SessionFlags { counts_found_rows, checks_foreign_keys, max_string_bytes, ..Default::default() },
+            literals: EncodedInput::new(literals, &default)?,
+        });
+        let mut progress = Progress::new(Some(start_time_us));
+        progress.ids.step = id_step;
+        Ok(Self { statement, default: default.unbind(), progress, running: Mutex::default() })
+    }
+
+    fn start<'py>(&mut self, operation: &str, rows: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
+        let py = rows.py();
+        let operation = Operation::parse(operation).ok_or_else(|| PyValueError::new_err("unknown operation"))?;
+        let inputs = rows.try_iter()?.map(|row| EncodedInput::new(&row?, self.default.bind(py)));
+        let inputs = inputs.collect::<PyResult<Vec<_>>>()?;
+        let (statement, exchange) = (self.statement.clone(), Rc::new(Exchange::default()));
+        let (shared, mut progress) = (exchange.clone(), self.progress.take());
+        let future = Box::pin(async move {
+            let outcome = statement.run(operation, &inputs, &shared, &mut progress).await;
+            (progress, outcome)
+        });
+        *self.running.get_mut().unwrap() = Some(Running { future, exchange });
+        self.poll(py, None)
+    }
+
+    fn answer<'py>(&mut self, answer: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
+        let converted = if let Ok(table) = answer.cast::<TableDescription>() {
+            Answer::Table(table.get().0.clone())
+        } else if answer.is_none() {
+            Answer::Rows(Vec::new())
+        } else {
+            Answer::Rows(answer.try_iter()?.map(|row| encode_row(row?.cast()?)).collect::<PyResult<_>>()?)
+        };
+        self.poll(answer.py(), Some(converted))
+    }
+
+    fn skip_row<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        self.poll(py, Some(Answer::Skip))
+    }
+
+    fn get_counts(&self) -> (u64, u64, u64, u64, u64, u64, u64, i128) {
+        let Progress { rows, matched, affected, unchanged, duplicates, deleted, first_id, last_id, .. } = self.progress;
+        (rows, matched, affected, unchanged, duplicates, deleted, first_id, last_id)
+    }
+
+    fn set_counts(&mut self, counts: (u64, u64, u64, u64, u64, u64, u64, i128)) {
+        let it = &mut self.progress;
+        (it.rows, it.matched, it.affected, it.unchanged, it.duplicates, it.deleted, it.first_id, it.last_id) = counts;
+    }
+
+    fn expect_rows(&mut self, count: u64) {
+        self.progress.ids.expected_rows = count;
+    }
+
+    fn give_back_ids(&mut self, ids: Vec<i128>) -> (i128, i128) {
+        ids.into_iter().rev().for_each(|id| self.progress.ids.give_back(id));
+        (self.progress.ids.next, self.progress.ids.end)
+    }
+
+    fn summarize_insert(&self, has_several_rows: bool, warnings: u64, function_id: i128) -> (u64, u64, String) {
+        let counts_found = self.statement.flags.counts_found_rows;
+        convert_written(self.progress.describe_insert(counts_found, has_several_rows, warnings, function_id as u64))
+    }
+}

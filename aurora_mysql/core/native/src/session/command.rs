@@ -1,0 +1,190 @@
+//! A client's statement that the core runs by itself: a program, the writes for its rows, or both.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::task::{self, Poll, Waker};
+
+use bumpalo::Bump;
+use serde::Deserialize;
+
+use crate::collation::has_only_bytes_up_to;
+use crate::context::{Attempt, Declined, Outcome, Written, require};
+use crate::exec::Row;
+use crate::exec::machine::{Execution, Program, State};
+use crate::exec::output::Output;
+use crate::transaction::context::Context;
+use crate::value::{Kind, Value};
+use crate::write::description::Plan;
+use crate::write::progress::{Progress, describe_update};
+use crate::write::{self, Input, Stop, Writer};
+
+/// A thread frees its arena if a statement made it larger than this.
+const MAX_IDLE_ARENA_BYTES: usize = 1 << 20;
+/// A locking program is left to Python if its rows change during this many passes.
+const MAX_PASSES: usize = 4;
+
+thread_local! {
+    static ARENA: RefCell<Bump> = RefCell::default();
+}
+
+/// `sql/execution/commands.py` writes the JSON.
+#[derive(Deserialize)]
+pub struct Description {
+    /// The kind of each literal, or `None` for NULL.
+    literals: Vec<Option<Kind>>,
+    /// A literal or a result with a larger byte is outside the session's character set.
+    max_byte: u8,
+    /// The number of warnings about the statement's syntax.
+    warnings: u64,
+    action: Action,
+}
+
+#[derive(Deserialize)]
+enum Action {
+    Select(Output),
+    /// Each row has `row_width` literals, unless that is 0. The `tail` of ON DUPLICATE KEY UPDATE follows the first.
+    Insert {
+        row_width: usize,
+        tail: usize,
+    },
+    Update,
+    Delete,
+}
+
+pub struct Command {
+    pub program: Option<Arc<Program>>,
+    pub writes: Vec<Arc<Plan>>,
+    pub description: Description,
+}
+
+/// Runs an operation of a writer that has nobody to ask, and so never pauses.
+fn complete(operation: impl Future<Output = write::Outcome>) -> Attempt<()> {
+    match std::pin::pin!(operation).poll(&mut task::Context::from_waker(Waker::noop())) {
+        Poll::Ready(Ok(())) => Ok(()),
+        Poll::Ready(Err(Stop::Declined(reason))) => Err(reason),
+        Poll::Ready(Err(Stop::Skipped)) | Poll::Pending => Err(Declined::Constraint),
+    }
+}
+
+fn to_input(values: Row) -> Input {
+    Input { values, ..Input::default() }
+}
+
+impl Command {
+    /// Runs the statement. A query appends its row packets to `response`, numbered from `sequence`.
+    pub fn execute(
+        &self,
+        context: &Context,
+        literals: &[Value],
+        response: &mut Vec<u8>,
+        sequence: u8,
+    ) -> Attempt<Outcome> {
+        require(self.accepts(literals), Declined::Value)?;
+        let start = response.len();
+        let outcome = ARENA.with_borrow_mut(|arena| {
+            let outcome = self.run(context, arena, literals, response, sequence);
+            if arena.allocated_bytes() > MAX_IDLE_ARENA_BYTES {
+                *arena = Bump::new();
+            }
+            arena.reset();
+            outcome
+        });
+        outcome.inspect_err(|_| response.truncate(start))
+    }
+
+    fn accepts(&self, literals: &[Value]) -> bool {
+        let Description { literals: kinds, max_byte, .. } = &self.description;
+        literals.len() == kinds.len()
+            && kinds.iter().zip(literals).all(|pair| match pair {
+                (None, Value::Null)
+                | (Some(Kind::Decimal), Value::Decimal(_))
+                | (Some(Kind::Float), Value::Float(_))
+                | (Some(Kind::Bytes), Value::Bytes(_)) => true,
+                // Larger integers are decimals in MySQL.
+                (Some(Kind::Int), Value::Int(number)) => (i64::MIN.into()..=u64::MAX.into()).contains(number),
+                (Some(Kind::Text), Value::Text(text)) => {
+                    str::from_utf8(text).is_ok() && has_only_bytes_up_to(text, *max_byte)
+                }
+                _ => false,
+            })
+    }
+
+    fn run<'a>(
+        &'a self,
+        context: &'a Context<'a>,
+        arena: &'a Bump,
+        literals: Row<'a>,
+        response: &mut Vec<u8>,
+        sequence: u8,
+    ) -> Attempt<Outcome> {
+        let Description { action, max_byte, warnings, .. } = &self.description;
+        if let &Action::Insert { row_width, tail } = action {
+            return self.insert(context, arena, literals, row_width, tail).map(Outcome::Written);
+        }
+        let state = self.find_rows(context, arena, literals)?;
+        let rows = state.get_result();
+        if let Action::Select(output) = action {
+            output.append_rows(rows, *max_byte, response, sequence)?;
+            return Ok(Outcome::Rows { sent: rows.len() as u64, found: state.count_found_rows() });
+        }
+        let (mut matched, mut affected_rows, mut start_time_us) = (0, 0, state.start_time_us);
+        for plan in &self.writes {
+            let mut progress = Progress::new(start_time_us);
+            let mut writer = Writer::new(context, None, plan, to_input(literals), arena, &mut progress);
+            for input in rows.iter().copied().map(to_input) {
+                if let Action::Update = action {
+                    complete(writer.update(input))
+                } else {
+                    complete(writer.delete(input))
+                }?;
+            }
+            drop(writer);
+            (matched, affected_rows) = (matched + progress.matched, affected_rows + progress.affected);
+            start_time_us = progress.start_time_us;
+        }
+        Ok(Outcome::Written(match action {
+            Action::Update => describe_update(matched, affected_rows, context.flags.counts_found_rows, *warnings),
+            _ => Written { affected_rows, ..Written::default() },
+        }))
+    }
+
+    /// Runs the program. `exec/locking.rs` explains why a locking one may need several passes.
+    fn find_rows<'a>(&'a self, context: &'a Context<'a>, arena: &'a Bump, literals: Row<'a>) -> Attempt<State<'a>> {
+        let program = self.program.as_deref().ok_or(Declined::NotCompiled)?;
+        require(!program.should_skip(), Declined::ManyRows)?;
+        let open = if program.code.is_locking { Context::read_latest } else { Context::read };
+        for pass in 0..MAX_PASSES {
+            let snapshots = program.code.tables.iter().map(|&table| open(context, table).map(Some));
+            let mut state = State::new(program, arena, literals, snapshots.collect::<Attempt<_>>()?);
+            context.has_new_locks.set(false);
+            let request = Execution { state: &mut state, flags: context.flags, context: Some(context) }.run()?;
+            require(request.is_none(), Declined::Value)?;
+            let first_lsn = state.snapshots.iter().flatten().map(|snapshot| snapshot.lsn).min();
+            let is_stable = !program.code.is_locking || (pass > 0 && !context.has_new_locks.get());
+            if is_stable || first_lsn.is_none_or(|lsn| lsn == context.get_visible_lsn()) {
+                return Ok(state);
+            }
+        }
+        Err(Declined::LockWait)
+    }
+
+    fn insert<'a>(
+        &'a self,
+        context: &'a Context<'a>,
+        arena: &'a Bump,
+        literals: Row<'a>,
+        row_width: usize,
+        tail: usize,
+    ) -> Attempt<Written> {
+        let plan = self.writes.first().ok_or(Declined::NotCompiled)?;
+        let first_width = if row_width == 0 { literals.len() } else { row_width + tail };
+        let (first, others) = literals.split_at_checked(first_width).ok_or(Declined::Value)?;
+        let rows = std::iter::once(first).chain(others.chunks(row_width.max(1)));
+        let (mut progress, count) = (Progress::new(None), rows.clone().count() * plan.rules.new_rows.len());
+        progress.ids.expected_rows = count as u64;
+        let mut writer = Writer::new(context, None, plan, to_input(first), arena, &mut progress);
+        rows.map(to_input).try_for_each(|input| complete(writer.insert_values(input)))?;
+        drop(writer);
+        Ok(progress.describe_insert(context.flags.counts_found_rows, count > 1, self.description.warnings, 0))
+    }
+}

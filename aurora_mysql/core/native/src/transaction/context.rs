@@ -1,0 +1,313 @@
+//! Gives a running statement its transaction's locks and rows, and undoes or completes a statement of the core.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::{Arc, MutexGuard};
+
+use super::shared::{Shared, State};
+use super::write_set::RowChange;
+use super::{Handle, Isolation, Options, Transaction};
+use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot, require};
+use crate::ids::{Lsn, TableId};
+use crate::key::OrderedIndex;
+use crate::locks::gaps::{Insertion, KeyRange};
+use crate::locks::mode::Mode;
+use crate::locks::name::{Kind, Name};
+use crate::locks::{LockManager, Owner, Waiter, Waker};
+
+/// What is needed to undo or to repeat the statement that the core runs by itself.
+#[derive(Default)]
+pub struct StatementLog {
+    /// The marks in the write set and in the list of locks, from when the statement first locked a table.
+    earlier_writes: Option<usize>,
+    earlier_locks: Option<usize>,
+    generated_ids: Vec<(TableId, Range<u64>)>,
+    /// The ids of an attempt that had to wait for a lock. The next attempt gets the same ones.
+    kept_ids: VecDeque<(TableId, Range<u64>)>,
+}
+
+impl Transaction {
+    /// Makes the running statement's changes part of the transaction.
+    pub fn complete_statement(&mut self) {
+        self.statement = StatementLog::default();
+        self.is_new = false;
+    }
+
+    /// Undoes the running statement's changes, but keeps its locks and ids for another attempt.
+    pub fn undo_changes(&mut self) {
+        let log = &mut self.statement;
+        if let Some(mark) = log.earlier_writes {
+            self.writes.roll_back(mark, usize::MAX, |_, _| {});
+        }
+        log.generated_ids.drain(..).rev().for_each(|ids| log.kept_ids.push_front(ids));
+    }
+
+    /// Undoes the running statement. The transaction keeps the tables that it has used, but not their new row locks.
+    pub fn undo_statement(&mut self, shared: &Shared) {
+        self.undo_changes();
+        let log = std::mem::take(&mut self.statement);
+        for (table, values) in log.kept_ids.into_iter().rev() {
+            shared.counters.update(table, |counter| counter.release(values));
+        }
+        let Some(mark) = log.earlier_locks else { return };
+        shared.change(|state| {
+            for entry in state.locks.list_held(self.owner.id, mark..usize::MAX) {
+                if matches!(entry.name.kind(), Kind::Row | Kind::Unique) {
+                    state.locks.release(self.owner.id, &entry.name, mark);
+                }
+            }
+        });
+    }
+}
+
+/// The outcome of a request for a lock that doesn't wait.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Grant {
+    /// The transaction had the lock already.
+    Held,
+    /// The transaction had the lock in no mode, or in this weaker one.
+    New(Option<Mode>),
+    Busy,
+}
+
+/// One attempt to run a statement. Its methods hold the transaction's mutex only while they run.
+pub struct Context<'a> {
+    shared: &'a Shared,
+    handle: &'a Handle,
+    owner: Owner,
+    pub options: Options,
+    pub flags: SessionFlags,
+    /// `None` if the statement must not wait for a lock.
+    waker: Option<Waker>,
+    /// Python runs the statement: it checks that the session may use each table, and undoes the statement if it fails.
+    is_assisted: bool,
+    read_lsn: Cell<Option<Lsn>>,
+    /// The intention locks that the statement has taken, and whether the lock on the table covers its rows.
+    intentions: RefCell<Vec<(TableId, Mode, bool)>>,
+    /// The statement is in the queue of a lock.
+    pub is_queued: Cell<bool>,
+    /// The statement has locked a row, a gap or a table that the transaction didn't have.
+    pub has_new_locks: Cell<bool>,
+}
+
+impl<'a> Context<'a> {
+    pub fn new(shared: &'a Shared, handle: &'a Handle, flags: SessionFlags, waker: Option<Waker>) -> Self {
+        let Transaction { owner, options, .. } = *handle.lock().unwrap();
+        let (read_lsn, intentions, is_queued, has_new_locks) = Default::default();
+        let is_assisted = false;
+        Self {
+            shared,
+            handle,
+            owner,
+            options,
+            flags,
+            waker,
+            is_assisted,
+            read_lsn,
+            intentions,
+            is_queued,
+            has_new_locks,
+        }
+    }
+
+    pub fn assisted(shared: &'a Shared, handle: &'a Handle, flags: SessionFlags) -> Self {
+        Self { is_assisted: true, ..Self::new(shared, handle, flags, Some(Waker::EventLoop)) }
+    }
+
+    pub fn transaction(&self) -> MutexGuard<'a, Transaction> {
+        self.handle.lock().unwrap()
+    }
+
+    pub fn get_visible_lsn(&self) -> Lsn {
+        self.shared.latch().visible_lsn
+    }
+
+    /// Returns the table's newest visible rows, and keeps its definition from changing.
+    fn open(&self, transaction: &mut Transaction, state: &mut State, table: TableId) -> Attempt<TableSnapshot> {
+        let has_batches = transaction.writes.get(table).is_some_and(|writes| writes.count_batch_rows() > 0);
+        require(!has_batches, Declined::BulkRows)?;
+        let snapshot = state.open(table)?;
+        if !transaction.tables.contains(&table) {
+            require(!self.flags.has_old_catalog, Declined::LockWait)?;
+            transaction.register(state, self.handle);
+            let name = Name::of_table(Kind::Metadata, table);
+            require(!state.is_writer || state.locks.try_acquire(self.owner, &name, Mode::Shared), Declined::LockWait)?;
+            transaction.tables.insert(table);
+        }
+        Ok(snapshot)
+    }
+
+    /// Opens a table for a plain read. All plain reads of a statement see the same LSN.
+    pub fn read(&self, table: TableId) -> Attempt<TableSnapshot> {
+        let (mut transaction, mut state) = (self.transaction(), self.shared.latch());
+        let mut snapshot = if self.options.is_autocommit {
+            let is_free = !state.is_writer || state.locks.is_free(&Name::of_table(Kind::Metadata, table), Mode::Shared);
+            require(is_free, Declined::LockWait)?;
+            state.open(table)?
+        } else {
+            self.open(&mut transaction, &mut state, table)?
+        };
+        if !self.options.is_autocommit && self.options.isolation == Isolation::RepeatableRead {
+            require(state.allows_views || transaction.view_lsn.is_some(), Declined::InstanceState)?;
+            snapshot.lsn = transaction.open_view(&mut state);
+        }
+        snapshot.lsn = self.read_lsn.get().unwrap_or(snapshot.lsn);
+        self.read_lsn.set(Some(snapshot.lsn));
+        Ok(snapshot)
+    }
+
+    /// Returns the table's newest committed rows. Those that the transaction has not locked may change afterwards.
+    pub fn read_latest(&self, table: TableId) -> Attempt<TableSnapshot> {
+        self.open(&mut self.transaction(), &mut self.shared.latch(), table)
+    }
+
+    /// Takes the lock on a table that precedes locks in `mode` on its rows. Returns whether those are unnecessary,
+    /// because the transaction has the whole table, or `None` if the lock is busy.
+    pub fn try_lock_table(&self, table: TableId, mode: Mode) -> Attempt<Option<bool>> {
+        let (intention, mut known) = (mode.intention(), self.intentions.borrow_mut());
+        if let Some(&(.., is_whole)) = known.iter().find(|one| (one.0, one.1) == (table, intention)) {
+            return Ok(Some(is_whole));
+        }
+        let (mut transaction, mut state) = (self.transaction(), self.shared.latch());
+        if !self.is_assisted {
+            self.open(&mut transaction, &mut state, table)?;
+            let may_write = state.is_writer && !state.is_write_guarded;
+            require(may_write && state.locks.is_free(&Name::global(), Mode::IntentExclusive), Declined::InstanceState)?;
+            require(intention == Mode::IntentShared || !self.options.is_read_only, Declined::SessionState)?;
+            let Transaction { statement, writes, .. } = &mut *transaction;
+            statement.earlier_writes.get_or_insert(writes.mark());
+            statement.earlier_locks.get_or_insert(state.locks.mark(self.owner.id));
+        }
+        let name = Name::of_table(Kind::Table, table);
+        let held = match self.grant(&mut state.locks, &name, intention) {
+            Grant::Busy => return require(self.is_assisted, Declined::LockWait).map(|()| None),
+            Grant::New(None) => None,
+            _ => state.locks.get_mode(self.owner.id, &name),
+        };
+        let is_whole = matches!(held, Some(Mode::Shared | Mode::Exclusive));
+        known.push((table, intention, is_whole));
+        Ok(Some(is_whole))
+    }
+
+    fn grant(&self, locks: &mut LockManager, name: &Name, mode: Mode) -> Grant {
+        let held = locks.get_mode(self.owner.id, name);
+        if held.is_some_and(|held| held.join(mode) == held) {
+            return Grant::Held;
+        }
+        self.has_new_locks.set(true);
+        if locks.try_acquire(self.owner, name, mode) { Grant::New(held) } else { Grant::Busy }
+    }
+
+    pub fn try_lock(&self, name: &Name, mode: Mode) -> Grant {
+        self.grant(&mut self.shared.latch().locks, name, mode)
+    }
+
+    /// Returns whether the transaction could take a lock without a wait.
+    pub fn is_available(&self, name: &Name, mode: Mode) -> bool {
+        let locks = &self.shared.latch().locks;
+        locks.is_free(name, mode) || locks.get_mode(self.owner.id, name).is_some_and(|held| held.join(mode) == held)
+    }
+
+    /// Takes a lock, or declines after joining its queue.
+    pub fn lock(&self, name: &Name, mode: Mode) -> Attempt<()> {
+        self.has_new_locks.set(true);
+        self.enqueue(|locks, waiter| locks.acquire(waiter, name, mode))
+    }
+
+    /// Declines after joining the queue for the gaps that block an insertion, unless they are gone.
+    pub fn wait_for_gaps(&self, insertion: Insertion) -> Attempt<()> {
+        self.enqueue(|locks, waiter| locks.request_insertion(waiter, insertion))
+    }
+
+    fn enqueue(&self, request: impl FnOnce(&mut LockManager, Waiter) -> bool) -> Attempt<()> {
+        let (waker, written_rows) = (self.waker.ok_or(Declined::LockWait)?, self.transaction().writes.count_rows());
+        let waiter = Waiter { owner: self.owner, written_rows, waker };
+        self.is_queued.set(!self.shared.change(|state| request(&mut state.locks, waiter)));
+        require(!self.is_queued.get(), Declined::LockWait)
+    }
+
+    /// Gives a lock the weaker `mode`, or releases it.
+    pub fn weaken(&self, name: &Name, mode: Option<Mode>) {
+        self.shared.change(|state| match mode {
+            Some(mode) => state.locks.downgrade(self.owner, name, mode),
+            None => state.locks.release(self.owner.id, name, 0),
+        });
+    }
+
+    pub fn lock_gap(&self, table: TableId, index: &Arc<OrderedIndex>, range: KeyRange) {
+        if self.shared.latch().locks.add_gap(self.owner, table, index, range) {
+            self.has_new_locks.set(true);
+        }
+    }
+
+    /// Returns the lock of a row that another transaction has brought into a range and not committed.
+    ///
+    /// `name_row` receives the row's stored key and its data.
+    pub fn find_incoming(
+        &self,
+        table: TableId,
+        index: &OrderedIndex,
+        range: &KeyRange,
+        name_row: impl Fn(&[u8], &[u8]) -> Name,
+    ) -> Attempt<Option<Name>> {
+        let writers = self.shared.latch().list_writers(table);
+        for (_, handle) in writers.iter().filter(|(owner, _)| owner.session != self.owner.session) {
+            let mut other = handle.lock().unwrap();
+            if let Some(name) = other.find_incoming(table, index, range, &name_row)? {
+                // A bulk insert doesn't lock a row with a hidden key. As in InnoDB, it gets the lock when it is needed.
+                self.shared.latch().locks.try_acquire(other.owner, &name, Mode::Exclusive);
+                return Ok(Some(name));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the insertion of the encoded `row`, which replaces `before`, if another session's gap lock blocks it.
+    pub fn find_blocked_insertion(&self, table: TableId, row: &[u8], before: Option<&[u8]>) -> Option<Insertion> {
+        let indexes = self.shared.latch().locks.list_gap_indexes(self.owner, table);
+        let insertion = (!indexes.is_empty()).then(|| Insertion::new(table, &indexes, row, before))?;
+        let is_blocked = self.shared.latch().locks.find_gap_holders(self.owner, &insertion).next().is_some();
+        is_blocked.then_some(insertion)
+    }
+
+    /// Buffers a change of a locked row. If the row `enters_indexes` and a gap lock blocks that, returns the insertion.
+    ///
+    /// The mutex covers both steps, so the owner of a new gap lock either blocks the row or finds it.
+    pub fn write(
+        &self,
+        table: TableId,
+        key: &[u8],
+        change: &RowChange,
+        enters_indexes: bool,
+    ) -> Attempt<Option<Insertion>> {
+        let mut transaction = self.transaction();
+        let blocked = enters_indexes.then(|| self.find_blocked_insertion(table, &change.row, change.before.as_deref()));
+        let blocked = blocked.flatten();
+        require(blocked.is_some() || transaction.writes.write(table, key, change.clone()), Declined::BulkRows)?;
+        Ok(blocked)
+    }
+
+    /// Reserves `count` consecutive values of the table's counter and returns the first, unless Python must do that.
+    pub fn generate_ids(&self, table: TableId, count: u64) -> Option<u64> {
+        let mut transaction = self.transaction();
+        let log = &mut transaction.statement;
+        let is_kept = log.kept_ids.front().is_some_and(|(id, ids)| *id == table && ids.end - ids.start == count);
+        let ids = if is_kept { log.kept_ids.pop_front()?.1 } else { self.shared.counters.reserve(table, count)? };
+        log.generated_ids.extend((!self.is_assisted).then(|| (table, ids.clone())));
+        transaction.uses_counters = true;
+        Some(ids.start)
+    }
+
+    /// Moves the table's counter above a stored value. Returns false if Python must do that.
+    pub fn record_id(&self, table: TableId, value: u64) -> bool {
+        let mut transaction = self.transaction();
+        // Ids that were generated before this value could not be given back if the statement declined later.
+        if !transaction.statement.generated_ids.is_empty() || self.shared.counters.reserve(table, 0).is_none() {
+            return false;
+        }
+        transaction.uses_counters = true;
+        self.shared.counters.update(table, |counter| counter.record_explicit(value, 1));
+        true
+    }
+}

@@ -1,0 +1,180 @@
+//! Updates and deletes rows that the statement has found and locked.
+
+use super::description::{Assignment, Event, Table, Timing};
+use super::ids::read_id;
+use super::keys::{Claims, changes_indexes, encode_identity};
+use super::{Input, Outcome, Writer, is_same, to_value, unless_skipped};
+use crate::context::Declined;
+use crate::exec::Row;
+use crate::key;
+use crate::locks::mode::Mode;
+use crate::value::{Value, encode_values};
+
+impl<'a> Writer<'a> {
+    /// Returns the table's row of an input row, as earlier rows with their cascades and triggers have left it.
+    ///
+    /// Returns `None` if it is gone, has occurred before, or is an outer join's row of NULLs.
+    async fn find_target(&mut self, input: Input<'a>) -> Outcome<Option<Row<'a>>> {
+        self.pace().await?;
+        self.progress.rows += 1;
+        let table = self.table;
+        let row = &input.values[self.plan.rules.start..][..table.columns.len() + usize::from(table.has_hidden_key)];
+        if table.identity.key.parts.iter().any(|part| row[part.position].is_null()) {
+            return Ok(None);
+        }
+        self.lock_table(table.identity.id, Mode::Exclusive).await?;
+        let key = encode_identity(&table.identity, self.identify(table, &table.identity.key, row).await?);
+        let transaction = self.context.transaction();
+        let current = match transaction.writes.get(table.identity.id).and_then(|writes| writes.get(&key)) {
+            Some(change) => change.after().map(|data| self.state.decode(self.arena.alloc_slice_copy(data))),
+            None => Some(row),
+        };
+        Ok(current.filter(|_| !self.plan.rules.has_repeated_rows || self.progress.visited.insert(key)))
+    }
+
+    pub async fn update(&mut self, input: Input<'a>) -> Outcome {
+        let Some(old) = self.find_target(input).await? else { return Ok(()) };
+        self.progress.matched += 1;
+        let stored = unless_skipped(self.update_target(input, old).await)?;
+        self.progress.affected += u64::from(stored.is_some_and(|stored| !is_same(old, stored)));
+        Ok(())
+    }
+
+    async fn update_target(&mut self, input: Input<'a>, old: Row<'a>) -> Outcome<Row<'a>> {
+        let rules = &self.plan.rules;
+        let new = self.apply(rules.assignments.as_deref().unwrap_or_default(), input, old, &[]).await?;
+        let is_outside = |&(_, &at): &(usize, &usize)| matches!(input.values[at], Value::Null | Value::Int(0));
+        if let Some((number, _)) = rules.view_checks.iter().enumerate().find(is_outside).filter(|_| !is_same(old, new))
+        {
+            return Err(self.refuse("refuse_outside_view", self.table, &[to_value(number)], &[]).await);
+        }
+        self.replace(old, new).await
+    }
+
+    /// Returns `old` after assignments, whose expressions read its columns and then `others`.
+    pub(super) async fn apply(
+        &mut self,
+        assignments: &'a [Assignment],
+        input: Input<'a>,
+        old: Row<'a>,
+        others: &[Value<'a>],
+    ) -> Outcome<Row<'a>> {
+        let width = self.table.columns.len();
+        let row = self.arena.alloc_slice_fill_with(width + others.len(), |at| {
+            *old[..width].get(at).unwrap_or_else(|| &others[at - width])
+        });
+        self.assign(assignments, (input, self.literals), row, Event::Update).await?;
+        let new = self.arena.alloc_slice_copy(old);
+        new[..width].copy_from_slice(&row[..width]);
+        if !is_same(old, new) {
+            self.stamp(assignments, new)?;
+        }
+        Ok(new)
+    }
+
+    /// Replaces the locked row `old`, with triggers and generated columns. Returns the row as it is stored.
+    pub async fn replace(&mut self, old: Row<'a>, new: Row<'a>) -> Outcome<Row<'a>> {
+        let (table, new) = (self.table, self.arena.alloc_slice_copy(new));
+        if self.has_trigger(Timing::Before, Event::Update) {
+            self.generate(table, new, true).await?;
+            let changed = self.fire(Timing::Before, Event::Update, old, self.arena.alloc_slice_copy(new)).await?;
+            new.copy_from_slice(changed);
+            self.enforce_not_null(new).await?;
+        } else if self.plan.rules.checks_nulls_last {
+            self.enforce_not_null(new).await?;
+        }
+        if !is_same(old, new) || self.has_trigger(Timing::Before, Event::Update) {
+            self.generate(table, new, false).await?;
+        }
+        if !is_same(old, new) {
+            let mark = self.mark_writes();
+            let outcome = self.overwrite(old, new).await;
+            self.undo_if_skipped(mark, outcome)?;
+        }
+        self.fire(Timing::After, Event::Update, old, new).await
+    }
+
+    /// Writes `new` in place of the locked row `old`. This enforces the constraints, but fires no trigger.
+    pub async fn overwrite(&mut self, old: Row<'a>, new: Row<'a>) -> Outcome {
+        let (table, mut claims) = (self.table, Claims::new());
+        self.lock_table(table.identity.id, Mode::Exclusive).await?;
+        while changes_indexes(table, old, new) {
+            if let Some(number) = self.find_duplicate(table, old, new, true, &mut claims).await? {
+                return Err(self.refuse("refuse_duplicate", table, &[to_value(number)], &[new]).await);
+            }
+            let find = || {
+                self.context.find_blocked_insertion(table.identity.id, &encode_values(new), Some(&encode_values(old)))
+            };
+            let Some(insertion) = (!claims.is_empty()).then(find).flatten() else { break };
+            self.wait_for_gaps(insertion, &mut claims).await?;
+        }
+        self.refuse_shared_elements(table, old, new).await?;
+        self.check(table, new, None).await?;
+        self.require_parents(table, new, Some(old), None).await?;
+        self.cascade(table, old, Some(new)).await?;
+        self.write(table, Some(old), Some(new)).await?;
+        match table.auto_increment {
+            Some((at, _)) if old[at] != new[at] => self.skip_past(read_id(new[at])).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Claims the unique values in which `new` differs from `old`. Returns the number of an index where one is taken.
+    pub(super) async fn find_duplicate(
+        &mut self,
+        table: &'a Table,
+        old: Row<'a>,
+        new: Row<'a>,
+        is_shared: bool,
+        claims: &mut Claims,
+    ) -> Outcome<Option<usize>> {
+        for (number, unique) in table.unique.iter().enumerate() {
+            let (before, after) = (self.pick_key(&unique.key, old), self.pick_key(&unique.key, new));
+            if before == after || after.contains(&Value::Null) {
+                continue;
+            }
+            // Earlier releases may have put other rows into the same place of an index with prefixes.
+            let stays = !before.contains(&Value::Null)
+                && key::are_equal(
+                    self.normalize(table, &unique.key, before).await?,
+                    self.normalize(table, &unique.key, after).await?,
+                );
+            if !stays && self.claim(table, unique, new, is_shared, claims).await?.is_some() {
+                return Ok(Some(number));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) async fn refuse_shared_elements(&mut self, table: &'a Table, old: Row<'a>, new: Row<'a>) -> Outcome {
+        if table.has_multi_valued {
+            self.ask(("refuse_shared_elements", Declined::Index), table, &[], &[old, new]).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn delete(&mut self, input: Input<'a>) -> Outcome {
+        if let Some(old) = self.find_target(input).await? {
+            self.progress.affected += u64::from(unless_skipped(self.delete_row(old).await)?.is_some());
+        }
+        Ok(())
+    }
+
+    /// Deletes a locked row. If IGNORE skips it, the writes of its BEFORE triggers stay, as in MySQL.
+    pub(super) async fn delete_row(&mut self, old: Row<'a>) -> Outcome {
+        self.fire(Timing::Before, Event::Delete, old, &[]).await?;
+        let mark = self.mark_writes();
+        let outcome = self.cascade(self.table, old, None).await;
+        self.undo_if_skipped(mark, outcome)?;
+        self.write(self.table, Some(old), None).await?;
+        self.fire(Timing::After, Event::Delete, old, &[]).await.map(|_| ())
+    }
+
+    /// Deletes a locked row without regard to its children, which the caller passes to `cascade` later.
+    pub async fn remove(&mut self, input: Input<'a>) -> Outcome {
+        match self.find_target(input).await? {
+            Some(old) => self.write(self.table, Some(old), None).await,
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Generates AUTO_INCREMENT values and hidden keys.
+
+use super::{Outcome, Writer, to_value};
+use crate::context::Declined;
+use crate::value::Value;
+
+/// The most values that are reserved at a time if the number of rows is unknown.
+const MAX_RESERVED_IDS: u64 = 65_536;
+
+/// Returns the number in an AUTO_INCREMENT column, which may be a FLOAT or a DOUBLE.
+pub fn read_id(value: Value) -> i128 {
+    match value {
+        Value::Int(id) => id,
+        Value::Float(id) => id.round_ties_even() as i128,
+        _ => 0,
+    }
+}
+
+impl<'a> Writer<'a> {
+    /// Returns the statement's next id. As in InnoDB, ids are reserved for all rows of VALUES together, or in doubling
+    /// blocks for the rows of a query, and those that stay unused are lost.
+    pub async fn generate_id(&mut self) -> Outcome<i128> {
+        let (table, ids) = (self.table, &mut self.progress.ids);
+        let step = ids.step.unwrap_or(1);
+        if ids.next < ids.end {
+            ids.next += step;
+            return Ok(ids.next - step);
+        }
+        ids.last_block = (2 * ids.last_block).clamp(1, MAX_RESERVED_IDS);
+        let count = Some(std::mem::take(&mut ids.expected_rows)).filter(|&rows| rows > 0).unwrap_or(ids.last_block);
+        // For a table that isn't loaded, Python looks for all ids of a block in one query.
+        let is_plain = ids.step.is_none() && (self.exchange.is_none() || count == 1 || self.is_loaded(table));
+        let first = match is_plain.then(|| self.context.generate_ids(table.identity.id, count)).flatten() {
+            Some(first) => first.into(),
+            None => read_id(self.ask_for_id("reserve_ids", count).await?),
+        };
+        (self.progress.ids.next, self.progress.ids.end) = (first + step, first + i128::from(count) * step);
+        // InnoDB's counter stops at the type's maximum, so a full table reports a duplicate.
+        Ok(table.auto_increment.map_or(first, |(_, max)| first.min(max.into())))
+    }
+
+    async fn ask_for_id(&mut self, name: &'static str, argument: impl TryInto<i128>) -> Outcome<Value<'a>> {
+        self.context.transaction().uses_counters |= self.exchange.is_some();
+        let rows = self.ask((name, Declined::InstanceState), self.table, &[to_value(argument)], &[]).await?;
+        Ok(rows.first().and_then(|row| row.first()).copied().unwrap_or(Value::Null))
+    }
+
+    /// Makes the table's counter and the statement's reserved ids continue above an id that was stored.
+    pub async fn skip_past(&mut self, id: i128) -> Outcome {
+        let Ok(stored @ 1..) = u64::try_from(id.min(u64::MAX.into())) else { return Ok(()) };
+        let ids = &mut self.progress.ids;
+        let step = ids.step.unwrap_or(1);
+        if ids.next <= id {
+            ids.next += ((id - ids.next) / step + 1) * step;
+        }
+        if ids.step.is_some() || !self.context.record_id(self.table.identity.id, stored) {
+            self.ask_for_id("advance_counter", stored).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns a new hidden key. It comes from the AUTO_INCREMENT counter unless a column uses that.
+    pub(super) async fn generate_hidden_key(&mut self) -> Outcome<Value<'a>> {
+        let table = self.table;
+        match table.auto_increment.is_none().then(|| self.context.generate_ids(table.identity.id, 1)).flatten() {
+            Some(key) => Ok(to_value(key)),
+            None => self.ask_for_id("generate_hidden_keys", 1).await,
+        }
+    }
+}

@@ -1,0 +1,262 @@
+//! Locks and finds rows by their keys, and writes them.
+//!
+//! A row that is read after its lock was granted stays as it is. Everything else that is read may be outdated.
+
+use super::description::{Identity, Key, Lookup, Table, Unique};
+use super::{Outcome, Stop, Writer, to_value};
+use crate::context::{Attempt, Declined};
+use crate::exec::machine::Execution;
+use crate::exec::plan::Index;
+use crate::exec::ranges::make_prefix_range;
+use crate::exec::{MAX_WORK, Row};
+use crate::ids::TableId;
+use crate::key;
+use crate::locks::gaps::Insertion;
+use crate::locks::mode::Mode;
+use crate::locks::name::{Kind, Name};
+use crate::store::scan::KeyRange;
+use crate::transaction::context::Grant;
+use crate::transaction::write_set::RowChange;
+use crate::value::{Value, encode_values};
+
+/// The locks on a row's new values that the transaction didn't have before.
+pub type Claims = Vec<Name>;
+
+/// Returns the key under which the row store and the write set have a row.
+pub fn encode_identity(identity: &Identity, normalized: &[Value]) -> Vec<u8> {
+    let mut encoded = Vec::with_capacity(32);
+    for (part, &value) in identity.key.parts.iter().zip(normalized) {
+        key::append_number_as(&mut encoded, Some(part.kind), value);
+    }
+    encoded
+}
+
+impl<'a> Writer<'a> {
+    /// Has Python check that the session may use a table, unless it has done so for this mode.
+    pub(super) async fn open(&mut self, table: TableId, intention: Option<Mode>) -> Outcome {
+        if self.exchange.is_some() && !self.progress.opened.contains(&(table, intention)) {
+            let mode = intention.map_or(Value::Null, |mode| Value::Text(mode.label().as_bytes()));
+            self.ask(("open", Declined::SessionState), self.table, &[to_value(table.0), mode], &[]).await?;
+            self.progress.opened.push((table, intention));
+        }
+        Ok(())
+    }
+
+    /// Takes a table's intention lock, and returns whether its rows need locks.
+    pub(super) async fn lock_table(&mut self, table: TableId, mode: Mode) -> Outcome<bool> {
+        self.open(table, Some(mode.intention())).await?;
+        while table < TableId::FIRST_TEMPORARY {
+            match self.context.try_lock_table(table, mode)? {
+                Some(is_whole) => return Ok(!is_whole),
+                None => self.wait(self.context.lock(&Name::of_table(Kind::Table, table), mode.intention())).await?,
+            }
+        }
+        Ok(false)
+    }
+
+    /// Waits if a request has joined a queue.
+    pub(super) async fn wait(&mut self, request: Attempt<()>) -> Outcome {
+        if request.is_err() {
+            self.ask(("wait", Declined::LockWait), self.table, &[], &[]).await?;
+            self.context.is_queued.set(false);
+        }
+        Ok(())
+    }
+
+    /// Takes a lock on a row or a unique value, and returns false if the transaction had it.
+    pub(super) async fn lock(&mut self, table: TableId, name: &Name, mode: Mode) -> Outcome<bool> {
+        let grant = if self.lock_table(table, mode).await? { self.context.try_lock(name, mode) } else { Grant::Held };
+        if grant == Grant::Busy {
+            self.wait(self.context.lock(name, mode)).await?;
+        }
+        Ok(grant != Grant::Held)
+    }
+
+    pub(super) fn is_loaded(&self, table: &Table) -> bool {
+        self.context.read_latest(table.identity.id).is_ok()
+    }
+
+    /// Returns the equality keys of values of a key's columns. `owner` has the key in its description.
+    pub(super) async fn normalize(&mut self, owner: &'a Table, key: &Key, values: Row<'a>) -> Outcome<Row<'a>> {
+        if let Some(call) = key.call {
+            return self.ask_for_row("normalize", owner, &[to_value(call)], &[values]).await;
+        }
+        if key.parts.iter().all(|part| part.collation.is_none()) {
+            return Ok(values);
+        }
+        let (state, parts) = (&mut self.state, key.parts.iter().zip(values));
+        (state.program, state.max_work) = (&owner.keys, usize::MAX);
+        Ok(self.arena.alloc_slice_try_fill_iter(parts.map(|(part, &value)| state.normalize(part, value)))?)
+    }
+
+    pub(super) fn pick_key(&self, key: &Key, row: &[Value<'a>]) -> Row<'a> {
+        self.arena.alloc_slice_fill_iter(key.parts.iter().map(|part| row[part.position]))
+    }
+
+    /// Returns the normalized values that a row has in a key.
+    pub(super) async fn identify(&mut self, owner: &'a Table, key: &Key, row: &[Value<'a>]) -> Outcome<Row<'a>> {
+        self.normalize(owner, key, self.pick_key(key, row)).await
+    }
+
+    /// Returns the newest rows in a range of the row store, with the transaction's own.
+    fn fetch(&mut self, index: &Index, range: &KeyRange) -> Attempt<&'a [Row<'a>]> {
+        let snapshot = self.context.read_latest(index.table)?;
+        self.state.max_work = self.state.work + MAX_WORK;
+        let mut execution =
+            Execution { state: &mut self.state, flags: self.context.flags, context: Some(self.context) };
+        let rows = execution.fetch(&snapshot, index, range, usize::MAX, false)?;
+        Ok(self.arena.alloc_slice_fill_iter(rows.iter().map(|row| self.state.decode(row.data))))
+    }
+
+    /// Returns the newest rows of `table` that may have the stored `values`.
+    pub(super) async fn find(
+        &mut self,
+        owner: &'a Table,
+        table: TableId,
+        lookup: &Lookup,
+        values: Row<'a>,
+    ) -> Outcome<&'a [Row<'a>]> {
+        self.open(table, None).await?;
+        (self.state.program, self.state.max_work) = (&owner.keys, usize::MAX);
+        let found = lookup.index.as_ref().ok_or(Declined::Index).and_then(|index| {
+            let normalized = index.parts.iter().zip(values).map(|(part, &value)| self.state.normalize(part, value));
+            let range = make_prefix_range(index, &normalized.collect::<Attempt<Vec<_>>>()?)?;
+            self.fetch(index, &range)
+        });
+        match found {
+            Ok(rows) => Ok(rows),
+            Err(reason) => self.ask(("find", reason), owner, &[to_value(lookup.call)], &[values]).await,
+        }
+    }
+
+    /// Returns the newest row with a normalized primary key.
+    pub(super) async fn find_by_key(&mut self, identity: &Identity, key: Row<'a>) -> Outcome<Option<Row<'a>>> {
+        let index = Index { table: identity.id, number: 0, parts: Vec::new(), is_whole_key: true };
+        let rows = match self.fetch(&index, &KeyRange::Point(encode_identity(identity, key))) {
+            Ok(rows) => rows,
+            Err(reason) => self.ask(("find_by_key", reason), self.table, &[to_value(identity.id.0)], &[key]).await?,
+        };
+        Ok(rows.first().copied())
+    }
+
+    /// Locks a normalized primary key, and returns its row.
+    pub(super) async fn lock_row(&mut self, identity: &Identity, key: Row<'a>, mode: Mode) -> Outcome<Option<Row<'a>>> {
+        self.lock(identity.id, &Name::of_key(identity.id, None, key.iter().copied()), mode).await?;
+        self.find_by_key(identity, key).await
+    }
+
+    async fn find_unique(
+        &mut self,
+        table: &'a Table,
+        unique: &Unique,
+        (values, normalized): (Row<'a>, Row<'a>),
+    ) -> Outcome<Option<Row<'a>>> {
+        if unique.name.is_none() {
+            return self.find_by_key(&table.identity, normalized).await;
+        }
+        for &row in self.find(table, table.identity.id, &unique.lookup, values).await? {
+            if key::are_equal(self.identify(table, &unique.key, row).await?, normalized) {
+                return Ok(Some(row));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Locks the values that `row` has in a unique index, and returns the row that already has them, locked.
+    ///
+    /// With `is_shared`, that row is only in the way. As in InnoDB, several sessions can then find it at the same
+    /// time, and its other columns can change unless the index is its primary key.
+    pub async fn claim(
+        &mut self,
+        table: &'a Table,
+        unique: &Unique,
+        row: Row<'a>,
+        is_shared: bool,
+        claims: &mut Claims,
+    ) -> Outcome<Option<Row<'a>>> {
+        let (id, values) = (table.identity.id, self.pick_key(&unique.key, row));
+        if values.contains(&Value::Null) {
+            return Ok(None);
+        }
+        let value = (values, self.normalize(table, &unique.key, values).await?);
+        let name = Name::of_key(id, unique.name.as_deref(), value.1.iter().copied());
+        let needs_locks = self.lock_table(id, Mode::Exclusive).await?;
+        let grant = if needs_locks { self.context.try_lock(&name, Mode::Exclusive) } else { Grant::Held };
+        let is_taken = grant == Grant::Busy && is_shared && self.find_unique(table, unique, value).await?.is_some();
+        if grant == Grant::Busy {
+            self.wait(self.context.lock(&name, if is_taken { Mode::Shared } else { Mode::Exclusive })).await?;
+        }
+        loop {
+            let Some(found) = self.find_unique(table, unique, value).await? else {
+                if is_taken && self.lock(id, &name, Mode::Exclusive).await? {
+                    continue;
+                }
+                claims.extend(matches!(grant, Grant::New(None) | Grant::Busy).then_some(name));
+                return Ok(None);
+            };
+            // The row may be on its way out, or to another value.
+            let key = self.identify(table, &table.identity.key, found).await?;
+            let mode = if is_shared { Mode::KeyShare } else { Mode::Exclusive };
+            if unique.name.is_none() || !self.lock(id, &Name::of_key(id, None, key.iter().copied()), mode).await? {
+                if let (Grant::New(held), true) = (grant, is_shared) {
+                    self.context.weaken(&name, Some(held.map_or(Mode::Shared, |held| held.join(Mode::Shared))));
+                }
+                return Ok(Some(found));
+            }
+        }
+    }
+
+    /// Waits for the gaps that block a row, without the locks on its new values.
+    ///
+    /// The owner of a gap may want to insert the same values, and InnoDB lets it.
+    pub(super) async fn wait_for_gaps(&mut self, insertion: Insertion, claims: &mut Claims) -> Outcome {
+        claims.drain(..).for_each(|name| self.context.weaken(&name, None));
+        self.wait(self.context.wait_for_gaps(insertion)).await
+    }
+
+    /// Replaces the locked row `old` with `new`, which has the same key. Either may be absent.
+    ///
+    /// Returns the insertion, and writes nothing, if a gap lock blocks it.
+    pub(super) async fn try_write(
+        &mut self,
+        table: &'a Table,
+        old: Option<Row<'a>>,
+        new: Option<Row<'a>>,
+    ) -> Outcome<Option<Insertion>> {
+        let (id, row) = (table.identity.id, new.or(old).ok_or(Stop::Declined(Declined::Value))?);
+        let key = self.identify(table, &table.identity.key, row).await?;
+        if old.is_some() && self.exchange.is_some() && id < TableId::FIRST_TEMPORARY && !self.is_loaded(table) {
+            self.ask(("require_single_row", Declined::NotInRowStore), table, &[], &[key]).await?;
+        }
+        let enters_indexes = new.is_some_and(|new| old.is_none_or(|old| changes_indexes(table, old, new)));
+        let (before, is_deleted) = (old.map(|old| encode_values(old).into()), new.is_none());
+        let row = before.clone().filter(|_| is_deleted).unwrap_or_else(|| encode_values(row).into());
+        let (key, change) = (encode_identity(&table.identity, key), RowChange { before, row, is_deleted });
+        self.state.work += change.row.len() / crate::exec::BYTES_PER_WORK;
+        loop {
+            match self.context.write(id, &key, &change, enters_indexes) {
+                Ok(blocked) => return Ok(blocked),
+                Err(reason) => _ = self.ask(("open", reason), self.table, &[to_value(id.0), Value::Null], &[]).await?,
+            }
+        }
+    }
+
+    /// Replaces the locked row `old` with `new`, whose values are locked. Either may be absent.
+    pub(super) async fn write(&mut self, table: &'a Table, mut old: Option<Row<'a>>, new: Option<Row<'a>>) -> Outcome {
+        let key = &table.identity.key;
+        if let Some((before, after)) = old.zip(new)
+            && key.parts.iter().any(|part| before[part.position] != after[part.position])
+            && !key::are_equal(self.identify(table, key, before).await?, self.identify(table, key, after).await?)
+        {
+            self.try_write(table, old.take(), None).await?;
+        }
+        while let Some(insertion) = self.try_write(table, old, new).await? {
+            self.wait_for_gaps(insertion, &mut Claims::new()).await?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn changes_indexes(table: &Table, old: Row, new: Row) -> bool {
+    table.columns.iter().zip(old.iter().zip(new)).any(|(column, (old, new))| column.is_indexed && old != new)
+}

@@ -1,0 +1,218 @@
+//! The row writer. It builds rows, enforces all constraints, cascades changes, and adds the rows to the transaction.
+//!
+//! Its functions are asynchronous, so that they can pause anywhere to ask Python: for a wait, a trigger, the rows of a
+//! table that isn't loaded, an unusual value, or a warning or an error. `sql/write/requests.py` has a method for each
+//! request. A thread of the core can't ask, so it declines the statement, and the event loop runs it again.
+
+mod change;
+pub mod description;
+mod foreign_keys;
+mod ids;
+mod insert;
+mod keys;
+pub mod operation;
+pub mod progress;
+mod storage;
+mod values;
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::task::Poll;
+
+use bumpalo::Bump;
+
+use crate::context::Declined;
+use crate::exec::machine::State;
+use crate::exec::{MAX_WORK, Row};
+use crate::ids::TableId;
+use crate::transaction::context::Context;
+use crate::value::{Value, encode_values};
+use description::{Event, Plan, Table, Timing};
+use progress::Progress;
+
+const ROW_WORK: usize = 150;
+
+/// Why the writer doesn't go on with a row.
+pub enum Stop {
+    Declined(Declined),
+    /// IGNORE has turned an error into a warning.
+    Skipped,
+}
+
+impl From<Declined> for Stop {
+    fn from(reason: Declined) -> Self {
+        Self::Declined(reason)
+    }
+}
+
+pub type Outcome<T = ()> = Result<T, Stop>;
+
+pub struct Request {
+    pub name: &'static str,
+    /// The table that a cascade has reached, or `None` for the statement's own.
+    pub table: Option<TableId>,
+    /// Encoded values, followed by encoded rows.
+    pub values: Vec<u8>,
+    pub rows: Vec<Vec<u8>>,
+}
+
+pub enum Answer {
+    Rows(Vec<Vec<u8>>),
+    Table(Arc<Table>),
+    Skip,
+}
+
+/// Passes a request out of a paused operation, and the answer back in.
+#[derive(Default)]
+pub struct Exchange {
+    pub request: Cell<Option<Request>>,
+    pub answer: Cell<Option<Answer>>,
+}
+
+/// Says that Python must convert a value of an input row, because its class has a meaning.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Mark {
+    Plain,
+    Special,
+    Default,
+}
+
+#[derive(Clone, Copy, Default)]
+pub struct Input<'a> {
+    pub values: Row<'a>,
+    /// Empty if all values are plain.
+    pub marks: &'a [Mark],
+    /// The row's position among those of the operation.
+    pub number: usize,
+}
+
+/// Runs one operation of a statement on some input rows.
+pub struct Writer<'a> {
+    context: &'a Context<'a>,
+    exchange: Option<&'a Exchange>,
+    plan: &'a Plan,
+    table: &'a Table,
+    literals: Input<'a>,
+    arena: &'a Bump,
+    /// Searches the row store, and counts the work since the last pause.
+    state: State<'a>,
+    progress: &'a mut Progress,
+}
+
+impl<'a> Writer<'a> {
+    pub fn new(
+        context: &'a Context<'a>,
+        exchange: Option<&'a Exchange>,
+        plan: &'a Plan,
+        literals: Input<'a>,
+        arena: &'a Bump,
+        progress: &'a mut Progress,
+    ) -> Self {
+        let mut state = State::new(&plan.table.keys, arena, &[], Vec::new());
+        state.max_work = 2 * MAX_WORK;
+        Self { context, exchange, plan, table: &plan.table, literals, arena, state, progress }
+    }
+
+    /// Pauses until Python has answered. Without Python, declines for `reason`.
+    async fn exchange(&mut self, reason: Declined, request: impl FnOnce() -> Request) -> Outcome<Answer> {
+        let exchange = self.exchange.ok_or(reason)?;
+        exchange.request.set(Some(request()));
+        match std::future::poll_fn(|_| exchange.answer.take().map_or(Poll::Pending, Poll::Ready)).await {
+            Answer::Skip => Err(Stop::Skipped),
+            answer => Ok(answer),
+        }
+    }
+
+    /// Calls Python's method `name` for a table, and returns the rows of its answer.
+    async fn ask(
+        &mut self,
+        (name, reason): (&'static str, Declined),
+        table: &Table,
+        values: &[Value<'_>],
+        rows: &[&[Value<'_>]],
+    ) -> Outcome<&'a [Row<'a>]> {
+        let table = (!std::ptr::eq(table, self.table)).then_some(table.identity.id);
+        let rows = || rows.iter().map(|row| encode_values(row)).collect();
+        let request = || Request { name, table, values: encode_values(values), rows: rows() };
+        let Answer::Rows(rows) = self.exchange(reason, request).await? else { return Err(reason.into()) };
+        Ok(self.arena.alloc_slice_fill_iter(rows.iter().map(|row| self.state.decode(self.arena.alloc_slice_copy(row)))))
+    }
+
+    async fn ask_for_row(
+        &mut self,
+        name: &'static str,
+        table: &Table,
+        values: &[Value<'_>],
+        rows: &[&[Value<'_>]],
+    ) -> Outcome<Row<'a>> {
+        Ok(self.ask((name, Declined::Value), table, values, rows).await?.first().ok_or(Declined::Value)?)
+    }
+
+    async fn ask_for_value(
+        &mut self,
+        name: &'static str,
+        table: &Table,
+        values: &[Value<'_>],
+        rows: &[&[Value<'_>]],
+    ) -> Outcome<Value<'a>> {
+        Ok(*self.ask_for_row(name, table, values, rows).await?.first().ok_or(Declined::Value)?)
+    }
+
+    /// Has Python report a violated constraint. The operation goes on only under IGNORE, without the row.
+    async fn refuse(&mut self, name: &'static str, table: &Table, values: &[Value<'_>], rows: &[&[Value<'_>]]) -> Stop {
+        self.ask((name, Declined::Constraint), table, values, rows).await.err().unwrap_or(Declined::Constraint.into())
+    }
+
+    /// Counts a row's work, and lets other sessions run now and then.
+    async fn pace(&mut self) -> Outcome {
+        self.state.work += ROW_WORK;
+        if self.state.work > MAX_WORK {
+            self.ask(("pause", Declined::ManyRows), self.table, &[], &[]).await?;
+            self.state.work = 0;
+        }
+        Ok(())
+    }
+
+    fn has_trigger(&self, timing: Timing, event: Event) -> bool {
+        self.table.triggers.contains(&(timing, event))
+    }
+
+    /// Runs the triggers of an event, and returns `new` as they have left it. A row that doesn't exist is empty.
+    async fn fire(&mut self, timing: Timing, event: Event, old: Row<'a>, new: Row<'a>) -> Outcome<Row<'a>> {
+        if !self.has_trigger(timing, event) {
+            return Ok(new);
+        }
+        let kind = [to_value(timing as usize), to_value(event as usize)];
+        let rows = self.ask(("fire", Declined::Trigger), self.table, &kind, &[old, new]).await?;
+        Ok(rows.first().ok_or(Declined::Trigger)?)
+    }
+
+    fn mark_writes(&self) -> usize {
+        self.context.transaction().writes.mark()
+    }
+
+    /// Undoes the writes after `mark` if IGNORE has skipped a row.
+    fn undo_if_skipped<T>(&self, mark: usize, outcome: Outcome<T>) -> Outcome<T> {
+        if let Err(Stop::Skipped) = outcome {
+            self.context.transaction().writes.roll_back(mark, usize::MAX, |_, _| {});
+        }
+        outcome
+    }
+
+    fn pick(&self, row: &[Value<'a>], positions: &[usize]) -> Row<'a> {
+        self.arena.alloc_slice_fill_iter(positions.iter().map(|&at| row[at]))
+    }
+}
+
+/// Returns the result of a row's steps, or `None` if IGNORE has skipped the row.
+fn unless_skipped<T>(outcome: Outcome<T>) -> Outcome<Option<T>> {
+    if let Err(Stop::Skipped) = outcome { Ok(None) } else { outcome.map(Some) }
+}
+
+fn to_value(number: impl TryInto<i128>) -> Value<'static> {
+    number.try_into().map_or(Value::Null, Value::Int)
+}
+
+fn is_same(one: &[Value], other: &[Value]) -> bool {
+    one.iter().zip(other).all(|(one, other)| one.is_identical(other))
+}

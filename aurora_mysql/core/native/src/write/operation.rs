@@ -1,0 +1,80 @@
+//! The operations that Python can have the writer carry out for each of some input rows.
+
+use super::ids::read_id;
+use super::insert::NewRow;
+use super::keys::Claims;
+use super::{Input, Outcome, Writer};
+use crate::context::Declined;
+use crate::exec::Row;
+use crate::locks::mode::Mode;
+use crate::value::Value;
+
+/// The first four take the input rows of the plan. The others take stored rows, unless they say otherwise.
+#[derive(Clone, Copy, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Operation {
+    Insert,
+    InsertValues,
+    Update,
+    Delete,
+    /// Returns the complete row that `Insert` would write.
+    Build,
+    /// Writes a complete row.
+    Add,
+    /// Takes a locked row followed by its new image, fires the triggers, and returns the row as it is stored.
+    Replace,
+    /// Takes the same, and stores the new image as it is.
+    Overwrite,
+    /// Deletes a locked row, whose children `Cascade` deals with later.
+    Remove,
+    Cascade,
+    RequireParents,
+    /// Takes the number of a unique index, 1 for a shared lock, and a row. Returns the row that has the same values.
+    Claim,
+    /// Takes a count, and returns one row with so many ids.
+    GenerateIds,
+    /// Takes an id that a bulk insert has stored.
+    SkipPast,
+}
+
+impl Operation {
+    pub fn parse(name: &str) -> Option<Self> {
+        use serde::de::value::{Error, StrDeserializer};
+        serde::Deserialize::deserialize(StrDeserializer::<Error>::new(name)).ok()
+    }
+}
+
+impl<'a> Writer<'a> {
+    pub async fn run(&mut self, operation: Operation, input: Input<'a>) -> Outcome<Option<Row<'a>>> {
+        let (table, row) = (self.table, input.values);
+        self.pace().await?;
+        match operation {
+            Operation::Insert => self.insert(&self.plan.rules.given, input).await?,
+            Operation::InsertValues => self.insert_values(input).await?,
+            Operation::Update => self.update(input).await?,
+            Operation::Delete => self.delete(input).await?,
+            Operation::Build => return Ok(Some(self.build(&self.plan.rules.given, input).await?.values)),
+            Operation::Add => self.add(NewRow { values: row, generated_id: None }, input).await?,
+            Operation::Replace => return self.replace(&row[..row.len() / 2], &row[row.len() / 2..]).await.map(Some),
+            Operation::Overwrite => self.overwrite(&row[..row.len() / 2], &row[row.len() / 2..]).await?,
+            Operation::Remove => self.remove(input).await?,
+            Operation::Cascade => self.cascade(table, row, None).await?,
+            Operation::RequireParents => self.require_parents(table, row, None, None).await?,
+            Operation::Claim => {
+                let [number, is_shared, row @ ..] = row else { return Err(Declined::Value.into()) };
+                let (unique, is_shared) = (&table.unique[read_id(*number) as usize], read_id(*is_shared) == 1);
+                return self.claim(table, unique, row, is_shared, &mut Claims::new()).await;
+            }
+            Operation::GenerateIds => {
+                self.lock_table(table.identity.id, Mode::Exclusive).await?;
+                let ids = self.arena.alloc_slice_fill_copy(read_id(row[0]) as usize, Value::Null);
+                for id in ids.iter_mut() {
+                    *id = Value::Int(self.generate_id().await?);
+                }
+                return Ok(Some(ids));
+            }
+            Operation::SkipPast => self.skip_past(read_id(row[0])).await?,
+        }
+        Ok(None)
+    }
+}

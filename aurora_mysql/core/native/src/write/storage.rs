@@ -1,0 +1,86 @@
+//! Converts values to a column's type, where that needs no warning. `catalog/values/converters.py` does the rest.
+
+use bumpalo::Bump;
+use serde::Deserialize;
+
+use crate::collation::{has_only_bytes_up_to, trim_spaces};
+use crate::exec::decimal::{Decimal, to_double};
+use crate::exec::functions::Zone;
+use crate::exec::functions::strings::count_chars;
+use crate::exec::temporal::{SECOND_US, to_date, to_microseconds, truncate};
+use crate::value::Value;
+
+#[derive(Deserialize)]
+pub enum Storage {
+    Int { min: i128, max: i128 },
+    Decimal { precision: u32, scale: u32, is_unsigned: bool },
+    Double,
+    Float,
+    Bit(u32),
+    Json,
+    Text { max_length: usize, counts_chars: bool, trims: bool, max_byte: u8 },
+    Bytes { min_length: usize, max_length: usize },
+    Enum(Vec<String>),
+    Date,
+    DateTime { digits: u32, rounds: bool, is_timestamp: bool },
+    Other,
+}
+
+impl Storage {
+    /// Returns the stored form of the current time.
+    pub fn convert_clock(&self, utc_us: i64, zone: &Zone) -> Option<Value<'static>> {
+        let &Self::DateTime { digits, is_timestamp, .. } = self else { return None };
+        Some(Value::DateTime(truncate(utc_us + if is_timestamp { 0 } else { zone.find_offset_us(utc_us)? }, digits)))
+    }
+
+    /// Returns the stored form of a value that is not NULL. `is_json` says that it is a normalized document.
+    pub fn convert<'a>(&self, value: Value<'a>, is_json: bool, zone: &Zone, arena: &'a Bump) -> Option<Value<'a>> {
+        match (self, value) {
+            (Self::Json, Value::Text(text)) => (is_json && !text.contains(&b'\r')).then_some(value),
+            (&Self::Bit(bits), Value::Int(number)) => (0..1 << bits).contains(&number).then_some(value),
+            (Self::Float, _) => {
+                to_double(value).filter(|it| it.abs() < f32::MAX.into()).map(|it| Value::Float((it as f32).into()))
+            }
+            (&Self::Int { min, max }, _) => {
+                let number = Decimal::from_value(value)?.rescale(0)?.units;
+                (min..=max).contains(&number).then_some(Value::Int(number))
+            }
+            (&Self::Decimal { precision, scale, is_unsigned }, _) => {
+                let number = Decimal::from_value(value)?.rescale(scale)?;
+                let fits = number.units.unsigned_abs() < 10u128.checked_pow(precision)?;
+                number.to_value(arena).filter(|_| fits && !(is_unsigned && number.units < 0))
+            }
+            (Self::Double, _) => to_double(value).map(Value::Float),
+            (Self::Text { .. }, Value::Int(number)) => self.convert(
+                Value::Text(arena.alloc_str(itoa::Buffer::new().format(number)).as_bytes()),
+                false,
+                zone,
+                arena,
+            ),
+            (&Self::Text { max_length, counts_chars, trims, max_byte }, Value::Text(text)) => {
+                let text = if trims { trim_spaces(text) } else { text };
+                let fits = text.len() <= max_length || (counts_chars && count_chars(text) <= max_length);
+                (fits && has_only_bytes_up_to(text, max_byte) && str::from_utf8(text).is_ok())
+                    .then_some(Value::Text(text))
+            }
+            (Self::Bytes { .. }, Value::Text(text)) if str::from_utf8(text).is_err() => None,
+            (&Self::Bytes { min_length, max_length }, Value::Text(data) | Value::Bytes(data)) => {
+                (min_length..=max_length).contains(&data.len()).then_some(Value::Bytes(data))
+            }
+            (Self::Enum(members), Value::Text(text)) => {
+                members.iter().any(|member| member.as_bytes() == text).then_some(value)
+            }
+            (Self::Date, _) => to_date(value),
+            (&Self::DateTime { digits, rounds, is_timestamp }, _) => {
+                let half_us = if rounds { SECOND_US / 10i64.pow(digits) / 2 } else { 0 };
+                let time_us = to_microseconds(Value::DateTime(truncate(to_microseconds(value)? + half_us, digits)))?;
+                if !is_timestamp {
+                    return Some(Value::DateTime(time_us));
+                }
+                let utc_us = time_us - zone.find_offsets_us(time_us).filter(|(least, greatest)| least == greatest)?.0;
+                (SECOND_US..SECOND_US << 31).contains(&utc_us).then_some(Value::DateTime(utc_us))
+            }
+            _ => None,
+        }
+    }
+}

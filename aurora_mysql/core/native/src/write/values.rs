@@ -1,0 +1,191 @@
+//! Computes the values of a row: assignments, defaults and generated columns. Also evaluates its CHECK constraints.
+
+use std::sync::Arc;
+
+use super::description::{Assignment, DefaultValue, Event, Expr, Source, Table, Timing};
+use super::{Input, Mark, Outcome, Writer, to_value};
+use crate::context::Declined;
+use crate::exec::Row;
+use crate::exec::machine::{Execution, Program, State, read_clock};
+use crate::value::{Value, Values};
+
+impl<'a> Input<'a> {
+    pub(super) fn get_mark(&self, at: usize) -> Mark {
+        self.marks.get(at).copied().unwrap_or(Mark::Plain)
+    }
+
+    fn get_plain(&self, at: usize) -> Option<Value<'a>> {
+        self.values.get(at).copied().filter(|_| self.get_mark(at) == Mark::Plain)
+    }
+}
+
+impl<'a> Writer<'a> {
+    /// Returns the value of an expression, unless Python is needed. A program has no effect before its first request.
+    fn evaluate(
+        &mut self,
+        expr: &Expr,
+        programs: &'a [Arc<Program>],
+        literals: Row<'a>,
+        row: &[Value<'a>],
+    ) -> Option<Value<'a>> {
+        let mut state = State::new(&programs[expr.program?], self.arena, &[], Vec::new());
+        let inputs = expr.literals.iter().map(|&at| literals.get(at)).chain(expr.columns.iter().map(|&at| row.get(at)));
+        for (register, value) in state.registers.iter_mut().zip(inputs) {
+            *register = *value?;
+        }
+        state.start_time_us = self.progress.start_time_us;
+        let outcome = Execution { state: &mut state, flags: self.context.flags, context: None }.run();
+        (self.progress.start_time_us, self.state.work) = (state.start_time_us, self.state.work + state.work);
+        matches!(outcome, Ok(None)).then(|| state.get_result()[0][0])
+    }
+
+    /// Returns the stored form of a value, unless Python is needed. NULL stays NULL.
+    pub(super) fn convert(&self, table: &Table, position: usize, value: Value<'a>, is_json: bool) -> Option<Value<'a>> {
+        let storage = &table.columns[position].storage;
+        if value.is_null() { Some(value) } else { storage.convert(value, is_json, &table.keys.zone, self.arena) }
+    }
+
+    fn compute(&mut self, table: &'a Table, position: usize, expr: &Expr, row: &[Value<'a>]) -> Option<Value<'a>> {
+        let value = self.evaluate(expr, &table.programs, &[], row)?;
+        self.convert(table, position, value, expr.is_json)
+    }
+
+    /// Carries out assignments in order. `row` has the table's columns first, and may have more for expressions to read.
+    pub(super) async fn assign(
+        &mut self,
+        assignments: &'a [Assignment],
+        (input, literals): (Input<'a>, Input<'a>),
+        row: &mut [Value<'a>],
+        event: Event,
+    ) -> Outcome {
+        let (table, plan) = (self.table, self.plan);
+        let defers_nulls = plan.rules.checks_nulls_last || self.has_trigger(Timing::Before, event);
+        for &Assignment { position, ref source, call } in assignments {
+            let (value, is_json) = match source {
+                &Source::Input(at) if input.get_mark(at) != Mark::Default => (input.get_plain(at), false),
+                Source::Default | Source::Input(_) => {
+                    self.assign_default(position, row, event).await?;
+                    (None, false)
+                }
+                &Source::Literal(at) => (literals.get_plain(at), false),
+                &Source::Constant(at) => (Values(&plan.constants).nth(at), false),
+                Source::Computed(expr) => (self.evaluate(expr, &plan.programs, literals.values, row), expr.is_json),
+            };
+            row[position] = match value.and_then(|value| self.convert(table, position, value, is_json)) {
+                Some(stored) => stored,
+                None if is_default(source, input) => row[position],
+                None => {
+                    let place = [call as u64, input.number as u64, position as u64, self.progress.rows].map(to_value);
+                    self.ask_for_value("store", table, &place, &[row]).await?
+                }
+            };
+            let is_numbered = event == Event::Insert && table.auto_increment.is_some_and(|(at, _)| at == position);
+            if !defers_nulls && !is_numbered && is_forbidden_null(table, position, row) {
+                row[position] = self.replace_null(position).await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn replace_null(&mut self, position: usize) -> Outcome<Value<'a>> {
+        let rows = self.ask(("replace_null", Declined::Constraint), self.table, &[to_value(position)], &[]).await?;
+        Ok(rows[0][0])
+    }
+
+    /// Gives a column its default. A BEFORE INSERT trigger may still supply a value where there is none.
+    pub(super) async fn assign_default(&mut self, position: usize, row: &mut [Value<'a>], event: Event) -> Outcome {
+        let table = self.table;
+        let value = match &table.columns[position].default {
+            DefaultValue::Initial if event == Event::Insert && self.is_auto_increment(position) => Some(Value::Null),
+            DefaultValue::Initial => Values(&table.initial).nth(position),
+            DefaultValue::Missing if event == Event::Insert && self.has_trigger(Timing::Before, event) => {
+                Some(Value::Null)
+            }
+            DefaultValue::Missing => None,
+            DefaultValue::Computed(expr) => {
+                if expr.columns.iter().any(|&at| table.columns[at].generated.is_some()) {
+                    self.generate(table, row, true).await?;
+                }
+                self.compute(table, position, expr, row)
+            }
+        };
+        row[position] = match value {
+            Some(value) => value,
+            None => self.ask_for_default(position, row).await?,
+        };
+        Ok(())
+    }
+
+    pub(super) async fn ask_for_default(&mut self, position: usize, row: &[Value<'a>]) -> Outcome<Value<'a>> {
+        let place = [to_value(position), to_value(self.progress.rows)];
+        self.ask_for_value("store_default", self.table, &place, &[row]).await
+    }
+
+    fn is_auto_increment(&self, position: usize) -> bool {
+        self.table.auto_increment.is_some_and(|(at, _)| at == position)
+    }
+
+    /// Refuses or replaces the NULLs in NOT NULL columns, once the row is complete.
+    pub(super) async fn enforce_not_null(&mut self, row: &mut [Value<'a>]) -> Outcome {
+        if (0..self.table.columns.len()).any(|at| is_forbidden_null(self.table, at, row)) {
+            let rows = self.ask(("enforce_not_null", Declined::Constraint), self.table, &[], &[row]).await?;
+            row.copy_from_slice(rows[0]);
+        }
+        Ok(())
+    }
+
+    /// Computes the generated columns. `allows_nulls` is for a row that is not complete yet.
+    pub(super) async fn generate(&mut self, table: &'a Table, row: &mut [Value<'a>], allows_nulls: bool) -> Outcome {
+        for (position, column) in table.columns.iter().enumerate() {
+            let Some(expr) = &column.generated else { continue };
+            let value = self.compute(table, position, expr, row);
+            row[position] = match value.filter(|value| allows_nulls || column.is_nullable || !value.is_null()) {
+                Some(value) => value,
+                None => {
+                    let place = [position as u64, self.progress.rows, allows_nulls.into()].map(to_value);
+                    self.ask_for_value("store_generated", table, &place, &[row]).await?
+                }
+            };
+        }
+        Ok(())
+    }
+
+    /// Sets the columns with ON UPDATE CURRENT_TIMESTAMP that have no assignment.
+    pub(super) fn stamp(&mut self, assignments: &[Assignment], row: &mut [Value<'a>]) -> Outcome {
+        for (position, column) in self.table.columns.iter().enumerate() {
+            if column.has_update_time && assignments.iter().all(|one| one.position != position) {
+                let time_us = self.progress.start_time_us.or_else(|| read_clock(self.context.flags));
+                self.progress.start_time_us = time_us;
+                let stored = time_us.and_then(|time_us| column.storage.convert_clock(time_us, &self.table.keys.zone));
+                row[position] = stored.ok_or(Declined::SessionState)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Evaluates the checks. A cascade from `old` evaluates only those that read a column which it has changed.
+    pub(super) async fn check(&mut self, table: &'a Table, row: Row<'a>, old: Option<Row<'a>>) -> Outcome {
+        for (number, check) in table.checks.iter().enumerate() {
+            if old.is_some_and(|old| check.condition.columns.iter().all(|&at| old[at] == row[at])) {
+                continue;
+            }
+            let passes = match self.evaluate(&check.condition, &table.programs, &[], row) {
+                Some(Value::Int(truth)) => truth != 0,
+                value => value == Some(Value::Null) && check.accepts_null,
+            };
+            if !passes {
+                self.ask(("check", Declined::Constraint), table, &[to_value(number)], &[row]).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn is_default(source: &Source, input: Input) -> bool {
+    matches!(*source, Source::Default) || matches!(*source, Source::Input(at) if input.get_mark(at) == Mark::Default)
+}
+
+pub(super) fn is_forbidden_null(table: &Table, position: usize, row: &[Value]) -> bool {
+    let column = &table.columns[position];
+    row[position].is_null() && !column.is_nullable && column.generated.is_none()
+}

@@ -1,1 +1,0 @@
-"""Row-by-row writes, with defaults, constraints and triggers."""

@@ -1,1 +1,0 @@
-"""Describes the statements that the core runs by itself. `core/native/src/exec/command.rs` defines the format."""

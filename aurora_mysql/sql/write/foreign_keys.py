@@ -1,0 +1,113 @@
+"""Lists and reports foreign keys for the row writer, and checks those of vectorized writes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Sequence
+
+from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
+from aurora_mysql.engine.rows.bulk_checks import foreign_key_values
+from aurora_mysql.engine.transaction.bulk_rows import try_lock_parents
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
+from aurora_mysql.sql.context.required_privileges import ANY_TABLE_PRIVILEGE
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.syntax.ddl.printer import format_foreign_key
+
+#: The maximum depth of nested cascades, as in `core/native/src/write/foreign_keys.rs`.
+MAX_CASCADE_DEPTH = 15
+
+
+class ForeignKeyError(MySQLError):
+    """Error 1451 or 1452, with the `key` of the table `child` and the `values` that violate it."""
+
+    child: Table
+    key: ForeignKey
+    values: tuple[Value, ...]
+    is_too_deep = False
+
+
+def _get_values(table: Table, columns: Sequence[str], row: Row) -> tuple[Value, ...]:
+    return tuple(row[table.position[c.lower()]] for c in columns)
+
+
+def checks_parents(ctx: SessionContext) -> bool:
+    return bool(ctx.variables.get("foreign_key_checks", True))
+
+
+def list_children(catalog: Catalog, ctx: SessionContext, table: Table) -> Sequence[tuple[Table, ForeignKey]]:
+    """Return the foreign keys that reference `table`, in the order in which they act."""
+    children = catalog.referencing.get((table.database, table.name), ())
+    if not ctx.sorts_foreign_keys:
+        return children
+    return sorted(children, key=lambda child: f"{child[0].database}/{child[1].name}")
+
+
+def build_orphan_error(catalog: Catalog, ctx: SessionContext, child: Table, fk: ForeignKey, row: Row) -> MySQLError:
+    """Build error 1452 or 1216 for a `row` of `child` that has no parent."""
+    parents = [(key.ref_database, key.ref_table) for key in child.foreign_keys]
+    if not _may_see(catalog, ctx, parents):
+        return mysql_error(1216)
+    return _build_error(1452, child, fk, _get_values(child, fk.columns, row))
+
+
+def build_referenced_error(
+    catalog: Catalog,
+    ctx: SessionContext,
+    parent: Table,
+    row: Row,
+    child: Table,
+    fk: ForeignKey,
+    *,
+    is_too_deep: bool = False,
+) -> MySQLError:
+    """Build error 1451 or 1217 for a `row` of `parent` that `child` references."""
+    children = catalog.referencing.get((fk.ref_database, fk.ref_table), ())
+    if not _may_see(catalog, ctx, [(other.database, other.name) for other, _ in children]):
+        return mysql_error(1217)
+    error = _build_error(1451, child, fk, _get_values(parent, fk.ref_columns, row))
+    error.is_too_deep = is_too_deep
+    return error
+
+
+def _may_see(catalog: Catalog, ctx: SessionContext, tables: Iterable[tuple[str, str]]) -> bool:
+    """Return whether the user has some privilege on all tables, and so gets the details of an error."""
+    accounts = accounts_of(catalog, ctx)
+    return all(has_privilege(catalog, accounts, ANY_TABLE_PRIVILEGE, *table) for table in tables)
+
+
+def _build_error(errno: int, child: Table, fk: ForeignKey, values: tuple[Value, ...]) -> ForeignKeyError:
+    plain = mysql_error(errno, format_foreign_key(child, fk))
+    error = ForeignKeyError(errno, plain.sqlstate, plain.message)
+    error.child, error.key, error.values = child, fk, values
+    return error
+
+
+async def columns_have_parents(
+    ctx: SessionContext,
+    tx: Transaction,
+    table: Table,
+    rows: ColumnRows,
+    *,
+    cascading: ForeignKey | None = None,
+) -> bool:
+    """Return True, with shared locks taken, if all parents of `rows` exist. The key `cascading` is skipped.
+
+    Also return False if a parent is locked elsewhere or may be among `rows`; the row writer then decides.
+    """
+    if not checks_parents(ctx):
+        return True
+    for fk in table.foreign_keys:
+        if fk is cascading:
+            continue
+        parent = tx.engine.catalog.table(fk.ref_database, fk.ref_table)
+        if parent is None or parent.id == table.id:
+            return False
+        values = await asyncio.to_thread(foreign_key_values, table, fk.columns, rows)
+        if values.num_rows and not await try_lock_parents(tx, parent, fk.ref_columns, values):
+            return False
+    return True
