@@ -18,7 +18,7 @@ import pymysql
 import pytest
 
 from aurora_mysql.cluster.commands.health import assess_health
-from aurora_mysql.util.redaction import mask_passwords
+from aurora_mysql.sql.syntax.password_masking import mask_statement
 from tests.support.cluster import Cluster, wait_for
 from tests.support.follower import Follower
 from tests.support.local_server import in_duckdb
@@ -429,7 +429,7 @@ def test_the_password_is_never_shown(follower: Follower) -> None:
     shown += map(str, follower.query("SELECT * FROM performance_schema.events_statements_summary_by_digest"))
     logs = [line for path in follower.cluster.data_dir.rglob("*general*.log") for line in path.read_text().splitlines()]
     assert any("MASTER_PASSWORD" in line for line in logs)
-    shown += [*logs, follower.cluster.logs(), str(follower.read_status()), mask_passwords(call + "'hunter2', 0)")]
+    shown += [*logs, follower.cluster.logs(), str(follower.read_status()), mask_statement(call + "'hunter2', 0)")]
     assert [text for text in shown if "hunter2" in text.lower()] == []
 
 

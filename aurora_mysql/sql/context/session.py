@@ -20,7 +20,7 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.context.variable_definitions import VARIABLES
 from aurora_mysql.sql.result import Value
-from aurora_mysql.util.redaction import mask_passwords
+from aurora_mysql.sql.syntax.password_masking import mask_statement
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.locks.manager import LockOwner
@@ -32,6 +32,9 @@ if TYPE_CHECKING:
 #: The most warnings that a statement keeps, and the upper bound of max_error_count.
 MAX_WARNINGS = 1024
 _LONG_QUERY_TIME_S: float = VARIABLES["long_query_time"].default
+
+#: The process list truncates longer statements, because masking megabytes is slow.
+_MAX_SHOWN_CHARS = 32_768
 
 
 @dataclass(slots=True)
@@ -190,9 +193,12 @@ class SessionContext:
     @property
     def shown_info(self) -> str | None:
         """The running statement's text for the process list, with passwords masked."""
-        return (
-            None if self.info is None else mask_passwords(self.info, backslash_escapes=self.settings.backslash_escapes)
+        if self.info is None:
+            return None
+        shown = mask_statement(
+            self.info[:_MAX_SHOWN_CHARS], 0, self.settings.backslash_escapes, self.settings.ansi_quotes
         )
+        return shown + "..." * (len(self.info) > _MAX_SHOWN_CHARS)
 
     def overlay_temporary_tables(self, base: Catalog) -> Catalog:
         """Return `base` with this session's temporary tables, which shadow tables and views of the same name."""

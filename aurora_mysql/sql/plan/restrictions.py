@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.sql.expressions import tree, types
 from aurora_mysql.sql.expressions.tree import ColumnRef, Expr, Query, TableSource
 from aurora_mysql.sql.plan.dependencies import Merged, resolve
@@ -58,6 +59,31 @@ def split_conjuncts(condition: Expr) -> Iterator[Expr]:
             yield from split_conjuncts(operand)
     else:
         yield condition
+
+
+def exclude_contradictions(table: Table, restrictions: Alternative) -> Alternative:
+    """Make the value of each equality NULL, which finds no row, if it fails another restriction of its column.
+
+    Multiplying out `(a > 5 OR a = 5 AND b > 2) AND (a < 5 OR ...)` gives such alternatives.
+    """
+    single = [one for one in restrictions if one.is_one_value and one.role in ("equal", "low", "high")]
+
+    def guard(equality: Restriction) -> Restriction:
+        (value,), collation = equality.values, table.columns[equality.position].type.collation
+        tests = tuple(
+            tree.Comparison(types.BOOL, (value, *other.values), operator=_get_operator(other), collation=collation)
+            for other in single
+            if other is not equality and other.position == equality.position
+            and other.values[0].type.kind == value.type.kind
+        )  # fmt: skip
+        branches = tree.And(types.BOOL, tests), value, tree.Constant(types.NULL, value=None)
+        return replace(equality, values=(tree.Case(value.type, branches),), condition=None) if tests else equality
+
+    return [guard(one) if one.is_one_value and one.role == "equal" else one for one in restrictions]
+
+
+def _get_operator(restriction: Restriction) -> str:
+    return {"equal": "", "low": ">", "high": "<"}[restriction.role] + "=" * restriction.is_included
 
 
 def _select_member(number: Expr, members: Sequence[Expr]) -> Expr:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.sql.expressions.tree import Expr, TableSource
 from aurora_mysql.sql.plan.indexes import TableIndex, describe_indexes, has_stored_order
-from aurora_mysql.sql.plan.restrictions import Alternative, Restriction
+from aurora_mysql.sql.plan.restrictions import Alternative, Restriction, exclude_contradictions
 
 #: Columns by position, each of which may be descending.
 ColumnOrder = Sequence[tuple[int, bool]]
@@ -197,6 +197,7 @@ def _match(index: TableIndex, restrictions: Alternative) -> Range:
 
 def _list_unions(table: Table, indexes: Sequence[TableIndex], alternatives: Sequence[Alternative]) -> Iterator[Search]:
     """Yield searches with a range for each alternative: in one index, and in the index that suits each."""
+    alternatives = [exclude_contradictions(table, one) for one in alternatives]
     matches = {index: tuple(_match(index, one) for one in alternatives) for index in indexes}
     yield from (Search(table, (scan,)) for scan in matches.items() if all(one.restrictions for one in scan[1]))
     chosen: dict[TableIndex, list[Range]] = {}

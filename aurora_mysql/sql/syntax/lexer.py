@@ -1,7 +1,6 @@
-"""A MySQL tokenizer and a token cursor for the hand-written parsers.
+"""Tokens with their values, and a cursor over them, for the hand-written parsers of DDL, SHOW, SET and accounts.
 
-It handles only statements that sqlglot does not parse (DDL, SHOW, SET, account management), so it favors exactness over
-speed. :mod:`.statement` has already expanded version comments; all remaining comments are dropped.
+:mod:`.statement` has already expanded version comments; all remaining comments are dropped.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.syntax.keywords import RESERVED
-from aurora_mysql.sql.syntax.long_tokens import SLICE_CHARS, string_end, string_slices
+from aurora_mysql.sql.syntax.scanner import SLICE_CHARS, make_matcher, string_slices
 from aurora_mysql.util.redaction import quote_without_source_password
 
 #: An integer that is out of range for every column type.
@@ -26,31 +25,10 @@ _TOO_LARGE: int = 10**MAX_WIDE_DIGITS
 #: The number of characters of the statement that error 1064 quotes, as in MySQL.
 NEAR_CHARACTERS = 80
 
-_TOKEN = re.compile(
-    r"""
-    (?P<space>\s+|--(?=[\s\x00-\x1f]|\Z)[^\n]*|\#[^\n]*|/\*.*?\*/)
-  | (?P<hex>[xX]'[0-9A-Fa-f]*'|0x[0-9A-Fa-f]+(?![\w$]))
-  | (?P<bit>[bB]'[01]*'|0b[01]+(?![\w$]))
-  | (?P<number>(?:\d+\.\d*|\.\d+)(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+|\d+(?![\w$]))
-  | (?P<national>[nN](?='))
-  | (?P<word>[\w$\u00a1-\u1fff\u2030-\u2fff]+)
-  | (?P<quote>['"`])
-  | (?P<sysvar>@@(?:(?:[gG][lL][oO][bB][aA][lL]|[sS][eE][sS][sS][iI][oO][nN]|[lL][oO][cC][aA][lL]
-        |[pP][eE][rR][sS][iI][sS][tT](?:_[oO][nN][lL][yY])?)\s*\.\s*)?(?:`[^`]+`|[\w$]+)(?:\.(?:`[^`]+`|[\w$]+))?)
-  | (?P<uservar>@(?:[\w$.]+)?)
-  | (?P<param>\?)
-  | (?P<null>\\N)
-  | (?P<op><=>|->>|->|:=|<<|>>|<=|>=|<>|!=|\|\||&&|[-+*/%=<>!~^&|(),.;:{}\[\]])
-    """,
-    re.VERBOSE | re.DOTALL,
+_SYSTEM_VARIABLE = re.compile(
+    r"@@(?:(?:global|session|local|persist(?:_only)?)\s*\.\s*)?(?:`[^`]+`|[\w$]+)(?:\.(?:`[^`]+`|[\w$]+))?", re.I
 )
-
-_STRING_END = {
-    "'": re.compile(r"[^'\\]*+(?:(?:\\.|'')[^'\\]*+)*+'", re.DOTALL),
-    '"': re.compile(r'[^"\\]*+(?:(?:\\.|"")[^"\\]*+)*+"', re.DOTALL),
-}
-_STRING_END_NO_ESCAPE = {"'": re.compile(r"[^']*+(?:''[^']*+)*+'"), '"': re.compile(r'[^"]*+(?:""[^"]*+)*+"')}
-_IDENT_END = {"`": re.compile(r"[^`]*+(?:``[^`]*+)*+`"), '"': _STRING_END_NO_ESCAPE['"']}
+_OPERATOR_CHARACTERS = "-+*/%=<>!~^&|(),.;:{}[]"
 
 #: In longer strings, escapes are replaced with one pass per escape sequence.
 _BULK_UNESCAPE_THRESHOLD = 1_000
@@ -136,81 +114,66 @@ def tokenize(sql: str, *, ansi_quotes: bool = False, backslash_escapes: bool = T
         MySQLError: 1064 for an unterminated string or comment, or an invalid character.
     """
     tokens: list[Token] = []
-    position = 0
-    length = len(sql)
-    while position < length:
-        match = _TOKEN.match(sql, position)
-        if match is None:
-            raise syntax_error(sql, position)
-        kind = match.lastgroup or ""
-        end = match.end()
-        if kind == "space":
-            position = end
+    match, end = make_matcher(sql, backslash=backslash_escapes, ansi_quotes=ansi_quotes), 0
+    while (start := end) < len(sql):
+        found = match(sql, start)
+        if found.group() in ("N", "n", "@") and sql.startswith("'" if found.group() != "@" else ("'", '"'), start + 1):
+            found = match(sql, start + 1)
+        kind, text, end = found.lastgroup, found.group(), found.end()
+        if kind == "open":
+            kind, end = "comment", sql.find("*/", end) + 2
+            if end < 2:
+                raise syntax_error(sql, start)
+        if kind in ("space", "comment"):
             continue
-        if kind == "op" and sql.startswith("/*", position):
-            raise syntax_error(sql, position)
-        text = match.group()
         value: Any = text
-        if kind in ("quote", "national"):
-            quote = sql[end] if kind == "national" else text
-            kind, value, end = _scan_quoted(
-                sql, end + (kind == "national"), quote, ansi_quotes, backslash_escapes, position
-            )
+        if kind == "string":
+            value = unescape(text[1:-1], text[0], backslash=backslash_escapes)
+        elif kind == "ident":
+            value = text[1:-1].replace(text[0] * 2, text[0])
         elif kind == "number":
             value = _parse_number(text)
-        elif kind == "hex":
-            value = BytesLiteral.from_digits(text[2:].rstrip("'"))
-        elif kind == "bit":
-            value = int(text[2:].rstrip("'") or "0", 2)
-        elif kind == "uservar":
-            value = text[1:]
-            if not value and end < length and sql[end] in "'\"`":
-                _, value, end = _scan_quoted(sql, end + 1, sql[end], True, backslash_escapes, position)
-            elif not value:
-                kind, value = "op", text
-        elif kind == "sysvar":
-            value = re.sub(r"[\s`]", "", text[2:]).lower()
-        elif kind == "null":
-            kind, value = "word", "NULL"
-        _append(tokens, Token(kind, sql[position:end], position, end, value), sql)
-        position = end
+        elif kind == "raw":
+            kind, value = _parse_raw(text, sql, start)
+        elif sql.startswith("\\N", start):
+            kind, value, end = "word", "NULL", start + 2
+        elif kind == "close":
+            kind, value, end = "op", "*", start + 1
+        elif kind in ("op", "end"):
+            if text[0] not in _OPERATOR_CHARACTERS or sql.startswith("/*", start):
+                raise syntax_error(sql, start)
+            kind = "op"
+        if sql[start] == "@":
+            if variable := _SYSTEM_VARIABLE.match(sql, start):
+                kind, value, end = "sysvar", re.sub(r"[\s`]", "", variable.group()[2:]).lower(), variable.end()
+            elif text.startswith("@`"):
+                end = match(sql, start + 1).end()
+                kind, value = "uservar", sql[start + 2 : end - 1].replace("``", "`")
+            elif text == "@" or text.startswith("@@"):
+                kind, value, end = "op", "@", start + 1
+            else:
+                kind, value = "uservar", text[1:] if kind == "word" else value
+        _append(tokens, Token(kind, sql[start:end], start, end, value), sql)
     return tokens
 
 
-def _scan_quoted(
-    sql: str, start: int, quote: str, ansi_quotes: bool, backslash: bool, token_start: int
-) -> tuple[str, str, int]:
-    """Return the kind, value and end offset of the quoted token whose body begins at `start`."""
-    if quote == "`" or (quote == '"' and ansi_quotes):
-        kind, end = "ident", _match_end(_IDENT_END[quote], sql, start)
-    elif len(sql) - start > SLICE_CHARS:
-        kind, end = "string", string_end(sql, start - 1, backslash=backslash)
-    else:
-        kind, end = "string", _match_end((_STRING_END if backslash else _STRING_END_NO_ESCAPE)[quote], sql, start)
-    if end is None:
-        raise syntax_error(sql, token_start)
-    body = sql[start : end - 1]
-    value = body.replace(quote * 2, quote) if kind == "ident" else unescape(body, quote, backslash=backslash)
-    return kind, value, end
+def _parse_raw(text: str, sql: str, start: int) -> tuple[str, bytes | int]:
+    """Return the kind and value of a hexadecimal or bit literal."""
+    digits = text[2:].rstrip("'")
+    if "x" in text[:2].lower():
+        return "hex", BytesLiteral.from_digits(digits)
+    if digits.strip("01"):
+        raise syntax_error(sql, start)
+    return "bit", int(digits or "0", 2)
 
 
 def quoted_end(sql: str, start: int) -> int:
     """Return the end offset of the string or identifier whose quote is at `start`. Raises 1064 if unterminated."""
-    quote = sql[start]
-    if quote == "`":
-        end = _match_end(_IDENT_END[quote], sql, start + 1)
-    elif len(sql) - start > SLICE_CHARS:
-        end = string_end(sql, start, backslash=True)
-    else:
-        end = _match_end(_STRING_END[quote], sql, start + 1)
-    if end is None:
+    found = make_matcher(sql)(sql, start)
+    if found.lastgroup == "op":
         raise syntax_error(sql, start)
+    end: int = found.end()
     return end
-
-
-def _match_end(pattern: re.Pattern[str], sql: str, start: int) -> int | None:
-    match = pattern.match(sql, start)
-    return None if match is None else match.end()
 
 
 def _parse_number(text: str) -> int | float | Decimal:

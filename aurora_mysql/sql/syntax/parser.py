@@ -27,9 +27,9 @@ from aurora_mysql.sql.syntax.fingerprint import Fingerprint
 from aurora_mysql.sql.syntax.grammar.statements import check_tokens
 from aurora_mysql.sql.syntax.keywords import RESERVED, SELECT_MODIFIERS
 from aurora_mysql.sql.syntax.list_rewrite import CASE_OF_LIST, EACH
-from aurora_mysql.sql.syntax.long_tokens import SLICE_CHARS
 from aurora_mysql.sql.syntax.mixed_lists import ANY_OF
 from aurora_mysql.sql.syntax.nested_calls import NESTED
+from aurora_mysql.sql.syntax.scanner import SLICE_CHARS
 from aurora_mysql.sql.syntax.statement import MAX_TOKENS, double_text, too_many_tokens
 from aurora_mysql.sql.syntax.trees import list_nodes
 from aurora_mysql.util.recursion_limit import stack_overrun_error

@@ -1,4 +1,4 @@
-"""Mask the passwords in a statement for the audit, slow and general logs.
+"""Mask the passwords in a statement for the process list and the audit, slow and general logs.
 
 A statement that succeeded loses only its passwords, so that a client can't hide what it did behind a comment or a
 string. In a statement with a syntax error the password has no known end, so the rest of the text is masked.

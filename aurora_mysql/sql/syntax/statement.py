@@ -1,7 +1,7 @@
 """Split SQL text into tokenized statements, and bind values to their ``?`` placeholders.
 
-A single pass with one regular expression tokenizes the text, parses literals, drops comments, expands version comments
-and finds the statement boundaries.
+A single pass over the tokens parses literals, drops comments, expands version comments and finds the statement
+boundaries.
 """
 
 from __future__ import annotations
@@ -12,39 +12,15 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.syntax.lexer import parse_double, parse_integer, syntax_error, unescape
 from aurora_mysql.sql.syntax.literal_lists import try_read_list
-from aurora_mysql.sql.syntax.long_tokens import SLICE_CHARS, sliced_matcher
+from aurora_mysql.sql.syntax.scanner import SLICE_CHARS, make_matcher
 
 #: The contents of version comments up to this server version are executed.
 SERVER_VERSION = 80_099
-
-_TOKEN_REGEX = r"""
-    (?P<space>(?:\s+|--(?=[\s\x00-\x1f]|\Z)[^\n]*|\#[^\n]*)+)
-  | (?P<open>/\*!(?P<version>\d{5,6})?)
-  | (?P<comment>/\*.*?\*/)
-  | (?P<close>\*/)
-  | (?P<string>%s)
-  | (?P<ident>`(?:[^`]|``)*`)
-  | (?P<raw>[xXbB]'[0-9A-Fa-f]*+'|0x[0-9A-Fa-f]+(?![\w$])|0b[01]+(?![\w$]))
-  | (?P<number>(?:\d+\.\d*|\.\d+)(?:[eE][+-]?\d+)?(?![\w$])|\d+[eE][+-]?\d+(?![\w$])|\d+(?![\w$.]))
-  | (?P<word>[\w$\u00a1-\u1fff\u2030-\u2fff]+|@`[^`]*`|@@?[\w$.]*)
-  | (?P<param>\?)
-  | (?P<end>;)
-  | (?P<op><=>|->>|->|:=|<<|>>|<=|>=|<>|!=|\|\||&&|.)
-    """
-#: Token patterns, keyed by whether a backslash is an escape.
-_TOKEN_PATTERNS = {
-    escapes: re.compile(_TOKEN_REGEX % string, re.VERBOSE | re.DOTALL)
-    for escapes, string in (
-        (True, r"""'[^'\\]*+(?:(?:\\.|'')[^'\\]*+)*+'|"[^"\\]*+(?:(?:\\.|"")[^"\\]*+)*+\""""),
-        (False, r"""'[^']*+(?:''[^']*+)*+'|"[^"]*+(?:""[^"]*+)*+\""""),
-    )
-}
 
 #: An ASCII word, quoted name or punctuation mark that needs no further handling. A word before a quote may be a prefix.
 _PLAIN_TOKEN = re.compile(r"`[^`]*+`(?!`)|[,()=]|\.(?!\d)|[A-Za-z_][A-Za-z0-9_]*+(?![$']|[^\x00-\x7f])")
@@ -53,7 +29,6 @@ _PLAIN_RUN = re.compile(rf"(?:(?:{_PLAIN_TOKEN.pattern})\s*+){{1,500}}")
 _ODBC_ESCAPE = re.compile(r"\{\s*([A-Za-z]+)\b")
 #: The replacements for the start and end of ODBC escapes like ``{d '2024-01-31'}``. Other escapes become parentheses.
 _ODBC_REPLACEMENTS = {"d": ("DATE", ""), "t": ("TIME", ""), "ts": ("TIMESTAMP", ""), "oj": ("", "")}
-_ANSI_STRING = re.compile(r'"(?:[^"]|"")*"')
 
 #: A decimal of kind d has at most this many digits on each side of the point.
 SHORT_DECIMAL_DIGITS = 10
@@ -120,9 +95,7 @@ def split(
     offset, length = 0, len(sql)
     token_end = 0  # The end offset of the last token.
     escapes: list[str] = []  # The closing tokens of the open ODBC escapes.
-    match: Any = _TOKEN_PATTERNS[backslash].match
-    if length > SLICE_CHARS:
-        match = sliced_matcher(match, backslash=backslash)
+    match = make_matcher(sql, backslash=backslash, ansi_quotes=ansi_quotes)
     has_invalid = has_invalid_bytes(sql)
 
     reads_runs = starts is None and not has_invalid and length <= SLICE_CHARS
@@ -151,11 +124,7 @@ def split(
             offset = token_end = plain.end()
             continue
         m = match(sql, offset)
-        assert m is not None
-        kind = m.lastgroup
-        if kind == "version":
-            kind = "open"
-        text = m.group()
+        kind, text = m.lastgroup, m.group()
         start, offset = offset, m.end()
         if kind == "space" or kind == "comment":
             if kind == "comment" and text[2] == "+" and _accepts_hints(current):
@@ -188,15 +157,9 @@ def split(
                 current.type = text.partition(".")[0].upper()
             # sqlglot would read an identifier like 1e as a number.
             tokens.append(f"`{text}`" if text[0].isdigit() else text)
+        elif kind == "ident" and text[0] == '"':
+            tokens.append("`" + text[1:-1].replace('""', '"').replace("`", "``") + "`")
         elif kind == "string":
-            if ansi_quotes and text[0] == '"':
-                ansi = _ANSI_STRING.match(sql, start)
-                assert ansi is not None
-                offset = ansi.end()
-                if has_invalid and has_invalid_bytes(ansi.group()):
-                    raise mysql_error(1300, "utf8mb4", _format_invalid_bytes(ansi.group()))
-                tokens.append("`" + ansi.group()[1:-1].replace('""', '"').replace("`", "``") + "`")
-                continue
             value = unescape(text[1:-1], text[0], backslash=backslash)
             raw = _raw_bytes(value) if has_invalid and has_invalid_bytes(value) else None
             if raw is None:

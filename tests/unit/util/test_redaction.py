@@ -10,9 +10,12 @@ import sys
 import duckdb
 import pytest
 
+from aurora_mysql.catalog.model import User
 from aurora_mysql.cluster.process.logs import LineFormatter
 from aurora_mysql.errors import StorageError, mysql_error
-from aurora_mysql.util.redaction import StatementText, mask_passwords, redact
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.syntax.password_masking import mask_statement
+from aurora_mysql.util.redaction import StatementText, redact
 
 
 def format_log_line(confidential: bool, text: str, *arguments: object, error: BaseException | None = None) -> str:
@@ -112,19 +115,21 @@ def test_messages_without_row_data_are_kept() -> None:
         ("PREPARE s FROM 'CREATE USER a IDENTIFIED BY ''SECRET'''", "PREPARE s FROM <secret>"),
         ("/*!50700 CREATE USER a IDENTIFIED BY 'SECRET' */", "/*!50700 CREATE USER a IDENTIFIED BY <secret> */"),
         ("CREATE USER a IDENTIFIED BY 'a\\'SECRET", "CREATE USER a IDENTIFIED BY <secret>"),
-        ("SELECT id FROM account WHERE password = 'x'", "SELECT id FROM account WHERE password = 'x'"),
+        ("SELECT id FROM account WHERE password = 'x'", "SELECT id FROM account WHERE password = <secret>"),
     ],
 )  # fmt: skip
 def test_passwords_are_masked_in_statements(statement: str, shown: str) -> None:
-    assert mask_passwords(statement) == shown
+    assert mask_statement(statement) == shown
 
 
-def test_long_statement_is_truncated() -> None:
-    long = "CREATE USER a IDENTIFIED BY 'SECRET'" + ", b IDENTIFIED BY 'SECRET'" * 5000
-    assert "SECRET" not in mask_passwords(long)
-    assert mask_passwords("x" * 100_000) == "x" * 32_768 + "..."
+def test_long_statement_is_truncated_in_the_process_list() -> None:
+    ctx = SessionContext(1, User("admin"))
+    ctx.info = "CREATE USER a IDENTIFIED BY 'SECRET'" + ", b IDENTIFIED BY 'SECRET'" * 5000
+    assert "SECRET" not in ctx.shown_info
+    ctx.info = "x" * 100_000
+    assert ctx.shown_info == "x" * 32_768 + "..."
 
 
 def test_passwords_are_masked_without_backslash_escapes() -> None:
     text = "CREATE USER a IDENTIFIED BY 'SECRET\\', b IDENTIFIED BY 'SECRET'"
-    assert "SECRET" not in mask_passwords(text, backslash_escapes=False)
+    assert "SECRET" not in mask_statement(text, backslash_escapes=False)

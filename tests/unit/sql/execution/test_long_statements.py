@@ -15,7 +15,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.execution import planning, prepared_plans
 from aurora_mysql.sql.execution.executor import Executor
-from aurora_mysql.sql.syntax import bound_values, lexer, list_rewrite, long_tokens, parser, statement
+from aurora_mysql.sql.syntax import bound_values, lexer, list_rewrite, parser, scanner, statement
 from aurora_mysql.sql.syntax.fingerprint import parameterize
 from aurora_mysql.sql.syntax.parser import parse_fingerprint
 from aurora_mysql.sql.syntax.statement import split
@@ -47,7 +47,7 @@ def test_tokenizing_in_slices_gives_the_same_tokens(monkeypatch: pytest.MonkeyPa
     whole = [_read(text) for text in texts]
     monkeypatch.setattr(statement, "SLICE_CHARS", 3)
     for size in (2, 3, 7):
-        monkeypatch.setattr(long_tokens, "SLICE_CHARS", size)
+        monkeypatch.setattr(scanner, "SLICE_CHARS", size)
         monkeypatch.setattr(lexer, "SLICE_CHARS", size + 2)
         monkeypatch.setattr(lexer, "_BULK_UNESCAPE_THRESHOLD", size)
         assert [_read(text) for text in texts] == whole

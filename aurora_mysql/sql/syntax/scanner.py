@@ -1,9 +1,13 @@
-"""Tokenize very long SQL text in slices. One regex match over tens of megabytes would hold the GIL too long."""
+"""Finds the tokens of MySQL's text, for :func:`.statement.split` and :func:`.lexer.tokenize`.
+
+Very long text is scanned in slices, because one regex match over tens of megabytes would hold the GIL too long.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from functools import cache
 from typing import Any
 
 from aurora_mysql.errors import mysql_error
@@ -11,6 +15,20 @@ from aurora_mysql.errors import mysql_error
 #: Longer text is scanned in slices of this size. A slice takes about 10 ms.
 SLICE_CHARS = 1 << 18
 
+_TOKEN = r"""
+    (?P<space>(?:\s+|--(?=[\s\x00-\x1f]|\Z)[^\n]*|\#[^\n]*)+)
+  | (?P<open>/\*!(?P<version>\d{5,6})?)
+  | (?P<comment>/\*.*?\*/)
+  | (?P<close>\*/)
+  | (?P<ident>`[^`]*+(?:``[^`]*+)*+`%s)
+  | (?P<string>%s)
+  | (?P<raw>[xXbB]'[0-9A-Fa-f]*+'|0x[0-9A-Fa-f]+(?![\w$])|0b[01]+(?![\w$]))
+  | (?P<number>\d+\.\d*(?:[eE][+-]?\d+)?|(?:\.\d+(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+|\d+)(?![\w$]))
+  | (?P<word>[\w$\u00a1-\u1fff\u2030-\u2fff]+|@`[^`]*`|@@?[\w$.]*)
+  | (?P<param>\?)
+  | (?P<end>;)
+  | (?P<op><=>|->>|->|:=|<<|>>|<=|>=|<>|!=|\|\||&&|.)
+    """
 #: Patterns for a string's body that never split an escape or doubled quote, by (quote, backslash is an escape).
 _STRING_BODIES = {
     (quote, backslash): re.compile(
@@ -42,18 +60,34 @@ class LongToken:
         return self._end
 
 
-def sliced_matcher(
-    match: Callable[[str, int, int], re.Match[str] | None], *, backslash: bool
-) -> Callable[[str, int], LongToken]:
-    """Wrap the tokenizer's `match` so that long strings, comments and hexadecimal literals are scanned in slices.
+def _quoted(quote: str, *, backslash: bool) -> str:
+    body = (
+        rf"[^{quote}\\]*+(?:(?:\\.|{quote * 2})[^{quote}\\]*+)*+" if backslash else rf"(?:[^{quote}]++|{quote * 2})*+"
+    )
+    return quote + body + quote
 
-    `backslash` enables backslash escapes. The wrapper raises 1059 for an overlong identifier and 1367 for a number.
+
+@cache
+def _compile(backslash: bool, ansi_quotes: bool) -> re.Pattern[str]:
+    names = "|" + _quoted('"', backslash=False) if ansi_quotes else ""
+    strings = "|".join(_quoted(quote, backslash=backslash) for quote in ("'" if ansi_quotes else "'\""))
+    return re.compile(_TOKEN % (names, strings), re.VERBOSE | re.DOTALL)
+
+
+def make_matcher(sql: str, *, backslash: bool = True, ansi_quotes: bool = False) -> Callable[[str, int], Any]:
+    """Return the function that matches the token at an offset of `sql`. The match's `lastgroup` is its kind.
+
+    `backslash` enables backslash escapes. The quote of an unterminated token is of the kind "op". The function raises
+    1059 for an overlong identifier and 1367 for an overlong number.
     """
+    match = _compile(backslash, ansi_quotes).match
+    if len(sql) <= SLICE_CHARS:
+        return match
 
     def match_token(sql: str, offset: int) -> Any:
         first = sql[offset]
         end, kind = None, "space"
-        if first in "'\"":
+        if first == "'" or (first == '"' and not ansi_quotes):
             kind, end = "string", string_end(sql, offset, backslash=backslash)
             if end is None:
                 return LongToken("op", first, offset + 1)
