@@ -15,7 +15,7 @@ from aurora_mysql.catalog.duckdb_schema import duckdb_type
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, DELTA_KINDS, INTERNAL_DATABASE, Catalog, CatalogDelta, Table
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange, diff_rows, is_same_row
-from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED
+from aurora_mysql.sql.context.variables.variable_definitions import ALWAYS_PERSISTED
 
 #: Holds tables while a backtrack restores them. Clients can't use this name in USE or GRANT.
 SCRATCH_DATABASE = "#backtrack"

@@ -25,7 +25,7 @@ from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir
 from aurora_mysql.encryption.core_dumps import disable_core_dumps
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import AuroraError
-from aurora_mysql.sql.execution.planning_threads import install_unraisable_hook
+from aurora_mysql.sql.executor.planning_threads import install_unraisable_hook
 from aurora_mysql.util import recursion_limit
 
 log = logging.getLogger("aurora_mysql.cluster.instance_main")

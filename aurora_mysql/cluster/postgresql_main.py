@@ -13,7 +13,7 @@ from aurora_mysql.cluster.instance.postgresql_api import CANCEL_REQUEST
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.postgresql.query import udf
 from aurora_mysql.postgresql.server.server import PostgresqlServer
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 
 _CANCEL_TIMEOUT_S = 1.0
 _MAX_FORWARDED_CANCELS = 16

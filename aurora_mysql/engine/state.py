@@ -97,7 +97,7 @@ class EngineState:
         self._layouts: dict[int, ArrowLayout] = {}
         self._log: CommitLog | None = None
         self.failure: Exception | None = None
-        #: Raises an error for a session that may not write. The fast paths and the core decline writes while it is set.
+        #: Raises an error for a session that may not write. The core declines writes while it is set.
         self.write_guard: Callable[[ClientSession], None] | None = None
         #: Called on the loop with every batch of durable commits (the redo stream).
         self.on_durable: Callable[[list[InFlight]], None] | None = None

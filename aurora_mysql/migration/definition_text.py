@@ -7,7 +7,7 @@ import re
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.migration.client import MigrationError
 from aurora_mysql.migration.inventory import Program
-from aurora_mysql.sql.syntax.lexer import Token, tokenize
+from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 
 _NAME = r"`(?:[^`]|``)*`"
 _STRING = r"'(?:[^'\\]|\\.)*'"

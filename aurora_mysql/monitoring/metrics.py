@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, get_args
 
 from aurora_mysql.monitoring.families import Family, Labels, counter, gauge, state_gauge
-from aurora_mysql.sql.context.statement_stats import KINDS, StatementTimes, kind_of
+from aurora_mysql.sql.context.statistics.statement_stats import KINDS, StatementTimes, kind_of
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubStatus
 from aurora_mysql.storage.quorum.layout import CopyState, VolumeStatus
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from aurora_mysql.sql.context.binary_log import BinaryLog
     from aurora_mysql.sql.context.process_list import ProcessList
     from aurora_mysql.sql.context.replica_control import ReplicaControl
-    from aurora_mysql.sql.context.statement_recorder import StatementRecorder
+    from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
     from aurora_mysql.storage.volume.volume import Volume
 
 STATES = ("starting", "available", "promoting", "stopping")

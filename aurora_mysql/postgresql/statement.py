@@ -14,7 +14,7 @@ from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 
 
 @dataclass(eq=False)

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from itertools import islice
 
 from aurora_mysql.query_logs.escaping import encode_entry, escape_name, escape_quoted
-from aurora_mysql.sql.context.connection_events import ConnectionEvent
-from aurora_mysql.sql.context.log_variables import AUDIT_EVENTS, split_list
 from aurora_mysql.sql.context.statement_record import StatementRecord
-from aurora_mysql.sql.syntax.lenient_tokens import scan_tokens
+from aurora_mysql.sql.context.statistics.connection_events import ConnectionEvent
+from aurora_mysql.sql.context.variables.log_variables import AUDIT_EVENTS, split_list
+from aurora_mysql.sql.parse.tokens.lenient_tokens import scan_tokens
 
 _DML = frozenset(
     ("SELECT", "WITH", "(", "TABLE", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE", "LOAD", "CALL", "DO", "HANDLER")

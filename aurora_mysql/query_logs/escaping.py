@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from functools import lru_cache
 
-from aurora_mysql.sql.syntax.lenient_tokens import SLICE_CHARS
+from aurora_mysql.sql.parse.tokens.lenient_tokens import SLICE_CHARS
 from aurora_mysql.util.gil import yield_gil
 
 _UNSAFE_IN_NAME = re.compile(r"[^\w.$%:/+-]")

@@ -9,9 +9,9 @@ from functools import lru_cache
 
 from aurora_mysql import __version__
 from aurora_mysql.query_logs.escaping import encode_entry, escape_line, escape_name, indent_lines
-from aurora_mysql.sql.context.connection_events import CONNECT, DISCONNECT, INIT_DB, ConnectionEvent
 from aurora_mysql.sql.context.statement_record import StatementRecord
-from aurora_mysql.sql.context.variable_definitions import SERVER_VERSION
+from aurora_mysql.sql.context.statistics.connection_events import CONNECT, DISCONNECT, INIT_DB, ConnectionEvent
+from aurora_mysql.sql.context.variables.variable_definitions import SERVER_VERSION
 
 #: A statement that starts like this would pass for a header line of the slow log.
 _LIKE_HEADER = re.compile(r"#|use |SET (?:timestamp|insert_id|last_insert_id)|Tcp |Time\s|.*Version", re.IGNORECASE)

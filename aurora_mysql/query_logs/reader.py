@@ -11,7 +11,7 @@ from zlib import crc32
 
 from aurora_mysql.query_logs import frames
 from aurora_mysql.query_logs.files import LogFiles
-from aurora_mysql.sql.context.log_variables import AUDIT, GENERAL, SLOW
+from aurora_mysql.sql.context.variables.log_variables import AUDIT, GENERAL, SLOW
 
 _BLOCK_BYTES = 512 << 10
 _FINGERPRINT_BYTES = 1024

@@ -16,10 +16,10 @@ from aurora_mysql.query_logs.cloudwatch import CloudWatchClient, LogExport, run_
 from aurora_mysql.query_logs.files import LogFiles, LogWriter
 from aurora_mysql.query_logs.mysql_formats import GeneralFormat, SlowFormat, count_rows_examined
 from aurora_mysql.query_logs.queued_log import LogFormat, QueuedLog
-from aurora_mysql.sql.context.connection_events import INIT_DB, ConnectionEvent
-from aurora_mysql.sql.context.log_variables import AUDIT, GENERAL, LOG_NAMES, SLOW, split_list
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.statement_record import DUCKDB, StatementRecord
+from aurora_mysql.sql.context.statistics.connection_events import INIT_DB, ConnectionEvent
+from aurora_mysql.sql.context.variables.log_variables import AUDIT, GENERAL, LOG_NAMES, SLOW, split_list
 from aurora_mysql.util.threads import NoThreadError, start_thread
 
 log = logging.getLogger(__name__)

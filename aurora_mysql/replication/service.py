@@ -7,7 +7,7 @@ from collections.abc import Callable
 from aurora_mysql.replication.replica.service import ReplicaService
 from aurora_mysql.replication.source.service import BinlogService
 from aurora_mysql.replication.source.writer import ReadRedo
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 
 
 class Replication:

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable
 from time import perf_counter
 
-#: Time per iteration for starting statements that are not on the fast path.
+#: Time per iteration for starting statements that Python runs.
 _TIME_SLICE_S = 0.005
 #: Uncached statements started per iteration. Each takes about 0.3 ms, often more.
 MAX_UNCACHED_STATEMENTS = 16
@@ -15,7 +15,7 @@ MAX_UNCACHED_STATEMENTS = 16
 
 class AdmissionControl:
     """Spreads a burst of statements over several event loop iterations, in order of arrival. Otherwise the whole burst
-    would run before the loop reads any socket again. Fast-path statements bypass it."""
+    would run before the loop reads any socket again. Native statements bypass it."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop

@@ -1,4 +1,4 @@
-"""Coroutines run at once, as far as they go without waiting; only what waits becomes a task.
+"""Starts a coroutine immediately, and makes it a task only when it first waits.
 
 Most statements of an OLTP session are answered from memory. A task for each costs as much as the answer. So nothing
 that runs here may need a current task before its first wait (see engine/time_slice.py).

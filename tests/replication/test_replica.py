@@ -18,7 +18,7 @@ import pymysql
 import pytest
 
 from aurora_mysql.cluster.commands.health import assess_health
-from aurora_mysql.sql.syntax.password_masking import mask_statement
+from aurora_mysql.sql.parse.tokens.password_masking import mask_statement
 from tests.support.cluster import Cluster, wait_for
 from tests.support.follower import Follower
 from tests.support.local_server import in_duckdb

@@ -21,14 +21,14 @@ from aurora_mysql.catalog.passwords import native_auth_string, sha2_auth_string
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.session.settings import ServerOptions
-from aurora_mysql.sql.context.connection_events import ConnectionEvents
 from aurora_mysql.sql.context.login_controls import LoginControls
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import StatusCounters
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.statement_recorder import StatementRecorder
-from aurora_mysql.sql.context.statement_stats import StatementTimes
+from aurora_mysql.sql.context.statistics.connection_events import ConnectionEvents
+from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
+from aurora_mysql.sql.context.statistics.statement_stats import StatementTimes
 from aurora_mysql.sql.result import LocalInfile, Ok, Result, ResultColumn, ResultSet, Value
 
 LONGLONG, VAR_STRING, BLOB = 8, 253, 252

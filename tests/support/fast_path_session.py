@@ -8,7 +8,7 @@ from pathlib import Path
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, ResultColumn
 from tests.support.query_session import rows_in
 from tests.support.schema_session import SchemaSession, with_session

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from sqlglot import exp, parse_one
 
-import aurora_mysql.sql.syntax.dialect
+import aurora_mysql.sql.parse.dialect
 from aurora_mysql.engine.rowstore import store_file, table_copy
 from aurora_mysql.engine.transaction import queries
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -17,15 +17,15 @@ from aurora_mysql.errors import StalePlanError
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.query import row_runner
-from aurora_mysql.sql.query.planner import plan_select
-from aurora_mysql.sql.query.row_query import RowQuery, through_duckdb
-from aurora_mysql.sql.query.row_runner import try_run
+from aurora_mysql.sql.run import row_runner
+from aurora_mysql.sql.run.row_query import RowQuery, through_duckdb
+from aurora_mysql.sql.run.row_runner import try_run
+from aurora_mysql.sql.select.planner import plan_select
 from tests.support.schema_session import SchemaSession
 
 
 def parse(sql: str) -> exp.Expression:
-    assert aurora_mysql.sql.syntax.dialect
+    assert aurora_mysql.sql.parse.dialect
     return parse_one(sql, dialect="mysql")
 
 

@@ -17,7 +17,7 @@ from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.storage.quorum.layout import Record
 from tests.support.engine_world import MemoryVolume

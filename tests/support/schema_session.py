@@ -13,16 +13,16 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
-from aurora_mysql.sql.context.connection_events import ConnectionEvents
-from aurora_mysql.sql.context.digest_summary import DigestSummary
 from aurora_mysql.sql.context.login_controls import LoginControls
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices, StatusCounters
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.statement_recorder import StatementRecorder
-from aurora_mysql.sql.context.statement_stats import StatementTimes
+from aurora_mysql.sql.context.statistics.connection_events import ConnectionEvents
+from aurora_mysql.sql.context.statistics.digest_summary import DigestSummary
+from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
+from aurora_mysql.sql.context.statistics.statement_stats import StatementTimes
 from aurora_mysql.sql.ddl.dispatch import plan_ddl
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.sql.show.information_schema.relations import SYSTEM_TABLES

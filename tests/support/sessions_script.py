@@ -37,7 +37,7 @@ from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.sql.result import Ok, ResultSet
 from aurora_mysql.sql.show.information_schema.relations import SYSTEM_TABLES

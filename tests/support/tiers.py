@@ -29,13 +29,13 @@ SYSTEM = {
     **dict.fromkeys(
         (
             "tests/golden/mutations",
-            "tests/unit/sql/execution/test_plan_cycles.py",
+            "tests/unit/sql/executor/test_plan_cycles.py",
             "tests/unit/sql/native/test_random_statements.py",
-            "tests/unit/sql/rows/test_key_access.py",
-            "tests/unit/sql/rows/test_key_range.py",
-            "tests/unit/sql/rows/test_ordered_scans.py",
-            "tests/unit/sql/syntax/test_mixed_lists.py",
-            "tests/unit/sql/syntax/test_nested_calls.py",
+            "tests/unit/sql/lower_rows/test_key_access.py",
+            "tests/unit/sql/lower_rows/test_key_range.py",
+            "tests/unit/sql/lower_rows/test_ordered_scans.py",
+            "tests/unit/sql/parse/test_mixed_lists.py",
+            "tests/unit/sql/parse/test_nested_calls.py",
         ),
         "the slowest tests of generated and very large statements",
     ),
@@ -62,7 +62,7 @@ QUICK = (
     "tests/unit/replicas",
     "tests/unit/session/mysql/protocol",
     "tests/unit/sql/access",
-    "tests/unit/sql/syntax/test_lexer.py",
+    "tests/unit/sql/parse/test_lexer.py",
     "tests/unit/storage/copies",
     "tests/unit/storage/quorum",
 )

@@ -14,7 +14,7 @@ from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.query_logs.files import LogFiles
 from aurora_mysql.query_logs.reader import Entry, Position, try_read_block
-from aurora_mysql.sql.context.log_variables import SLOW
+from aurora_mysql.sql.context.variables.log_variables import SLOW
 from aurora_mysql.util import path_checks
 
 _FOLLOW_INTERVAL_S = 0.2

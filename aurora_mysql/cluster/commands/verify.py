@@ -22,7 +22,7 @@ from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.sql.syntax.ddl.printer import backtick
+from aurora_mysql.sql.parse.ddl.printer import backtick
 
 #: Limits the wait for the table lock, and then the wait for readers to apply the last commit.
 _TIMEOUT_S = 5

@@ -55,8 +55,8 @@ from aurora_mysql.session.routing.read_offload import ReadOffloadClient, ReadSer
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.execution.event_scheduler import EventScheduler
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.event_scheduler import EventScheduler
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.sql.show.information_schema.relations import SYSTEM_TABLES
 from aurora_mysql.storage.volume.reader import VolumeReader

@@ -14,7 +14,7 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, Result, ResultSet, Value
 from aurora_mysql.util.tcp_server import MAX_LINE_BYTES
 

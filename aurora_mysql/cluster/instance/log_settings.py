@@ -7,7 +7,13 @@ from typing import Any
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.query_logs.files import LogFiles
 from aurora_mysql.query_logs.service import LogOptions
-from aurora_mysql.sql.context.log_variables import AUDIT, GENERAL, SLOW, split_list, try_normalize_audit_events
+from aurora_mysql.sql.context.variables.log_variables import (
+    AUDIT,
+    GENERAL,
+    SLOW,
+    split_list,
+    try_normalize_audit_events,
+)
 
 
 def build_log_options(instance: InstanceContext) -> LogOptions:

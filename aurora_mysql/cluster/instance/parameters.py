@@ -8,7 +8,7 @@ from typing import Any
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.query_logs.service import QueryLogs
 from aurora_mysql.session.mysql.server import SqlServer
-from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED
+from aurora_mysql.sql.context.variables.variable_definitions import ALWAYS_PERSISTED
 
 #: Instances must agree on these. A failover to one that has not restarted would otherwise delete the binary log.
 _NEVER_DEFERRED = {"binlog_format", *ALWAYS_PERSISTED}

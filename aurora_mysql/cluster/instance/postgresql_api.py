@@ -9,7 +9,7 @@ import duckdb
 
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.session.mysql.packet_channel import ProxiedClient
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 
 #: The control request with which an instance passes a client's cancel key to the other instances.
 CANCEL_REQUEST = "cancel_postgresql"

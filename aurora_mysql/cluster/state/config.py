@@ -16,7 +16,7 @@ from aurora_mysql.cluster.state.config_values import (
 from aurora_mysql.cluster.state.etcd_urls import parse_etcd_urls
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.firewall import Rule
-from aurora_mysql.sql.context.log_variables import split_list
+from aurora_mysql.sql.context.variables.log_variables import split_list
 from aurora_mysql.storage.buckets.access import BucketAccess
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 

@@ -27,7 +27,12 @@ from aurora_mysql.cluster.state.config_values import (
 from aurora_mysql.cluster.state.etcd_urls import parse_etcd_urls
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.roster import PORTS
-from aurora_mysql.sql.context.log_variables import AUDIT_EVENTS, LOG_NAMES, split_list, try_normalize_audit_events
+from aurora_mysql.sql.context.variables.log_variables import (
+    AUDIT_EVENTS,
+    LOG_NAMES,
+    split_list,
+    try_normalize_audit_events,
+)
 from aurora_mysql.storage.buckets.access import try_parse_uri
 from aurora_mysql.util.unix_sockets import MAX_PATH_BYTES
 

@@ -7,7 +7,7 @@ can be copied while commits are applied.
 The locked configuration keeps SQL away from other files, extensions and Python variables, but it is no sandbox. SQL can
 still read the database file itself (``read_blob``), read any table by name (``query_table``) and force a checkpoint.
 Privileges and the file's consistency therefore depend on the SQL layer: it writes every statement itself, and passes a
-client's text only as a parameter, a quoted literal or a quoted name (tests/unit/sql/translate/test_duckdb_quoting.py).
+client's text only as a parameter, a quoted literal or a quoted name (tests/unit/sql/bind/test_duckdb_quoting.py).
 """
 
 from __future__ import annotations

@@ -18,9 +18,9 @@ from aurora_mysql.postgresql.mirror.expressions import convert_to_mysql
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema, Relation
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.sql.ddl.foreign_keys import find_covering_index
+from aurora_mysql.sql.parse.ddl.columns import quote_string
+from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.show.create_statements import column_line, foreign_key_line, index_line
-from aurora_mysql.sql.syntax.ddl.columns import quote_string
-from aurora_mysql.sql.syntax.ddl.printer import backtick
 
 _ACTIONS = {"a": "NO ACTION", "r": "RESTRICT", "c": "CASCADE", "n": "SET NULL"}
 #: MySQL's keys have at most 3,072 bytes, and a character takes up to four.

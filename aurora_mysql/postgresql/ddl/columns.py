@@ -13,7 +13,7 @@ from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.column_types import map_type
 from aurora_mysql.postgresql.mirror.definitions import CURRENT_TIME, UTC_TIME
 from aurora_mysql.postgresql.mirror.expressions import DATE_TIME
-from aurora_mysql.sql.syntax.ddl.columns import quote_string
+from aurora_mysql.sql.parse.ddl.columns import quote_string
 
 _INTEGERS = {"tinyint", "smallint", "mediumint", "int", "bigint"}
 _EXACT_NUMBERS = {*_INTEGERS, "decimal"}

@@ -11,7 +11,7 @@ from aurora_mysql.postgresql.lexer import Token
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.statement import Outcome, Session
 from aurora_mysql.sql.access import privileges
-from aurora_mysql.sql.syntax.ddl.printer import backtick
+from aurora_mysql.sql.parse.ddl.printer import backtick
 
 #: The values that describe what every database has anyway.
 _OPTIONS = {

@@ -22,7 +22,7 @@ from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.rows.rebuild import run_on_column_store
-from aurora_mysql.sql.syntax.ddl.printer import backtick
+from aurora_mysql.sql.parse.ddl.printer import backtick
 
 
 async def plan_ddl(session: Session, statement: Statement) -> Plan:

@@ -28,7 +28,7 @@ from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.ddl.plan import SYSTEM_SCHEMAS
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.show.table_sizes import TableSizes
 from aurora_mysql.sql.show.view_columns import view_columns
 

@@ -16,7 +16,7 @@ from aurora_mysql.postgresql.mirror import names
 from aurora_mysql.postgresql.mirror.column_types import COLLATION, map_type
 from aurora_mysql.postgresql.mirror.expressions import NUMBER, convert_to_postgresql
 from aurora_mysql.sql.access.visibility import Visibility
-from aurora_mysql.sql.syntax.lexer import tokenize
+from aurora_mysql.sql.parse.tokens.lexer import tokenize
 
 _NOW = r"now\(\)|CURRENT_TIMESTAMP"
 #: The ways to write the transaction's start time as a default.

@@ -14,9 +14,9 @@ from aurora_mysql.catalog.model import Column
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name
 from aurora_mysql.postgresql.mirror.column_types import CHARSET, COLLATION, map_type, strip_modifiers
-from aurora_mysql.sql.syntax.ddl.columns import quote_string
-from aurora_mysql.sql.syntax.ddl.printer import backtick
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
+from aurora_mysql.sql.parse.ddl.columns import quote_string
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 
 NUMBER = re.compile(r"-?[0-9]+(\.[0-9]+)?")
 DATE_TIME = re.compile(r"\d{4}-\d\d-\d\d( [\d:.]+)?")

@@ -20,12 +20,12 @@ from aurora_mysql.postgresql.query.privileges import (
     list_columns,
 )
 from aurora_mysql.postgresql.statement import Session, Statement
+from aurora_mysql.sql.bind.output import SelectSql
+from aurora_mysql.sql.bind.select import translate_select
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
-from aurora_mysql.sql.expressions.parameters import bind_sources
-from aurora_mysql.sql.syntax.ddl.printer import backtick
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
-from aurora_mysql.sql.translate.output import SelectSql
-from aurora_mysql.sql.translate.select import translate_select
+from aurora_mysql.sql.lower_duckdb.parameters import bind_sources
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 
 #: Matches string literals and quoted names, in order to skip them, and captures the numbers of parameters.
 _PARAMETER = re.compile(r"""'(?:[^']|'')*+'|"(?:[^"]|"")*+"|\$(\d+)""")

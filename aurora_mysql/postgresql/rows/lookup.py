@@ -16,14 +16,14 @@ from aurora_mysql.postgresql.rows.expressions import Expressions, Scope
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.expressions import tree as bound
-from aurora_mysql.sql.expressions.query_tree import Select
-from aurora_mysql.sql.expressions.types import BOOL, from_column_type
+from aurora_mysql.sql.bound_tree import tree as bound
+from aurora_mysql.sql.bound_tree.query_tree import Select
+from aurora_mysql.sql.bound_tree.types import BOOL, from_column_type
+from aurora_mysql.sql.lower_rows.program import RowProgram
+from aurora_mysql.sql.lower_rows.queries import compile_query
+from aurora_mysql.sql.lower_rows.searches import is_key_lookup
 from aurora_mysql.sql.plan.joins import AccessPlanner
-from aurora_mysql.sql.query.row_runner import try_run
-from aurora_mysql.sql.rows.program import RowProgram
-from aurora_mysql.sql.rows.queries import compile_query
-from aurora_mysql.sql.rows.searches import is_key_lookup
+from aurora_mysql.sql.run.row_runner import try_run
 
 
 class Lookup:

@@ -11,7 +11,7 @@ from aurora_mysql.errors import ConfigError
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabases
 from aurora_mysql.postgresql.mirror.process import MirrorProcess
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 
 log = logging.getLogger(__name__)
 

@@ -29,7 +29,7 @@ from aurora_mysql.session.mysql.session_setup import display_host
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.util.addresses import get_local_port, unmapped_host
 
 log = logging.getLogger(__name__)

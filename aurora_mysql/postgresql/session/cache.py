@@ -10,7 +10,7 @@ from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.statement import Plan, Statement
 from aurora_mysql.sql.context.statement_record import StatementShape
-from aurora_mysql.sql.execution.invalidation import list_affected_names
+from aurora_mysql.sql.executor.caches.invalidation import list_affected_names
 
 MAX_CACHE_BYTES = 64 << 20
 ENTRY_OVERHEAD_BYTES = 4096

@@ -9,8 +9,8 @@ from itertools import islice
 
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.lexer import quote_literal, tokenize
+from aurora_mysql.sql.parse.tokens.digest import MAX_DIGEST_BYTES, MAX_SCANNED_CHARS, Digest, compute_digest
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.digest import MAX_DIGEST_BYTES, MAX_SCANNED_CHARS, Digest, compute_digest
 from aurora_mysql.util.redaction import SECRET
 
 _NAMES_PASSWORD = re.compile(r'(?:passw(?:or)?d|identified)"?\Z', re.IGNORECASE)

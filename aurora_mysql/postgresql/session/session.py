@@ -21,7 +21,7 @@ from aurora_mysql.postgresql.statement import Outcome, Plan, RowBatch, Statement
 from aurora_mysql.postgresql.tree import SELECT
 from aurora_mysql.postgresql.write.planner import plan_write
 from aurora_mysql.postgresql.write.truncate import TruncatePlan, plan_truncate
-from aurora_mysql.sql.execution.planning import MAX_REPLANS
+from aurora_mysql.sql.executor.planning import MAX_REPLANS
 from aurora_mysql.util.closing_stream import close
 
 _DDL_KEYWORDS = ("CREATE", "ALTER", "DROP", "COMMENT")

@@ -8,7 +8,7 @@ import re
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.variable_definitions import VARIABLES
+from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
 
 #: The settings of which only some values work, each with a pattern for those values and a hint.
 _RESTRICTED = {

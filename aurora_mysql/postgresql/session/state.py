@@ -18,8 +18,8 @@ from aurora_mysql.postgresql.session.settings import Settings
 from aurora_mysql.postgresql.session.transaction import SessionTransaction
 from aurora_mysql.postgresql.statement import Client, Outcome, Statement
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.execution.executor import Executor
-from aurora_mysql.sql.execution.planning import MAX_REPLANS
+from aurora_mysql.sql.executor.executor import Executor
+from aurora_mysql.sql.executor.planning import MAX_REPLANS
 
 MAX_PREPARED_STATEMENTS, MAX_PREPARED_CHARS = 10_000, 128 << 20
 #: The statements that a failed transaction accepts.

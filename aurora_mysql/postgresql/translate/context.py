@@ -29,7 +29,7 @@ from aurora_mysql.postgresql.translate.values import (
     parse_text,
     remove_time_zone,
 )
-from aurora_mysql.sql.translate.output import SelectSql
+from aurora_mysql.sql.bind.output import SelectSql
 
 CALL_FUNCTION = "pg_call"
 #: Tests set this variable to check that native functions are only an optimization.

@@ -28,7 +28,7 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.ddl.plan import DdlPlan
 from aurora_mysql.sql.ddl.tables import truncate_together
 from aurora_mysql.sql.dml.bulk.conversion import to_storage_rows
-from aurora_mysql.sql.execution.autocommit import run_plan
+from aurora_mysql.sql.executor.autocommit import run_plan
 from aurora_mysql.sql.write.locked_rows import COLUMNAR_THRESHOLD
 
 

@@ -21,7 +21,7 @@ from aurora_mysql.replication.worker_process import WorkerExitedError, WorkerPro
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.replica_control import Activity, Failure
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 
 log = logging.getLogger(__name__)
 

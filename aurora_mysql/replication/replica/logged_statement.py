@@ -19,11 +19,11 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.replication.replica.filters import rewrite_database
 from aurora_mysql.replication.replica.statement_scope import StatementScope
 from aurora_mysql.sql.context.replica_control import Filters
-from aurora_mysql.sql.syntax.ddl.printer import quote_account
-from aurora_mysql.sql.syntax.lexer import Token, TokenCursor
-from aurora_mysql.sql.syntax.mode_rewrite import is_parsed_in_mode, split_in_mode
-from aurora_mysql.sql.syntax.sql_mode import SqlMode
-from aurora_mysql.sql.syntax.statement import Statement
+from aurora_mysql.sql.parse.ddl.printer import quote_account
+from aurora_mysql.sql.parse.mode_rewrite import is_parsed_in_mode, split_in_mode
+from aurora_mysql.sql.parse.tokens.lexer import Token, TokenCursor
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.udf.temporal import zone
 
 #: This is the default for utf8mb4 on the servers that don't log theirs: MariaDB, and MySQL before 8.0.

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.replication.replica.messages import TableName
-from aurora_mysql.sql.syntax.ddl.printer import backtick
+from aurora_mysql.sql.parse.ddl.printer import backtick
 
 #: An old and a new name.
 Rename = tuple[TableName, TableName]

@@ -14,7 +14,7 @@ from aurora_mysql.replication.replica.renames import (
     translate_renames,
 )
 from aurora_mysql.sql.context.replica_control import Filters
-from aurora_mysql.sql.syntax.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 _MAINTENANCE = ("FLUSH", "ANALYZE", "OPTIMIZE", "REPAIR")
 _DATABASES, _PROGRAMS, _TABLES = ("DATABASE", "SCHEMA"), ("PROCEDURE", "FUNCTION", "EVENT"), ("TABLE", "TABLES")

@@ -13,7 +13,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row
 from aurora_mysql.replication.source.file_reader import FileReader, UnreadableError
 from aurora_mysql.replication.source.store import LogStore
-from aurora_mysql.sql.syntax.ddl.printer import backtick
+from aurora_mysql.sql.parse.ddl.printer import backtick
 
 
 async def list_events(store: LogStore, name: str, position: int) -> AsyncIterator[list[Row]]:

@@ -12,12 +12,12 @@ from typing import Any
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, CatalogDelta, User
 from aurora_mysql.replication.source.layout import Annotation
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.ddl.columns import quote_string
+from aurora_mysql.sql.parse.ddl.printer import backtick, quote_account
+from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.show.accounts import format_account_options
 from aurora_mysql.sql.show.create_statements import create_table_text
-from aurora_mysql.sql.syntax.ddl.columns import quote_string
-from aurora_mysql.sql.syntax.ddl.printer import backtick, quote_account
-from aurora_mysql.sql.syntax.lexer import Token, tokenize
-from aurora_mysql.sql.syntax.sql_mode import SqlMode
 
 _LOGGED_VERBS = frozenset(("CREATE", "ALTER", "DROP", "RENAME", "TRUNCATE", "GRANT", "REVOKE", "SET"))
 _PASSWORD_STATEMENTS = (["CREATE", "USER"], ["ALTER", "USER"], ["SET", "PASSWORD"])

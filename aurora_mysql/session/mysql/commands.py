@@ -28,9 +28,9 @@ from aurora_mysql.session.mysql.session_setup import apply_charset
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.execution.text_cache import cut
+from aurora_mysql.sql.executor.caches.text_cache import cut
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut
 from aurora_mysql.sql.result import Result
-from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut
 
 #: COM_REFRESH bits. TABLES comes last because FLUSH would parse the next word as a table name.
 _REFRESH = {1: "PRIVILEGES", 2: "LOGS", 8: "HOSTS", 16: "STATUS", 4: "TABLES"}

@@ -27,7 +27,7 @@ from aurora_mysql.session.mysql.server_state import ServerState
 from aurora_mysql.session.mysql.session_setup import report_failed_login
 from aurora_mysql.session.mysql.session_transfer import RESUME, resume, try_serialize_session
 from aurora_mysql.session.mysql.transfer_gate import TransferGate
-from aurora_mysql.sql.context.variable_definitions import READ_CONSISTENCY
+from aurora_mysql.sql.context.variables.variable_definitions import READ_CONSISTENCY
 from aurora_mysql.util.addresses import get_local_port
 
 #: The status variable that counts the clients that no security group allowed.

@@ -27,16 +27,16 @@ from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
-from aurora_mysql.sql.context.native_statistics import ClientTag, expand_record
 from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.context.statement_record import RunningStatement
-from aurora_mysql.sql.context.statement_recorder import identify_client
-from aurora_mysql.sql.execution.autocommit import rolls_back_on_timeout
-from aurora_mysql.sql.execution.native_statements import NativeStatements
-from aurora_mysql.sql.execution.text_cache import Key, KnownStatement
+from aurora_mysql.sql.context.statistics.native_statistics import ClientTag, expand_record
+from aurora_mysql.sql.context.statistics.statement_recorder import identify_client
+from aurora_mysql.sql.executor.autocommit import rolls_back_on_timeout
+from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement
+from aurora_mysql.sql.executor.native_statements import NativeStatements
+from aurora_mysql.sql.parse.bound_values import convert_numbers, list_value_kinds
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.bound_values import convert_numbers, list_value_kinds
-from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS, Cut
 from aurora_mysql.sql.transactions import statements
 
 log = logging.getLogger(__name__)

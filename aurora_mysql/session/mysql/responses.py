@@ -20,8 +20,8 @@ from aurora_mysql.session.mysql.protocol.results import WIDE_RESULT_THRESHOLD, B
 from aurora_mysql.session.mysql.protocol.session_tracking import SessionTracker
 from aurora_mysql.session.mysql.protocol.wire import frame
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.variable_definitions import VARIABLES
-from aurora_mysql.sql.context.variable_values import validate_value
+from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
+from aurora_mysql.sql.context.variables.variable_values import validate_value
 from aurora_mysql.sql.result import (
     EncodedResult,
     EncodedRows,

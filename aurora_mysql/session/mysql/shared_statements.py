@@ -11,9 +11,9 @@ from aurora_mysql.session.mysql.protocol.prepare_cache import PreparedText
 from aurora_mysql.session.mysql.protocol.results import ResultEncoder
 from aurora_mysql.session.mysql.protocol.session_tracking import tracks_every_statement
 from aurora_mysql.session.mysql.responses import ResponseWriter
-from aurora_mysql.sql.execution.native_statements import NativeStatements
+from aurora_mysql.sql.executor.native_statements import NativeStatements
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
 from aurora_mysql.sql.result import ResultColumn
-from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS
 
 
 class _ResultFormat(NamedTuple):

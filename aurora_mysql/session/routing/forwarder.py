@@ -18,8 +18,8 @@ from aurora_mysql.session.routing.routes import Target
 from aurora_mysql.session.routing.shared_state import SharedState, StateCopy
 from aurora_mysql.session.routing.state_tracker import StateTracker
 from aurora_mysql.session.routing.writer_session import WriterSession
-from aurora_mysql.sql.context.variable_definitions import READ_CONSISTENCY
-from aurora_mysql.sql.execution.classifier import Access
+from aurora_mysql.sql.context.variables.variable_definitions import READ_CONSISTENCY
+from aurora_mysql.sql.executor.classifier import Access
 from aurora_mysql.sql.transactions import statements
 
 log = logging.getLogger(__name__)

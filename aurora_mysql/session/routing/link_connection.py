@@ -37,8 +37,8 @@ from aurora_mysql.session.routing.read_policy import GLOBAL, ReadPolicy
 from aurora_mysql.session.routing.shared_state import IDENTITY
 from aurora_mysql.session.routing.state_tracker import StateTracker, create_copy
 from aurora_mysql.sql.access.server_modes import check_online
-from aurora_mysql.sql.context.variable_definitions import READ_CONSISTENCY
-from aurora_mysql.sql.execution.classifier import Access
+from aurora_mysql.sql.context.variables.variable_definitions import READ_CONSISTENCY
+from aurora_mysql.sql.executor.classifier import Access
 from aurora_mysql.sql.transactions import statements
 
 log = logging.getLogger(__name__)
@@ -268,7 +268,7 @@ class LinkConnection(Connection):
         elif payload and payload[0] in (RESET_CONNECTION, CHANGE_USER):
             self._drop_implied_consistency(handler)
         isolation = None if ctx.transaction is None else ctx.transaction.isolation
-        # A fast-path commit is acknowledged just before it becomes visible, so the session's own LSN may be higher.
+        # A native commit is acknowledged just before it becomes visible, so the session's own LSN may be higher.
         lsn = max(self._services.engine.visible_lsn, ctx.seen_lsn)
         report = Report(self._compute_flags(handler), isolation, lsn, tracker.counters, tracker.collect(payload))
         self._send_frame(encode_message(link.DONE, report))

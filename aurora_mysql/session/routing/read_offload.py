@@ -26,8 +26,8 @@ from aurora_mysql.errors import MySQLError, StalePlanError, StorageError, mysql_
 from aurora_mysql.redo.frames import encode_frame, read_frame
 from aurora_mysql.sql.context.read_offload import ReadRequest
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.query.encoding.encoder import choose_encoder
 from aurora_mysql.sql.result import EncodedRows
+from aurora_mysql.sql.run.encoding.encoder import choose_encoder
 from aurora_mysql.sql.udf.diagnostics import Diagnostics
 from aurora_mysql.util.tcp_server import ConnectionServer
 

@@ -13,7 +13,7 @@ from aurora_mysql.session.routing.state_tracker import StateTracker
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.execution.classifier import MAX_CLASSIFIED_CHARS, Access, Classifier
+from aurora_mysql.sql.executor.classifier import MAX_CLASSIFIED_CHARS, Access, Classifier
 from aurora_mysql.sql.transactions import statements
 
 EVENTUAL: Final = "EVENTUAL"

@@ -9,7 +9,7 @@ from typing import Any
 from aurora_mysql.catalog.account_controls import DEFAULT_LIFETIME, UNBOUNDED, with_controls
 from aurora_mysql.catalog.model import User
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.syntax.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 _CONNECTION_LIMITS = ("MAX_CONNECTIONS_PER_HOUR", "MAX_USER_CONNECTIONS")
 _STATEMENT_LIMITS = ("MAX_QUERIES_PER_HOUR", "MAX_UPDATES_PER_HOUR")

@@ -7,7 +7,7 @@ from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.syntax.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 
 def plan_alter_instance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

@@ -11,7 +11,7 @@ from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Table
 from aurora_mysql.sql.admin.set_statement import evaluate
 from aurora_mysql.sql.context.services import InstanceServices, TableAnalysis
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.syntax.ddl.printer import backtick
+from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.transactions import statements
 
 _SAMPLE_ROWS = 50_000

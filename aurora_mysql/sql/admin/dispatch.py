@@ -9,7 +9,7 @@ from aurora_mysql.sql.admin.checksum import plan_checksum
 from aurora_mysql.sql.admin.set_statement import plan_reset_persist, plan_set
 from aurora_mysql.sql.admin.xa import plan_xa
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.syntax.lexer import TokenCursor, syntax_error, tokenize
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error, tokenize
 
 _ROLE_PLANNERS = {"CREATE": roles.plan_create_role, "DROP": roles.plan_drop_role}
 _ACCOUNT_PLANNERS = {

@@ -6,7 +6,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.syntax.lexer import TokenCursor, tokenize
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
 
 #: Seconds per INTERVAL unit. Months, quarters and years have fixed lengths.
 _UNITS_S = {

@@ -33,9 +33,9 @@ from aurora_mysql.sql.admin.accounts import parse_account, parse_account_list, r
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import SystemTables
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.ddl.printer import backtick, quote_account
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.routines.rds_schema import find_rds_procedure
-from aurora_mysql.sql.syntax.ddl.printer import backtick, quote_account
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 
 
 def _parse_privileges(cur: TokenCursor) -> PrivilegeList:

@@ -11,7 +11,7 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.variable_definitions import SERVER_MODES
+from aurora_mysql.sql.context.variables.variable_definitions import SERVER_MODES
 
 
 async def persist_variables(

@@ -17,15 +17,15 @@ from aurora_mysql.sql.admin import rds_configuration
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.admin.server_statements import find_session, flush_logs, may_kill
 from aurora_mysql.sql.admin.set_statement import evaluate, plan_set
-from aurora_mysql.sql.context.log_variables import GENERAL, SLOW
 from aurora_mysql.sql.context.plan import Plan, PlanContext, Privilege
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.variables.log_variables import GENERAL, SLOW
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultSet
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.routines.program import routine_program
 from aurora_mysql.sql.routines.rds_schema import RDS_PROCEDURES
 from aurora_mysql.sql.routines.variables import value_converter
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 
 
 def plan_call(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

@@ -17,14 +17,14 @@ from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.admin.analyze import analyze_table
 from aurora_mysql.sql.admin.set_statement import evaluate
-from aurora_mysql.sql.context.log_variables import GENERAL, LOG_NAMES, SLOW
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import ANY_TABLE_PRIVILEGE
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.variables.log_variables import GENERAL, LOG_NAMES, SLOW
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultSet
 from aurora_mysql.sql.result_types import from_type
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 from aurora_mysql.sql.transactions import statements, table_locks
 from aurora_mysql.sql.udf.numeric import leading_number
 

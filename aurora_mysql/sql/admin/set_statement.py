@@ -19,13 +19,13 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import RDS_SETTING_PREFIX
-from aurora_mysql.sql.context.variable_definitions import ALWAYS_PERSISTED, RESTRICTED, SERVER_MODES
 from aurora_mysql.sql.context.variable_rules import is_in_transaction
+from aurora_mysql.sql.context.variables.variable_definitions import ALWAYS_PERSISTED, RESTRICTED, SERVER_MODES
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.statement import STORED_VALUE, Statement, query_for_value, split
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.routines.variables import query_values
-from aurora_mysql.sql.syntax.lexer import TokenCursor
-from aurora_mysql.sql.syntax.statement import STORED_VALUE, Statement, query_for_value, split
-from aurora_mysql.sql.syntax.text_patterns import LONGEST_CHARS
 from aurora_mysql.sql.transactions import statements
 
 if TYPE_CHECKING:

@@ -7,17 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from sqlglot import exp
-
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.admin.action import ActionPlan
+from aurora_mysql.sql.bind.clauses.from_clause import lookup_for_read
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
+from aurora_mysql.sql.parse.trees import make_table_node
 from aurora_mysql.sql.result import Result, ResultSet
 from aurora_mysql.sql.result_types import from_type
-from aurora_mysql.sql.syntax.lexer import TokenCursor, tokenize
-from aurora_mysql.sql.translate.clauses.from_clause import lookup_for_read
 
 _NAME = ColumnType("varchar", 64)
 
@@ -45,7 +44,7 @@ def _handler(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     database, name = cur.expect_name()
     if not cur.accept_any("OPEN"):
         raise mysql_error(1109, name, "HANDLER")
-    lookup_for_read(exp.table_(name, database or None, quoted=True), plan_ctx.database, plan_ctx)
+    lookup_for_read(make_table_node(database, name), plan_ctx.database, plan_ctx)
     raise mysql_error(1031, name)
 
 

@@ -25,7 +25,7 @@ from aurora_mysql.sql.admin.accounts import (
 from aurora_mysql.sql.admin.roles import check_role_admin, parse_role_selector, refuse_mandatory, with_default_roles
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.syntax.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 _CREATE_USER = ("CREATE USER", "", "")
 

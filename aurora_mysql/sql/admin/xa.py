@@ -9,9 +9,9 @@ from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultSet
 from aurora_mysql.sql.result_types import from_type
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 from aurora_mysql.sql.transactions import xa
 
 _MAX_FORMAT_ID = 2**63 - 1

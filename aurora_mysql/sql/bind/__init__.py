@@ -1,1 +1,1 @@
-"""Builds the bound tree of an expression from its typed operands, with the conversions that its operator needs."""
+"""The second stage: one pass over a query resolves its names and types, and builds its bound tree."""

@@ -7,18 +7,16 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol, TypeVar, runtime_checkable
 
-from sqlglot import exp
-
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.sql.context.required_privileges import Privilege as Privilege
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, get_security_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.parse.ast_cleanup import break_cycles, find_partial_trees
+from aurora_mysql.sql.parse.column_names import ColumnNameTemplate, Spelling
+from aurora_mysql.sql.parse.trees import Node, list_nodes
 from aurora_mysql.sql.result import Result, ResultColumn, Value
-from aurora_mysql.sql.syntax.ast_cleanup import break_cycles, find_partial_trees
-from aurora_mysql.sql.syntax.column_names import ColumnNameTemplate, Spelling
-from aurora_mysql.sql.syntax.trees import list_nodes
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.engine import Engine
@@ -33,7 +31,7 @@ class Cyclic(Protocol):
         """Break the reference cycles."""
 
 
-_Part = TypeVar("_Part", bound=exp.Expression | Cyclic)
+_Part = TypeVar("_Part", bound=Node | Cyclic)
 
 
 @dataclass
@@ -78,7 +76,7 @@ class PlanContext:
     spelling: Spelling | None = field(default=None, kw_only=True)
     inlined_params: set[int] | None = None
     plan_bytes: int = 0
-    temporaries: list[exp.Expression | Cyclic] | None = None
+    temporaries: list[Node | Cyclic] | None = None
     single_use: bool = False
     rewrites_literals: bool = False
     stores_values: bool = False
@@ -109,7 +107,7 @@ class PlanContext:
     def planning(self) -> Iterator[None]:
         """Break the cycles of objects passed to :meth:`track_temporary` on exit. Trees stay readable top-down. A large
         statement's cycles live long enough for the garbage collector to stop scanning them, and would leak."""
-        parts: list[exp.Expression | Cyclic] = []
+        parts: list[Node | Cyclic] = []
         self.temporaries = parts
         try:
             yield
@@ -120,13 +118,13 @@ class PlanContext:
             self.temporaries = None
             while parts:
                 part = parts.pop()
-                if isinstance(part, exp.Expression):
+                if isinstance(part, Node):
                     for node in list_nodes(part):
                         node.parent = None
                 else:
                     part.break_cycles()
 
-    def pin_literals(self, node: exp.Expression) -> None:
+    def pin_literals(self, node: Node) -> None:
         """Make the plan depend on the value of every extracted literal in `node`."""
         for child in list_nodes(node):
             index = child.meta.get("param")
@@ -137,7 +135,7 @@ class PlanContext:
         """Record that a literal's value affects the generated SQL text, but not the result columns or their types."""
         (self.pinned_params if self.inlined_params is None else self.inlined_params).add(index)
 
-    def catalog_of(self, node: exp.Expression) -> Catalog:
+    def catalog_of(self, node: Node) -> Catalog:
         """Return the catalog in which to resolve `node`. A view never sees the session's temporary tables."""
         if not self.ctx.temporary or (get_security_context(node) or self.needs.security_ctx).view is None:
             return self.catalog

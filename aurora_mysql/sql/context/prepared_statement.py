@@ -6,8 +6,8 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.result import ResultColumn, Value
-from aurora_mysql.sql.syntax.statement import PARAMETERIZED_STATEMENTS, Statement
 
 #: Statement types that PREPARE accepts in addition to queries and DML.
 _PREPARABLE = frozenset(
@@ -44,7 +44,7 @@ class Prepared:
     statement: Statement
     param_count: int
     columns: list[ResultColumn] | None = None
-    #: True if equivalent sessions may share it (see :mod:`aurora_mysql.sql.execution.fast_path`).
+    #: True if equivalent sessions may share it (see :mod:`aurora_mysql.sql.executor.native_statements`).
     shared: bool = True
     #: The placeholders at which a string counts as a number, as far as executions have shown them.
     numeric_placeholders: frozenset[int] = frozenset()

@@ -6,9 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from sqlglot import exp
-
 from aurora_mysql.catalog.model import Routine, View, routine_level
+from aurora_mysql.sql.parse.trees import Node
 
 #: (privilege, database, table or routine); '' for a level that does not apply.
 Privilege = tuple[str, str, str]
@@ -111,42 +110,28 @@ def require_definer_execute(needs: RequiredPrivileges, routine: Routine) -> None
 _SECURITY_CTX, _TARGET, _METADATA_ONLY = "actor", "target", "shown"
 
 
-def get_security_context(node: exp.Expression) -> SecurityContext | None:
+def get_security_context(node: Node) -> SecurityContext | None:
     return node.meta.get(_SECURITY_CTX)
 
 
-def set_security_context(node: exp.Expression, security_ctx: SecurityContext) -> None:
+def set_security_context(node: Node, security_ctx: SecurityContext) -> None:
     node.meta[_SECURITY_CTX] = security_ctx
 
 
-def attach_view_context(view: View, nodes: Iterable[exp.Expression]) -> None:
-    """Attach security contexts to the tables and functions in `nodes`, which are inlined from `view`."""
-    for node in nodes:
-        for named in node.find_all(exp.Table, exp.Anonymous):
-            set_security_context(named, (get_security_context(named) or INVOKER).wrap_in_view(view))
+def mark_metadata_only(node: Node) -> None:
+    """Let any DML privilege on the table that `node` names be enough, as it is to show the columns of a view."""
+    node.meta[_METADATA_ONLY] = True
 
 
-def mark_metadata_only(query: exp.Expression) -> None:
-    """Mark the tables of a view's query so that any DML privilege is enough to show the view's columns."""
-    if isinstance(query, exp.Select) and query.args.get("from_") is not None:
-        source = query.args["from_"].this
-        for node in (
-            source,
-            *(join.this for join in [*(query.args.get("joins") or ()), *(source.args.get("joins") or ())]),
-        ):
-            if isinstance(node, exp.Table):
-                node.meta[_METADATA_ONLY] = True
-
-
-def read_privilege(node: exp.Expression) -> str:
+def read_privilege(node: Node) -> str:
     """Return the privilege that a query requires on the table that `node` names."""
     return ANY_DML_PRIVILEGE if _METADATA_ONLY in node.meta else "SELECT"
 
 
-def mark_target(node: exp.Expression) -> None:
+def mark_target(node: Node) -> None:
     """Mark `node` as a table that the statement writes, and whose privileges are already recorded."""
     node.meta[_TARGET] = True
 
 
-def is_target(node: exp.Expression) -> bool:
+def is_target(node: Node) -> bool:
     return _TARGET in node.meta

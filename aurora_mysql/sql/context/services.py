@@ -11,18 +11,17 @@ from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
 from aurora_mysql.sql.context.cluster_view import ClusterView
-from aurora_mysql.sql.context.connection_events import ConnectionEvents
-from aurora_mysql.sql.context.digest_summary import DigestSummary
 from aurora_mysql.sql.context.login_controls import LoginControls
-from aurora_mysql.sql.context.native_statistics import NativeStatistics
 from aurora_mysql.sql.context.process_list import ProcessList
-from aurora_mysql.sql.context.statement_recorder import StatementRecorder
-from aurora_mysql.sql.context.statement_stats import StatementTimes
+from aurora_mysql.sql.context.statistics.connection_events import ConnectionEvents
+from aurora_mysql.sql.context.statistics.digest_summary import DigestSummary
+from aurora_mysql.sql.context.statistics.native_statistics import NativeStatistics
+from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
+from aurora_mysql.sql.context.statistics.statement_stats import StatementTimes
+from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.storage.buckets.access import BucketAccess
 
 if TYPE_CHECKING:
-    from sqlglot import exp
-
     from aurora_mysql.catalog.model import Table
     from aurora_mysql.engine.engine import Engine
     from aurora_mysql.engine.transaction.transaction import Transaction
@@ -31,8 +30,8 @@ if TYPE_CHECKING:
     from aurora_mysql.sql.context.replica_control import ReplicaControl
     from aurora_mysql.sql.context.session import RowFunction, SessionContext
     from aurora_mysql.sql.context.system_variables import SystemVariables
+    from aurora_mysql.sql.parse.tokens.statement import Statement
     from aurora_mysql.sql.result import Result
-    from aurora_mysql.sql.syntax.statement import Statement
 
 
 class RunInner(Protocol):
@@ -43,7 +42,7 @@ class RunInner(Protocol):
     async def __call__(self, ctx: SessionContext, statement: Statement, tx: Transaction | None) -> Result: ...
 
     @property
-    def compile_function(self) -> Callable[[exp.Expression, Table, SessionContext], RowFunction | None]:
+    def compile_function(self) -> Callable[[Node, Table, SessionContext], RowFunction | None]:
         """Compiles an expression over a row of a table, or returns None if only a query can evaluate it."""
         ...
 

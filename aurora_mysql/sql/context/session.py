@@ -18,9 +18,9 @@ from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import RunningStatement
-from aurora_mysql.sql.context.variable_definitions import VARIABLES
+from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
+from aurora_mysql.sql.parse.tokens.password_masking import mask_statement
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.password_masking import mask_statement
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.locks.manager import LockOwner

@@ -15,8 +15,8 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 from aurora_mysql.catalog.values.zero_date import DateRules
-from aurora_mysql.sql.context.variable_definitions import VARIABLES
-from aurora_mysql.sql.syntax.sql_mode import SqlMode, parse_sql_mode
+from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.udf.temporal import zone
 
 SETTING_NAMES = (

@@ -15,10 +15,10 @@ from aurora_mysql.catalog.model import User
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.required_privileges import Privilege
+from aurora_mysql.sql.parse.tokens.digest import Digest, compute_digest
+from aurora_mysql.sql.parse.tokens.password_masking import mask_statement
+from aurora_mysql.sql.parse.tokens.statement import to_literal
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.digest import Digest, compute_digest
-from aurora_mysql.sql.syntax.password_masking import mask_statement
-from aurora_mysql.sql.syntax.statement import to_literal
 
 #: The values of :attr:`StatementRecord.engine`.
 ROW_STORE: Final = "row store"
@@ -202,7 +202,7 @@ class RunningStatement:
 
 
 class StatementFacts(NamedTuple):
-    """The fields of a record that are the same for all fast-path executions of a statement."""
+    """The fields of a record that are the same for all native executions of a statement."""
 
     shape: StatementShape
     engine: str

@@ -12,11 +12,11 @@ from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.cluster_view import ClusterView
-from aurora_mysql.sql.context.log_variables import split_list
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.variable_definitions import IGNORED, READ_CONSISTENCY, VARIABLES
 from aurora_mysql.sql.context.variable_rules import check_changeable, is_in_transaction
-from aurora_mysql.sql.context.variable_values import Warn, validate_value
+from aurora_mysql.sql.context.variables.log_variables import split_list
+from aurora_mysql.sql.context.variables.variable_definitions import IGNORED, READ_CONSISTENCY, VARIABLES
+from aurora_mysql.sql.context.variables.variable_values import Warn, validate_value
 from aurora_mysql.sql.result import Value
 
 if TYPE_CHECKING:
@@ -208,7 +208,7 @@ class SystemVariables:
         if name in self._computed:
             return True
         variable = VARIABLES.get(name)
-        if variable is None or name in _DIAGNOSTIC_COUNTS:  # the fast path doesn't keep the previous diagnostics
+        if variable is None or name in _DIAGNOSTIC_COUNTS:  # the core doesn't keep the previous diagnostics
             return False
         if isinstance(variable.default, bool | str):
             return True

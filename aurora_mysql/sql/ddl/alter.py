@@ -33,8 +33,8 @@ from aurora_mysql.sql.ddl.spatial_indexes import warn_about_missing_srids
 from aurora_mysql.sql.ddl.table_builder import refuse_zero_defaults
 from aurora_mysql.sql.ddl.tables import THREAD_PARTS_THRESHOLD, build_create_statements, build_rename_delta
 from aurora_mysql.sql.ddl.temporary import alter_temporary, find_temporary_table
+from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.result import Ok, Result
-from aurora_mysql.sql.syntax.ddl.alter import AlterSpec
 
 _DUPLICATE_ENTRY = 1062
 

@@ -37,9 +37,9 @@ from aurora_mysql.sql.ddl.table_builder import (
     find_hidden_columns,
     finish_table,
 )
-from aurora_mysql.sql.syntax.ddl.alter import AlterAction, AlterSpec
-from aurora_mysql.sql.syntax.ddl.nodes import CheckSpec, KeySpec
-from aurora_mysql.sql.syntax.ddl.stored_expressions import referenced_columns, rename_columns
+from aurora_mysql.sql.parse.ddl.alter import AlterAction, AlterSpec
+from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, KeySpec
+from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns, rename_columns
 
 _DEFAULT_CHARSET = ("utf8mb4", "utf8mb4_0900_ai_ci")
 _ADDED_LAST = ("add key", "add foreign key", "add check")

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, ForeignKey, Table
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.ddl.foreign_keys import are_compatible, find_covering_index
-from aurora_mysql.sql.syntax.ddl.stored_expressions import referenced_columns
+from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 
 
 def list_referencing_keys(table: Table, catalog: Catalog) -> list[tuple[Table, ForeignKey]]:

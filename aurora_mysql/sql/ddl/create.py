@@ -13,8 +13,8 @@ from aurora_mysql.catalog.model import Catalog, Database, Table
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.ddl.foreign_keys import ImplicitNames, add_foreign_key
 from aurora_mysql.sql.ddl.table_builder import build_check, build_column, build_index, check_identifier, finish_table
-from aurora_mysql.sql.syntax.ddl.nodes import CheckSpec, KeySpec, TableSpec
-from aurora_mysql.sql.syntax.ddl.stored_expressions import column_name_map, referenced_columns, strip_qualifiers
+from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, KeySpec, TableSpec
+from aurora_mysql.sql.parse.ddl.stored_expressions import column_name_map, referenced_columns, strip_qualifiers
 
 ENGINES = {"innodb", "myisam", "memory", "heap", "aria", "archive", "csv", "ndb", "ndbcluster"}
 

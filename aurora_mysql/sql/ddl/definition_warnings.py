@@ -16,12 +16,12 @@ from aurora_mysql.sql.ddl.foreign_keys import check_against_parent
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.functions.builtins import volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
-from aurora_mysql.sql.syntax.ddl.stored_expressions import referenced_columns
-from aurora_mysql.sql.syntax.keywords import BARE_FUNCTIONS
-from aurora_mysql.sql.syntax.lexer import tokenize
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
-from aurora_mysql.sql.syntax.portability.extensions import extension
-from aurora_mysql.sql.syntax.portability.window import FormWarning
+from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
+from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.portability.extensions import extension
+from aurora_mysql.sql.parse.portability.window import FormWarning
+from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
+from aurora_mysql.sql.parse.tokens.lexer import tokenize
 
 #: Expressions that are certainly not conditions. Of function calls, only IF and similar ones are recognized.
 _VALUES = (exp.Column, exp.Literal, exp.Add, exp.Sub, exp.Mul, exp.Div, exp.Mod, exp.Case, exp.If, exp.Cast)

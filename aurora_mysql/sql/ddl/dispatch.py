@@ -12,12 +12,12 @@ from aurora_mysql.sql.ddl.plan import Action, DdlPlan
 from aurora_mysql.sql.ddl.temporary import create_temporary, drop_temporary
 from aurora_mysql.sql.ddl.truncate_digests import DIGEST_TABLE, TruncateDigestsPlan
 from aurora_mysql.sql.ddl.views import plan_create_view, plan_drop_view
-from aurora_mysql.sql.syntax.ddl.alter import AlterSpec, parse_algorithm_or_lock, parse_alter_table
-from aurora_mysql.sql.syntax.ddl.columns import parse_charset_name
-from aurora_mysql.sql.syntax.ddl.nodes import ForeignKeySpec, TableSpec
-from aurora_mysql.sql.syntax.ddl.tables import parse_create_table, parse_key_parts
-from aurora_mysql.sql.syntax.lexer import TokenCursor, tokenize
-from aurora_mysql.sql.syntax.sql_mode import SqlMode
+from aurora_mysql.sql.parse.ddl.alter import AlterSpec, parse_algorithm_or_lock, parse_alter_table
+from aurora_mysql.sql.parse.ddl.columns import parse_charset_name
+from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec, TableSpec
+from aurora_mysql.sql.parse.ddl.tables import parse_create_table, parse_key_parts
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 
 _OTHER_OBJECTS = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "SERVER", "TABLESPACE", "LOGFILE", "UNDO", "SPATIAL",
              "RESOURCE", "INSTANCE", "AGGREGATE")  # fmt: skip

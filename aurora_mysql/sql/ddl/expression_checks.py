@@ -9,9 +9,9 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.functions.aggregates import is_aggregate_name
 from aurora_mysql.sql.functions.builtins import FUNCTIONS, is_builtin, volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
-from aurora_mysql.sql.syntax.ddl.stored_expressions import KEYWORD, referenced_columns
-from aurora_mysql.sql.syntax.keywords import BARE_FUNCTIONS
-from aurora_mysql.sql.syntax.lexer import tokenize
+from aurora_mysql.sql.parse.ddl.stored_expressions import KEYWORD, referenced_columns
+from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
+from aurora_mysql.sql.parse.tokens.lexer import tokenize
 
 
 def check_deterministic(expression: str, column: str) -> None:

@@ -9,8 +9,8 @@ from dataclasses import replace
 from aurora_mysql.catalog.model import Catalog, ColumnType, ForeignKey, Index, IndexPart, Table
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.ddl.table_builder import generate_index_name, sort_indexes
-from aurora_mysql.sql.syntax.ddl.nodes import ForeignKeySpec, KeySpec
-from aurora_mysql.sql.syntax.ddl.stored_expressions import referenced_columns
+from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec, KeySpec
+from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 
 
 def add_foreign_key(

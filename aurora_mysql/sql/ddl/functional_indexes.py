@@ -8,20 +8,20 @@ from collections.abc import Sequence
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, ColumnType, Database, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.bound_tree.types import result_type
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.ddl.alter_definition import apply_column_clauses
 from aurora_mysql.sql.ddl.create import build_table
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.table_builder import finish_table
-from aurora_mysql.sql.expressions.types import result_type
-from aurora_mysql.sql.syntax.ddl.alter import AlterSpec
-from aurora_mysql.sql.syntax.ddl.array_cast import try_parse_array_cast
-from aurora_mysql.sql.syntax.ddl.nodes import EXPRESSION_PREFIX, ColumnSpec, KeySpec, TableSpec
-from aurora_mysql.sql.syntax.ddl.printer import backtick
-from aurora_mysql.sql.syntax.ddl.stored_expressions import canonicalize, column_name_map, strip_qualifiers
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
-from aurora_mysql.sql.translate.select import translate_select
+from aurora_mysql.sql.parse.ddl.alter import AlterSpec
+from aurora_mysql.sql.parse.ddl.array_cast import try_parse_array_cast
+from aurora_mysql.sql.parse.ddl.nodes import EXPRESSION_PREFIX, ColumnSpec, KeySpec, TableSpec
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, column_name_map, strip_qualifiers
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 
 
 def is_functional(key: KeySpec) -> bool:

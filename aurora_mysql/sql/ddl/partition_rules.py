@@ -8,8 +8,8 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.catalog.partitions import MAXVALUE, Partitioning, split_values
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.syntax.ddl.stored_expressions import referenced_columns
-from aurora_mysql.sql.syntax.lexer import tokenize
+from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
+from aurora_mysql.sql.parse.tokens.lexer import tokenize
 
 
 def validate_partitioning(table: Table) -> None:

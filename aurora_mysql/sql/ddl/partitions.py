@@ -12,18 +12,18 @@ from aurora_mysql.engine.rows.changes import deletion
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.sql.bind.table_rows.target_rows import translate_rows_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.ddl.partition_rules import to_sort_key, validate_partitioning
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.populate import run_select
-from aurora_mysql.sql.expressions.parameters import bind_sources
+from aurora_mysql.sql.lower_duckdb.parameters import bind_sources
+from aurora_mysql.sql.parse.ddl.partitions import PartitionAction, check_values_clause
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, column_name_map
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.result import Ok, Result
-from aurora_mysql.sql.syntax.ddl.partitions import PartitionAction, check_values_clause
-from aurora_mysql.sql.syntax.ddl.printer import backtick
-from aurora_mysql.sql.syntax.ddl.stored_expressions import canonicalize, column_name_map
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
-from aurora_mysql.sql.translate.target_rows import translate_rows_query
 
 
 async def apply_partitioning(run: DdlRun, table: Table, partitioning: Partitioning) -> Table:

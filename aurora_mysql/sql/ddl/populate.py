@@ -21,25 +21,25 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.access import privileges
+from aurora_mysql.sql.bind.output import OutputColumn
+from aurora_mysql.sql.bind.select import describe_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.dml.insert import InsertPlan
-from aurora_mysql.sql.expressions.parameters import diagnostics
-from aurora_mysql.sql.query.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
-from aurora_mysql.sql.query.planner import plan_select
-from aurora_mysql.sql.query.row_query import through_duckdb
-from aurora_mysql.sql.query.select_plan import SelectPlan
+from aurora_mysql.sql.lower_duckdb.parameters import diagnostics
+from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, TableSpec
+from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
+from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
+from aurora_mysql.sql.parse.parser import parse_fingerprint
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import NO_DEFAULT_VALUE
-from aurora_mysql.sql.syntax.ddl.nodes import ColumnSpec, TableSpec
-from aurora_mysql.sql.syntax.ddl.stored_expressions import is_current_timestamp
-from aurora_mysql.sql.syntax.fingerprint import parameterize
-from aurora_mysql.sql.syntax.mode_rewrite import split_in_mode
-from aurora_mysql.sql.syntax.parser import parse_fingerprint
-from aurora_mysql.sql.translate.output import OutputColumn
-from aurora_mysql.sql.translate.select import describe_query
+from aurora_mysql.sql.run.row_query import through_duckdb
+from aurora_mysql.sql.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
+from aurora_mysql.sql.select.planner import plan_select
+from aurora_mysql.sql.select.select_plan import SelectPlan
 
 #: A key that no real table can have.
 _SCRATCH_KEY = ("#", "#filling")

@@ -10,9 +10,9 @@ from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.ddl.create import ENGINES
 from aurora_mysql.sql.ddl.plan import DdlRun
-from aurora_mysql.sql.syntax.ddl.alter import AlterSpec
-from aurora_mysql.sql.syntax.ddl.nodes import ColumnSpec, TableSpec
-from aurora_mysql.sql.syntax.sql_mode import SqlMode
+from aurora_mysql.sql.parse.ddl.alter import AlterSpec
+from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, TableSpec
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 
 _GENERATED_KEY = "my_row_id"
 #: These engines don't store their own rows, so an InnoDB table can't stand in for them.

@@ -8,7 +8,7 @@ from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.ddl.plan import DdlRun
-from aurora_mysql.sql.syntax.ddl.nodes import KeySpec
+from aurora_mysql.sql.parse.ddl.nodes import KeySpec
 
 
 def is_spatial_key(key: KeySpec, columns: Sequence[Column]) -> bool:

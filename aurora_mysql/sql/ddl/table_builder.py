@@ -32,15 +32,15 @@ from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.ddl.expression_checks import check_builtin_calls, check_deterministic, check_generated
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.spatial_indexes import check_spatial_indexes, is_spatial_key
-from aurora_mysql.sql.syntax.ddl.columns import quote_string
-from aurora_mysql.sql.syntax.ddl.nodes import CheckSpec, ColumnSpec, KeySpec
-from aurora_mysql.sql.syntax.ddl.stored_expressions import (
+from aurora_mysql.sql.parse.ddl.columns import quote_string
+from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, ColumnSpec, KeySpec
+from aurora_mysql.sql.parse.ddl.stored_expressions import (
     canonicalize,
     column_name_map,
     is_current_timestamp,
     strip_qualifiers,
 )
-from aurora_mysql.sql.syntax.lexer import tokenize
+from aurora_mysql.sql.parse.tokens.lexer import tokenize
 
 MAX_KEY_BYTES = 3072
 MAX_COLUMNS = 1017

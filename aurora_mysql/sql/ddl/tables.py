@@ -34,8 +34,8 @@ from aurora_mysql.sql.ddl.session_rules import (
 from aurora_mysql.sql.ddl.spatial_indexes import warn_about_missing_srids
 from aurora_mysql.sql.ddl.table_builder import check_identifier, keep_text_defaults, refuse_zero_defaults
 from aurora_mysql.sql.ddl.temporary import find_temporary_table, truncate_temporary
+from aurora_mysql.sql.parse.ddl.nodes import TableSpec
 from aurora_mysql.sql.result import Ok, Result
-from aurora_mysql.sql.syntax.ddl.nodes import TableSpec
 
 Name = tuple[str, str]
 

@@ -29,9 +29,9 @@ from aurora_mysql.sql.ddl.session_rules import (
     substitute_engine,
 )
 from aurora_mysql.sql.ddl.table_builder import keep_text_defaults, refuse_zero_defaults
+from aurora_mysql.sql.parse.ddl.alter import AlterSpec
+from aurora_mysql.sql.parse.ddl.nodes import TableSpec
 from aurora_mysql.sql.result import Ok, Result
-from aurora_mysql.sql.syntax.ddl.alter import AlterSpec
-from aurora_mysql.sql.syntax.ddl.nodes import TableSpec
 
 Name = tuple[str, str]
 

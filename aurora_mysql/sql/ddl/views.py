@@ -13,19 +13,19 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import CatalogDelta, View
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.access.grant_rules import check_system_definer
+from aurora_mysql.sql.bind.output import check_column_names
+from aurora_mysql.sql.bind.select import translate_select
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, mark_metadata_only
 from aurora_mysql.sql.ddl.plan import DdlPlan, DdlRun, ok_with_note
 from aurora_mysql.sql.ddl.table_builder import check_identifier
 from aurora_mysql.sql.dml.join_view_writes import is_updatable
 from aurora_mysql.sql.dml.view_definition import parse_view_definition, reads_table
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.grammar.statements import check_text
+from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
 from aurora_mysql.sql.result import Ok, Result
-from aurora_mysql.sql.syntax.ddl.printer import backtick
-from aurora_mysql.sql.syntax.grammar.statements import check_text
-from aurora_mysql.sql.syntax.lexer import TokenCursor, tokenize
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
-from aurora_mysql.sql.translate.output import check_column_names
-from aurora_mysql.sql.translate.select import translate_select
 
 
 @dataclass
@@ -77,7 +77,7 @@ def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = F
         require_definer_privilege(plan_ctx, spec.definer)
     check_text(definition)
     tree = parse_one_mysql(definition, [])
-    mark_metadata_only(tree)
+    _mark_own_tables(tree)
     translate_select(tree, dataclasses.replace(plan_ctx, sql_text=definition))
     return DdlPlan(plan_ctx, lambda run: _create(run, spec, plan_ctx))
 
@@ -272,3 +272,15 @@ async def _drop(run: DdlRun, names: Sequence[tuple[str, str]], if_exists: bool) 
     if views:
         await run.commit(CatalogDelta(views=views))
     return Ok(warnings=len(missing))
+
+
+def _mark_own_tables(query: exp.Expression) -> None:
+    """Mark the tables of a view's query so that any DML privilege is enough to show the view's columns."""
+    if isinstance(query, exp.Select) and query.args.get("from_") is not None:
+        source = query.args["from_"].this
+        for node in (
+            source,
+            *(join.this for join in [*(query.args.get("joins") or ()), *(source.args.get("joins") or ())]),
+        ):
+            if isinstance(node, exp.Table):
+                mark_metadata_only(node)

@@ -14,6 +14,9 @@ from aurora_mysql.engine.transaction.queries import convert_to_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
+from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql, translate_rows_query
+from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.constraints import BulkConstraintChecker
@@ -22,13 +25,10 @@ from aurora_mysql.sql.dml.bulk.update import has_distinct_keys
 from aurora_mysql.sql.dml.privileges import filter_stored_relations
 from aurora_mysql.sql.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.dml.target_check import is_write_source
-from aurora_mysql.sql.expressions.tree import Run
+from aurora_mysql.sql.lower_rows.program import RowProgram
 from aurora_mysql.sql.plan.locks import Lock, LockRules
-from aurora_mysql.sql.query.side_effects import Effects
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
-from aurora_mysql.sql.rows.program import RowProgram
-from aurora_mysql.sql.translate.clauses.from_clause import resolve_table
-from aurora_mysql.sql.translate.target_rows import RowsSql, translate_rows_query
+from aurora_mysql.sql.select.side_effects import Effects
 from aurora_mysql.sql.write.locked_rows import find_and_lock_rows
 from aurora_mysql.sql.write.plan import WritePlan
 from aurora_mysql.sql.write.requests import RowWriter

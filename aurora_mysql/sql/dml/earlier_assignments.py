@@ -8,11 +8,11 @@ from functools import cache, partial
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
+from aurora_mysql.sql.bind.table_rows.target_rows import find_first_table
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.query.side_effects import Effects
-from aurora_mysql.sql.syntax.trees import list_nodes
-from aurora_mysql.sql.translate.stateful import READS_NEW_VALUE
-from aurora_mysql.sql.translate.target_rows import find_first_table
+from aurora_mysql.sql.parse.trees import list_nodes
+from aurora_mysql.sql.select.side_effects import Effects
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
 #: A chain of items that each read the previous one twice doubles in size with every item.

@@ -17,20 +17,20 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.bind.clauses.from_clause import partition_condition, resolve_table
+from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.insert import ColumnInserter, PutColumns
 from aurora_mysql.sql.dml.bulk.values_expressions import ValuesEvaluator, uses_only_literals
-from aurora_mysql.sql.expressions.result_coercion import convert_rows, find_converters
-from aurora_mysql.sql.expressions.tree import Run
+from aurora_mysql.sql.dml.on_duplicate import ProposedRow
 from aurora_mysql.sql.functions.column_coercion import for_column
-from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
-from aurora_mysql.sql.syntax.parentheses import unwrap
-from aurora_mysql.sql.translate.clauses.from_clause import partition_condition, resolve_table
-from aurora_mysql.sql.write.on_duplicate import ProposedRow
+from aurora_mysql.sql.row_expressions.row_expression import RowExpression
+from aurora_mysql.sql.select.planner import plan_select
+from aurora_mysql.sql.values.result_coercion import convert_rows, find_converters
 from aurora_mysql.sql.write.plan import Assignment, WritePlan
-from aurora_mysql.sql.write.row_expression import RowExpression
 from aurora_mysql.sql.write.row_inserter import BATCH_ROWS, RowInserter
 from aurora_mysql.sql.write.table_writer import TableWriter, build_generated_error
 

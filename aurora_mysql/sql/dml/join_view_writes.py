@@ -14,12 +14,14 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bind.column_names import named_part
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.context.required_privileges import INVOKER, attach_view_context, get_security_context
+from aurora_mysql.sql.context.required_privileges import INVOKER, get_security_context
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.dml.view_definition import (
     UPDATABLE_SELECT_PARTS,
     Namespace,
+    attach_view_context,
     build_table_node,
     flatten_view,
     iter_outer_columns,
@@ -28,7 +30,6 @@ from aurora_mysql.sql.dml.view_definition import (
     resolve_assignable,
 )
 from aurora_mysql.sql.functions.aggregates import contains_aggregate
-from aurora_mysql.sql.translate.column_names import named_part
 
 _MAX_DEPTH = 32
 _Node = TypeVar("_Node", bound=exp.Expression)

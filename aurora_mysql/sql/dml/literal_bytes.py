@@ -10,12 +10,12 @@ from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.insert import InsertPlan
-from aurora_mysql.sql.expressions import types
+from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
 from aurora_mysql.sql.result import Result, Value
-from aurora_mysql.sql.syntax.dialect import LITERAL_CHARSET
 
 
 def _is_binary(column: Column | None) -> bool:

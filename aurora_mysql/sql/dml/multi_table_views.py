@@ -11,14 +11,14 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import View
 from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bind.select import translate_select
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.dml.join_view_writes import flatten_join_view
 from aurora_mysql.sql.dml.privileges import filter_stored_relations
 from aurora_mysql.sql.dml.target_check import is_write_source
 from aurora_mysql.sql.dml.update import stored_values
 from aurora_mysql.sql.dml.view_definition import FlattenedView, build_table_node, flatten_view, resolve_assignable
-from aurora_mysql.sql.expressions.scope import RelationColumn, ResolvedNames, Scope
-from aurora_mysql.sql.translate.select import translate_select
+from aurora_mysql.sql.lower_duckdb.scope import RelationColumn, ResolvedNames, Scope
 
 
 def rewrite_target_views(tree: exp.Expression, plan_ctx: PlanContext) -> list[FlattenedView]:

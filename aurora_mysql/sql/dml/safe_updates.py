@@ -5,8 +5,8 @@ from __future__ import annotations
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.translate.clauses.from_clause import resolve_table
 
 
 def check_safe_update(tree: exp.Expression, plan_ctx: PlanContext) -> None:

@@ -10,19 +10,19 @@ from sqlglot import exp
 
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.bind.stateful import StatefulStatement, refuse_form
+from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql
+from aurora_mysql.sql.bound_tree.tree import Expr, Run
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.expressions.tree import Expr, Run
+from aurora_mysql.sql.lower_rows.program import NeedsDuckDB, RowProgram
+from aurora_mysql.sql.lower_rows.queries import compile_function
 from aurora_mysql.sql.plan.dependencies import Input
-from aurora_mysql.sql.query.planner import plan_select
-from aurora_mysql.sql.query.result_clauses import read_count
-from aurora_mysql.sql.query.row_runner import run_stateful
-from aurora_mysql.sql.query.side_effects import Effects
-from aurora_mysql.sql.query.stateful_plan import begin_stateful, forbidding_writes, take_limits
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.rows.program import NeedsDuckDB, RowProgram
-from aurora_mysql.sql.rows.queries import compile_function
-from aurora_mysql.sql.translate.stateful import StatefulStatement, refuse_form
-from aurora_mysql.sql.translate.target_rows import RowsSql
+from aurora_mysql.sql.run.row_runner import run_stateful
+from aurora_mysql.sql.select.planner import plan_select
+from aurora_mysql.sql.select.result_clauses import read_count
+from aurora_mysql.sql.select.side_effects import Effects
+from aurora_mysql.sql.select.stateful_plan import begin_stateful, forbidding_writes, take_limits
 
 
 def begin_stateful_write(statement: exp.Expression, source: exp.Expression, effects: Effects) -> StatefulStatement:

@@ -19,6 +19,9 @@ from aurora_mysql.engine.transaction.queries import convert_to_rows, query_colum
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.sql.bind.clauses.from_clause import lookup_relation, partition_condition, resolve_table
+from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql, translate_rows_query
+from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.constraints import BulkConstraintChecker
@@ -28,21 +31,18 @@ from aurora_mysql.sql.dml.privileges import filter_stored_relations
 from aurora_mysql.sql.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.dml.target_check import is_write_source
 from aurora_mysql.sql.dml.view_checks import substitute_new_values
-from aurora_mysql.sql.expressions.tree import Run
 from aurora_mysql.sql.functions.column_coercion import for_column
+from aurora_mysql.sql.lower_rows.program import RowProgram
+from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.plan.locks import Lock, LockRules
-from aurora_mysql.sql.query.side_effects import Effects
-from aurora_mysql.sql.query.stored_call_runner import StoredCallRunner
-from aurora_mysql.sql.query.system_table_scan import load_system_tables
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
-from aurora_mysql.sql.rows.program import RowProgram
-from aurora_mysql.sql.syntax.parser import substitute_literals
-from aurora_mysql.sql.translate.clauses.from_clause import lookup_relation, partition_condition, resolve_table
-from aurora_mysql.sql.translate.target_rows import RowsSql, translate_rows_query
+from aurora_mysql.sql.row_expressions.row_expression import RowExpression, unwrap_last_insert_id
+from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
+from aurora_mysql.sql.run.system_table_scan import load_system_tables
+from aurora_mysql.sql.select.side_effects import Effects
 from aurora_mysql.sql.write.locked_rows import find_and_lock_rows
 from aurora_mysql.sql.write.plan import Assignment, Computation, WritePlan
 from aurora_mysql.sql.write.requests import RowWriter
-from aurora_mysql.sql.write.row_expression import RowExpression, unwrap_last_insert_id
 from aurora_mysql.sql.write.table_writer import TableWriter
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.sql.write.table_writer import parse_stored_expression
+from aurora_mysql.sql.row_expressions.stored_expressions import parse_stored_expression
 
 #: The new values of columns, by the table's alias and the column's name, both in lower case.
 Assigned = dict[tuple[str, str], exp.Expression]

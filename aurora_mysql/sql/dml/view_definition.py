@@ -6,26 +6,26 @@ from outer columns of the same name.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Catalog, Table, View
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.column_names import named_part
+from aurora_mysql.sql.bind.select import translate_select
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import (
     INVOKER,
     RequiredPrivileges,
     SecurityContext,
-    attach_view_context,
+    get_security_context,
     set_security_context,
 )
 from aurora_mysql.sql.context.services import InstanceServices, SystemTables
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
-from aurora_mysql.sql.translate.column_names import named_part
-from aurora_mysql.sql.translate.select import translate_select
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 
 #: Clauses that can reference select list aliases.
 _ALIAS_CLAUSES = (exp.Group, exp.Having, exp.Order)
@@ -287,3 +287,10 @@ def resolve_assignable(name: str, columns: Mapping[str, exp.Expression]) -> exp.
     if not isinstance(column, exp.Column):
         raise mysql_error(1348, name)
     return column.copy()
+
+
+def attach_view_context(view: View, nodes: Iterable[exp.Expression]) -> None:
+    """Attach security contexts to the tables and functions in `nodes`, which are inlined from `view`."""
+    for node in nodes:
+        for named in node.find_all(exp.Table, exp.Anonymous):
+            set_security_context(named, (get_security_context(named) or INVOKER).wrap_in_view(view))

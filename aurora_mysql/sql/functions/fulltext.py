@@ -13,11 +13,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.expressions import types
-from aurora_mysql.sql.expressions.comparison_keys import is_ci
-from aurora_mysql.sql.expressions.expression import CONNECTION_COLLATION, TypedSql, text_literal
-from aurora_mysql.sql.expressions.scope import RelationColumn, Scope
-from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.fulltext_ngram import NgramParser
 from aurora_mysql.sql.functions.fulltext_query import (
     MAX_LENGTH,
@@ -33,6 +29,10 @@ from aurora_mysql.sql.functions.fulltext_query import (
     words_of,
 )
 from aurora_mysql.sql.functions.registry import special
+from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci
+from aurora_mysql.sql.lower_duckdb.expression import CONNECTION_COLLATION, TypedSql, text_literal
+from aurora_mysql.sql.lower_duckdb.scope import RelationColumn, Scope
+from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 
 #: Separates the words of two columns, so that no phrase spans both.
 _COLUMN_SEPARATOR = "\x01"

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.syntax.keywords import word_set
+from aurora_mysql.sql.parse.tokens.keywords import word_set
 
 #: InnoDB's default list (information_schema.INNODB_FT_DEFAULT_STOPWORD).
 STOP_WORDS = word_set("""

@@ -1,6 +1,6 @@
 """Parameter types of built-in functions: how an argument is coerced in DuckDB SQL.
 
-The coercions accept every type, as MySQL does. `sql/bind/functions.py` has the same ones for the row executor.
+The coercions accept every type, as MySQL does. `sql/bind/operations/functions.py` has those of the row executor.
 """
 
 from __future__ import annotations
@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from aurora_mysql.sql.expressions import expression
-from aurora_mysql.sql.expressions.comparison_keys import is_ci
-from aurora_mysql.sql.expressions.expression import WARN, TypedSql
-from aurora_mysql.sql.expressions.operators import collation_of
-from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower_duckdb import expression
+from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci
+from aurora_mysql.sql.lower_duckdb.expression import WARN, TypedSql
+from aurora_mysql.sql.lower_duckdb.operators import collation_of
+from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -9,14 +9,8 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.expressions import types
-from aurora_mysql.sql.expressions.casts import cast_to
-from aurora_mysql.sql.expressions.comparison_keys import group_key, sort_key
-from aurora_mysql.sql.expressions.expression import TypedSql, as_blob, as_integer, as_number
-from aurora_mysql.sql.expressions.order_terms import order_by_first_row
-from aurora_mysql.sql.expressions.scope import Scope
-from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.expressions.types import SqlType
+from aurora_mysql.sql.bound_tree import types
+from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.aggregates import (
     aggregate,
     call_name,
@@ -29,6 +23,12 @@ from aurora_mysql.sql.functions.aggregates import (
     translate_aggregate_call,
 )
 from aurora_mysql.sql.functions.scalar.intervals import unit_name
+from aurora_mysql.sql.lower_duckdb.casts import cast_to
+from aurora_mysql.sql.lower_duckdb.comparison_keys import group_key, sort_key
+from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_blob, as_integer, as_number
+from aurora_mysql.sql.lower_duckdb.order_terms import order_by_first_row
+from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.udf.temporal import interval_parts
 
 #: The window functions that are not aggregates.

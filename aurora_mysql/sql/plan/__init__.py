@@ -1,1 +1,1 @@
-"""The access planner: it orders the tables of a query, and chooses the index through which each one is read."""
+"""The third stage: orders the tables of a query, and chooses the index and the locks for each."""

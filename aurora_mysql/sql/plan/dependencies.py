@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from aurora_mysql.sql.expressions import query_tree, tree
-from aurora_mysql.sql.expressions.query_tree import DerivedSource, Select, SuppliedSource
-from aurora_mysql.sql.expressions.tree import ROW_NUMBER, Block, ColumnRef, Expr, OrderTerm, Query, Source
+from aurora_mysql.sql.bound_tree import query_tree, tree
+from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select, SuppliedSource
+from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, Block, ColumnRef, Expr, OrderTerm, Query, Source
 
 #: A column, or a value that the groups or windows of a block compute.
 Input = tuple[Source | Block, int]

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from aurora_mysql.sql.expressions import tree, types
-from aurora_mysql.sql.expressions.query_tree import CurrentRow, DerivedSource, Select, SuppliedSource
-from aurora_mysql.sql.expressions.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Query, Source, TableSource
+from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, Select, SuppliedSource
+from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Query, Source, TableSource
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, resolve
 from aurora_mysql.sql.plan.merging import Flattener, Nest
 from aurora_mysql.sql.plan.pushdown import push_conditions

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from aurora_mysql.core.types import LockMode
-from aurora_mysql.sql.expressions.query_tree import DerivedSource, Select, SetOperation, list_sources
-from aurora_mysql.sql.expressions.tree import Query, TableSource
+from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select, SetOperation, list_sources
+from aurora_mysql.sql.bound_tree.tree import Query, TableSource
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from aurora_mysql.sql.expressions import tree, types
-from aurora_mysql.sql.expressions.query_tree import DerivedSource, Join, Select
-from aurora_mysql.sql.expressions.tree import ColumnRef, Expr, Source, TableSource
+from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Join, Select
+from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Source, TableSource
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, resolve
 from aurora_mysql.sql.plan.restrictions import split_conjuncts
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from aurora_mysql.sql.expressions import tree
-from aurora_mysql.sql.expressions.query_tree import DerivedSource, Select, SetOperation
-from aurora_mysql.sql.expressions.tree import ColumnRef, Expr, Query
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select, SetOperation
+from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Query
 from aurora_mysql.sql.plan.dependencies import Dependencies, Merged, resolve
 
 

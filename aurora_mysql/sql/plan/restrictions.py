@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.sql.expressions import tree, types
-from aurora_mysql.sql.expressions.tree import ColumnRef, Expr, Query, TableSource
+from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Query, TableSource
 from aurora_mysql.sql.plan.dependencies import Merged, resolve
 from aurora_mysql.sql.plan.indexes import has_stored_order
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from aurora_mysql.catalog.model import ColumnType, Table
-from aurora_mysql.sql.expressions.tree import Expr, TableSource
+from aurora_mysql.sql.bound_tree.tree import Expr, TableSource
 from aurora_mysql.sql.plan.indexes import TableIndex, describe_indexes, has_stored_order
 from aurora_mysql.sql.plan.restrictions import Alternative, Restriction, exclude_contradictions
 

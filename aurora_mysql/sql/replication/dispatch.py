@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from aurora_mysql.sql.admin.rds_procedures import execute_privilege, parse_arguments
 from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.replication import replica_statements, source_statements
 from aurora_mysql.sql.replication.replica_procedures import PROCEDURES
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 
 _PLANNERS = replica_statements.PLANNERS | source_statements.PLANNERS
 _MAX_WORDS = max(map(len, _PLANNERS))

@@ -12,9 +12,9 @@ from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.replica_control import ReplicaControl, Until
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.replication.replica_changes import change_source, get_control, reset_position, reset_source
 from aurora_mysql.sql.replication.replica_status import plan_status
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 
 _ADMIN = "REPLICATION_SLAVE_ADMIN"
 _Parser = Callable[[TokenCursor], Any]

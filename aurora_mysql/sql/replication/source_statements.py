@@ -14,9 +14,9 @@ from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.admin.set_statement import evaluate
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet
 from aurora_mysql.sql.result_types import from_type
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 
 _NUMBERS = frozenset(("position", "file_size", "pos", "server_id", "end_log_pos", "port", "source_id", "master_id"))
 

@@ -7,10 +7,10 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, require_definer_execute
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.grammar.statements import check_tokens
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.routines.program import routine_program
 from aurora_mysql.sql.routines.sys_schema import find_routine
-from aurora_mysql.sql.syntax.grammar.statements import check_tokens
-from aurora_mysql.sql.syntax.statement import Statement
 
 
 def procedure_name(statement: Statement, database: str) -> tuple[str, str]:

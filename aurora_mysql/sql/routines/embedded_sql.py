@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.syntax.statement import Statement
+from aurora_mysql.sql.parse.tokens.statement import Statement
 
 #: Statements that MySQL does not allow inside a stored program.
 FORBIDDEN_STATEMENTS = {"LOAD", "LOCK", "UNLOCK", "USE", "HANDLER"}

@@ -15,13 +15,13 @@ from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.builtins import volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
+from aurora_mysql.sql.parse.mode_rewrite import escape_backslashes
+from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.interpreter import Interpreter, ReturnSignal
 from aurora_mysql.sql.routines.program import program_context, routine_program
 from aurora_mysql.sql.routines.variables import new_variable, value_converter
-from aurora_mysql.sql.syntax.lexer import Token, tokenize
-from aurora_mysql.sql.syntax.mode_rewrite import escape_backslashes
-from aurora_mysql.sql.syntax.sql_mode import SqlMode, parse_sql_mode
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.services import InstanceServices

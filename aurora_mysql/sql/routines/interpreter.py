@@ -13,6 +13,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
 from aurora_mysql.sql.context.services import RunInner
 from aurora_mysql.sql.context.session import SessionContext, Warning_
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Ok, OutParameters, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.routines.call import is_stored_call, procedure_name, resolve_call
@@ -34,7 +35,6 @@ from aurora_mysql.sql.routines.nodes import (
 )
 from aurora_mysql.sql.routines.program import program_context, routine_program
 from aurora_mysql.sql.routines.variables import RowAccess, Scope, Variable, Variables, fetch_rows, new_variable
-from aurora_mysql.sql.syntax.statement import Statement
 
 #: Limits the memory that one session's cursor can use.
 _MAX_CURSOR_ROWS = 1_000_000

@@ -13,9 +13,9 @@ from aurora_mysql.sql.context.services import RunInner
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.column_coercion import for_column
+from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.tokens.lexer import tokenize
 from aurora_mysql.sql.routines.variable_binding import TRIGGER_ROWS
-from aurora_mysql.sql.syntax.lexer import tokenize
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
 from aurora_mysql.util.memoize import bounded_cache
 
 #: A lower-case name in an expression: ("", identifier), or ("new" or "old", column).

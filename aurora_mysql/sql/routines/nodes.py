@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.sql.syntax.statement import Statement
+from aurora_mysql.sql.parse.tokens.statement import Statement
 
 
 @dataclass(slots=True)

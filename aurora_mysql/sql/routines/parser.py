@@ -6,6 +6,11 @@ from collections.abc import Callable
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.prepared_statement import can_be_prepared
+from aurora_mysql.sql.parse.ddl.columns import parse_type
+from aurora_mysql.sql.parse.grammar.statements import check_expression, check_setting, check_text
+from aurora_mysql.sql.parse.mode_rewrite import ansi_to_backticks
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, split
 from aurora_mysql.sql.routines.embedded_sql import (
     DYNAMIC_SQL,
     FORBIDDEN_STATEMENTS,
@@ -33,11 +38,6 @@ from aurora_mysql.sql.routines.nodes import (
     Sql,
     VariableDeclaration,
 )
-from aurora_mysql.sql.syntax.ddl.columns import parse_type
-from aurora_mysql.sql.syntax.grammar.statements import check_expression, check_setting, check_text
-from aurora_mysql.sql.syntax.lexer import TokenCursor
-from aurora_mysql.sql.syntax.mode_rewrite import ansi_to_backticks
-from aurora_mysql.sql.syntax.statement import PARAMETERIZED_STATEMENTS, Statement, split
 
 _CONDITION_ITEMS = {
     "CLASS_ORIGIN", "SUBCLASS_ORIGIN", "CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "CATALOG_NAME",

@@ -11,12 +11,12 @@ from itertools import chain
 from aurora_mysql.catalog.model import Catalog, Creation, Event, Routine, Trigger
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.ddl.columns import parse_type
+from aurora_mysql.sql.parse.mode_rewrite import escape_backslashes
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.routines.nodes import Assign, Block, Node, Parameter
 from aurora_mysql.sql.routines.parser import BodyParser, parse_parameters
-from aurora_mysql.sql.syntax.ddl.columns import parse_type
-from aurora_mysql.sql.syntax.lexer import TokenCursor
-from aurora_mysql.sql.syntax.mode_rewrite import escape_backslashes
-from aurora_mysql.sql.syntax.sql_mode import SqlMode, parse_sql_mode
 
 #: Limits program nesting, because each level uses many Python stack frames.
 _MAX_DEPTH = 16

@@ -15,13 +15,13 @@ from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.mode_rewrite import escape_backslashes
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.interpreter import Interpreter
 from aurora_mysql.sql.routines.local_expressions import referenced_names
 from aurora_mysql.sql.routines.program import program_context, trigger_program
 from aurora_mysql.sql.routines.variables import RowAccess
-from aurora_mysql.sql.syntax.mode_rewrite import escape_backslashes
-from aurora_mysql.sql.syntax.sql_mode import SqlMode, parse_sql_mode
 
 _MAX_CONVERTERS = 256
 #: Limits the privilege checks cached per table. Most entries belong to older catalog versions.

@@ -12,10 +12,10 @@ from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS, WIDE_CHARS
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.text_format import format_datetime, format_time
 from aurora_mysql.catalog.values.zero_date import ZeroDate
-from aurora_mysql.sql.expressions.typed_literals import call_for, needs_call
+from aurora_mysql.sql.parse.tokens.keywords import SELECT_MODIFIERS, word_set
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, to_literal
+from aurora_mysql.sql.parse.typed_literals import call_for, needs_call
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.keywords import SELECT_MODIFIERS, word_set
-from aurora_mysql.sql.syntax.statement import PARAMETERIZED_STATEMENTS, Statement, to_literal
 from aurora_mysql.util.memoize import bounded_cache
 
 #: Keywords that a value can follow. After any other word, a name is an alias or another identifier.

@@ -10,11 +10,11 @@ from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Check, Column, Foreign
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning
 from aurora_mysql.catalog.timestamp_default import local_default
 from aurora_mysql.catalog.values.multi_valued import element_type_text, is_multi_valued
+from aurora_mysql.sql.parse.ddl.columns import quote_string
+from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
+from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns
 from aurora_mysql.sql.show.definition_text import format_stored_expression
 from aurora_mysql.sql.show.table_options import options_text
-from aurora_mysql.sql.syntax.ddl.columns import quote_string
-from aurora_mysql.sql.syntax.ddl.printer import backtick, type_text
-from aurora_mysql.sql.syntax.ddl.stored_expressions import is_current_timestamp, referenced_columns
 from aurora_mysql.sql.udf.numeric import my_fstr
 
 _UNESCAPED = {"n": "\n", "r": "\r", "0": "\0", "\\": "\\"}

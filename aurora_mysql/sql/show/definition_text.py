@@ -9,10 +9,10 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.expressions.scope import RelationColumn, ResolvedNames
+from aurora_mysql.sql.lower_duckdb.scope import RelationColumn, ResolvedNames
+from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, parenthesize, referenced_columns
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.show.expression_text import Unprintable, print_expression
-from aurora_mysql.sql.syntax.ddl.stored_expressions import canonicalize, parenthesize, referenced_columns
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
 
 
 class _ScalarPrinter:

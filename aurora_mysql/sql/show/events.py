@@ -12,12 +12,12 @@ from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.ddl.columns import quote_string
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.show.plan import ShowPlan, parse_filter
 from aurora_mysql.sql.show.program_attributes import account_text, charset_columns, utc_datetime
 from aurora_mysql.sql.show.system_table_builders import datetime_type, integer, longtext
-from aurora_mysql.sql.syntax.ddl.columns import quote_string
-from aurora_mysql.sql.syntax.ddl.printer import backtick
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 from aurora_mysql.sql.udf.temporal import zone
 
 Row = tuple[Any, ...]

@@ -7,12 +7,12 @@ from typing import Any, Protocol
 
 from sqlglot import exp
 
-from aurora_mysql.sql.expressions import types
-from aurora_mysql.sql.expressions.scope import RelationColumn, ResolvedNames
+from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.builtins import find_function, is_builtin, printed_name
-from aurora_mysql.sql.syntax.ddl.printer import backtick
-from aurora_mysql.sql.syntax.grammar.json_value import WITH_CLAUSES, WRITTEN
-from aurora_mysql.sql.syntax.keywords import BARE_FUNCTIONS
+from aurora_mysql.sql.lower_duckdb.scope import RelationColumn, ResolvedNames
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES, WRITTEN
+from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
 
 
 class Unprintable(Exception):

@@ -15,13 +15,13 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.expressions.truth import is_true
-from aurora_mysql.sql.syntax.keywords import BARE_FUNCTIONS
-from aurora_mysql.sql.syntax.lexer import Token, TokenCursor
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
-from aurora_mysql.sql.syntax.statement import to_literal
+from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
+from aurora_mysql.sql.parse.tokens.lexer import Token, TokenCursor
+from aurora_mysql.sql.parse.tokens.statement import to_literal
+from aurora_mysql.sql.row_expressions.row_expression import RowExpression
 from aurora_mysql.sql.udf.like import LikePattern
-from aurora_mysql.sql.write.row_expression import RowExpression
+from aurora_mysql.sql.values.truth import is_true
 
 
 def like_matcher(pattern: str, *, is_binary: bool = False) -> Callable[[str], bool]:

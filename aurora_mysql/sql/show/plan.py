@@ -9,11 +9,11 @@ from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.show.filters import WhereFilter, like_matcher
 from aurora_mysql.sql.show.system_table_builders import text
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 
 Row = tuple[Any, ...]
 Rows = Callable[[SessionContext, InstanceServices], Sequence[Row]]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime as dt
 
 from aurora_mysql.catalog.model import Creation
-from aurora_mysql.sql.syntax.ddl.printer import quote_account
+from aurora_mysql.sql.parse.ddl.printer import quote_account
 
 
 def account_text(definer: str) -> str:

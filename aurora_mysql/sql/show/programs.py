@@ -12,6 +12,9 @@ from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.ddl.columns import parse_type, quote_string
+from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.routines.parser import parse_parameters
 from aurora_mysql.sql.routines.rds_schema import RDS_PROCEDURES, find_rds_procedure
@@ -19,9 +22,6 @@ from aurora_mysql.sql.show.events import plan_show_create_event
 from aurora_mysql.sql.show.plan import ShowPlan
 from aurora_mysql.sql.show.program_attributes import account_text, charset_columns, utc_datetime
 from aurora_mysql.sql.show.system_table_builders import datetime_type, longtext, text
-from aurora_mysql.sql.syntax.ddl.columns import parse_type, quote_string
-from aurora_mysql.sql.syntax.ddl.printer import backtick, type_text
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 
 Row = tuple[Any, ...]
 

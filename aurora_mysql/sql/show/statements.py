@@ -15,6 +15,7 @@ from aurora_mysql.sql.admin.grants import grants_text
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.show import programs, tables
 from aurora_mysql.sql.show.events import plan_show_events
 from aurora_mysql.sql.show.filters import like_matcher
@@ -26,7 +27,6 @@ from aurora_mysql.sql.show.innodb_status import innodb_status
 from aurora_mysql.sql.show.plan import Row, ShowPlan, parse_filter
 from aurora_mysql.sql.show.privileges import PRIVILEGES
 from aurora_mysql.sql.show.system_table_builders import bigint, datetime_type, integer, longtext, no_rows, text
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 
 _BIG = bigint(False)
 #: The keywords that may follow GLOBAL or SESSION, and those that may follow FULL or EXTENDED.

@@ -11,6 +11,9 @@ from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
+from aurora_mysql.sql.parse.mode_rewrite import quote_for_mode
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.show.accounts import format_account_options
 from aurora_mysql.sql.show.create_statements import (
     column_key,
@@ -33,9 +36,6 @@ from aurora_mysql.sql.show.table_options import create_options_text
 from aurora_mysql.sql.show.table_sizes import TableSizes
 from aurora_mysql.sql.show.view_columns import view_columns
 from aurora_mysql.sql.show.view_text import view_text
-from aurora_mysql.sql.syntax.ddl.printer import backtick, type_text
-from aurora_mysql.sql.syntax.lexer import TokenCursor
-from aurora_mysql.sql.syntax.mode_rewrite import quote_for_mode
 
 
 def parse_from_clause(cur: TokenCursor) -> str:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import Column, View
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.bind.select import describe_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
-from aurora_mysql.sql.translate.select import describe_query
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 
 
 def view_columns(view: View, ctx: SessionContext, services: InstanceServices) -> list[Column]:

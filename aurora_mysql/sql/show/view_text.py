@@ -9,15 +9,15 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import View
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.bind.select import translate_select
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.expressions.scope import RelationColumn, ResolvedNames
+from aurora_mysql.sql.lower_duckdb.scope import RelationColumn, ResolvedNames
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.show.expression_text import Unprintable, print_expression
-from aurora_mysql.sql.syntax.ddl.printer import backtick
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
-from aurora_mysql.sql.translate.select import translate_select
 
 
 def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qualified: bool) -> tuple[str, bool]:

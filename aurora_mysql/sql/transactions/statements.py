@@ -13,9 +13,9 @@ from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Ok
-from aurora_mysql.sql.syntax.lexer import TokenCursor
-from aurora_mysql.sql.syntax.statement import Statement
 from aurora_mysql.sql.transactions import table_locks
 
 if TYPE_CHECKING:

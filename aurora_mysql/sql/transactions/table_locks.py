@@ -9,9 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-import sqlglot
-from sqlglot import exp
-
 from aurora_mysql.catalog.model import Catalog, Table, View
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.engine import Engine
@@ -22,7 +19,8 @@ from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.named_locks import session_owner
 from aurora_mysql.sql.context.required_privileges import INVOKER, ContextPrivileges, Privilege, SecurityContext
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.syntax.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.trees import list_table_names
 
 #: (database, table, READ or WRITE)
 TableLockRequest = tuple[str, str, str]
@@ -162,8 +160,8 @@ def _base_tables(catalog: Catalog, view: View, user: SecurityContext) -> list[tu
     """Return the base tables that `view` reads, including through other views, each with its security context."""
     security_ctx = user.enter_view(view)
     tables: list[tuple[SecurityContext, tuple[str, str]]] = []
-    for node in sqlglot.parse_one(view.definition, dialect="mysql").find_all(exp.Table):
-        key = (node.db or view.database, node.name)
+    for database, name in list_table_names(view.definition):
+        key = (database or view.database, name)
         inner = catalog.views.get(key)
         if inner is not None and inner is not view:
             tables += _base_tables(catalog, inner, security_ctx)

@@ -11,7 +11,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.syntax.ddl.stored_expressions import referenced_columns
+from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.write.table_writer import TableWriter
 
 Rule = Literal["type", "null", "unique", "check"]

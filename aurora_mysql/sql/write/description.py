@@ -21,9 +21,9 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.lower_rows.assembler import Assembler, Data
+from aurora_mysql.sql.lower_rows.searches import describe_index, describe_parts
 from aurora_mysql.sql.plan.indexes import describe_indexes
-from aurora_mysql.sql.rows.assembler import Assembler, Data
-from aurora_mysql.sql.rows.searches import describe_index, describe_parts
 from aurora_mysql.sql.write.foreign_keys import list_children
 from aurora_mysql.sql.write.table_writer import TableWriter
 

@@ -15,8 +15,8 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.context.required_privileges import ANY_TABLE_PRIVILEGE
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.ddl.printer import format_foreign_key
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.ddl.printer import format_foreign_key
 
 #: The maximum depth of nested cascades, as in `core/native/src/write/foreign_keys.rs`.
 MAX_CASCADE_DEPTH = 15

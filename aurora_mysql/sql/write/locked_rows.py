@@ -26,14 +26,14 @@ from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import KeyValues, Row
+from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.expressions.duckdb_errors import map_duckdb_error
-from aurora_mysql.sql.query.locking_runner import read_with_locks
-from aurora_mysql.sql.query.stored_call_runner import StoredCallRunner
-from aurora_mysql.sql.query.system_table_scan import load_system_tables
+from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.translate.target_rows import RowsSql
+from aurora_mysql.sql.run.locking_runner import read_with_locks
+from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
+from aurora_mysql.sql.run.system_table_scan import load_system_tables
 
 _MAX_ATTEMPTS = 50
 #: Above this many rows, lock them all before checking whether they changed.

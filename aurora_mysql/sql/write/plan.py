@@ -10,12 +10,12 @@ from functools import cached_property
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.core import _native
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.expressions.tree import Run
+from aurora_mysql.sql.lower_rows.assembler import Data
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.rows.assembler import Data
+from aurora_mysql.sql.row_expressions.row_expression import PYTHON_ONLY, RowExpression
 from aurora_mysql.sql.write.description import TableDescription
-from aurora_mysql.sql.write.row_expression import PYTHON_ONLY, RowExpression
 from aurora_mysql.sql.write.table_writer import TableWriter
 
 #: Computes a value from the input row and the table's row so far.

@@ -17,18 +17,18 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys, find_unique
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.expressions.parameters import statement_time
-from aurora_mysql.sql.expressions.tree import Run
-from aurora_mysql.sql.query.row_runner import get_max_string_bytes
+from aurora_mysql.sql.lower_duckdb.parameters import statement_time
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.triggers import check_not_busy
+from aurora_mysql.sql.row_expressions.row_expression import RowExpression, set_last_insert_id
+from aurora_mysql.sql.run.row_runner import get_max_string_bytes
 from aurora_mysql.sql.write import cascaded_rows, foreign_keys
 from aurora_mysql.sql.write.description import describe_table
 from aurora_mysql.sql.write.large_json import is_large_json, parse_json_in_thread
 from aurora_mysql.sql.write.multi_valued_keys import refuse_shared_elements
 from aurora_mysql.sql.write.plan import WritePlan
-from aurora_mysql.sql.write.row_expression import RowExpression, set_last_insert_id
 from aurora_mysql.sql.write.table_writer import TableWriter, is_ignorable
 
 #: Stands for the keyword DEFAULT in an input row.

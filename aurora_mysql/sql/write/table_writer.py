@@ -7,9 +7,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-import sqlglot
-from sqlglot import exp
-
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Index, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.catalog.values.converters import Converter, converter, render_key
@@ -21,20 +18,20 @@ from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
 from aurora_mysql.redo.record import Row, is_same_row
+from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
-from aurora_mysql.sql.expressions.literals import literal_bytes
-from aurora_mysql.sql.expressions.parameters import statement_time, to_session_time
-from aurora_mysql.sql.expressions.tree import RestartInDuckDB
-from aurora_mysql.sql.expressions.truth import is_true
 from aurora_mysql.sql.functions.column_coercion import for_column
-from aurora_mysql.sql.functions.scalar.regexps import allow_old_syntax
+from aurora_mysql.sql.lower_duckdb.parameters import statement_time, to_session_time
+from aurora_mysql.sql.lower_rows.assembler import Data
+from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.triggers import TableTriggers
-from aurora_mysql.sql.rows.assembler import Data
+from aurora_mysql.sql.row_expressions.row_expression import PYTHON_ONLY, RowExpression
+from aurora_mysql.sql.row_expressions.stored_expressions import parse_default_literal, parse_stored_expression
+from aurora_mysql.sql.values.truth import is_true
 from aurora_mysql.sql.write.multi_valued_keys import multi_valued_keys
-from aurora_mysql.sql.write.row_expression import PYTHON_ONLY, RowExpression
 
 #: IGNORE turns these into warnings and skips the row (or, for conversions, stores the nearest value).
 IGNORABLE = frozenset((1048, 1062, 1216, 1217, 1364, 1369, 1451, 1452, 1526, 1748, 3819))
@@ -228,11 +225,11 @@ class TableWriter:
                 raise mysql_error(errno, await self.partition_value.evaluate(row, (), ctx, tx))
             raise mysql_error(errno, *([name] if name else []))
 
-    def add_view_check(self, view: str, condition: exp.Expression, plan_ctx: PlanContext) -> None:
+    def add_view_check(self, view: str, condition: Node, plan_ctx: PlanContext) -> None:
         """Require every written row to satisfy `condition`, the CHECK OPTION of `view` ("database.name")."""
         self.checks.append((view, 1369, RowExpression(condition.copy(), self.table, plan_ctx)))
 
-    def add_partition_check(self, condition: exp.Expression, plan_ctx: PlanContext) -> None:
+    def add_partition_check(self, condition: Node, plan_ctx: PlanContext) -> None:
         """Require every written row to satisfy `condition`, which selects the partitions that the statement names."""
         self.checks.append(("", 1748, RowExpression(condition, self.table, plan_ctx)))
 
@@ -302,24 +299,3 @@ def get_implicit_value(column: Column, *, for_null: bool = False) -> Value:
         raise mysql_error(1364, column.name)
     value: Value = replace_null(column) if for_null else implicit_default(column)
     return value
-
-
-def parse_stored_expression(text: str) -> exp.Expression:
-    tree = sqlglot.parse_one(f"SELECT {text}", dialect="mysql")
-    allow_old_syntax(tree)
-    node: exp.Expression = tree.expressions[0]
-    return node.pop()
-
-
-def parse_default_literal(column: Column) -> Value:
-    """Parse a literal default, which the catalog stores as SQL text: 'abc', 5, NULL, b'1'."""
-    node = parse_stored_expression(column.default or "NULL")
-    if isinstance(node, exp.Null):
-        return None
-    if isinstance(node, exp.Neg):
-        return "-" + str(node.this.this)
-    if isinstance(node, exp.HexString | exp.BitString):
-        return literal_bytes(node)
-    if isinstance(node, exp.Boolean):
-        return int(node.this)
-    return str(node.this) if isinstance(node, exp.Literal) else (column.default or "").strip("'")

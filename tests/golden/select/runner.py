@@ -16,10 +16,10 @@ from aurora_mysql.session.mysql.protocol.results import ResultEncoder
 from aurora_mysql.session.mysql.protocol.text_encoding import to_text
 from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.sql.functions.bootstrap import bootstrap
-from aurora_mysql.sql.query.planner import plan_select
-from aurora_mysql.sql.query.row_query import through_duckdb
-from aurora_mysql.sql.query.select_plan import ENCODING_THRESHOLD_ROWS, SelectPlan
 from aurora_mysql.sql.result import EncodedResult, EncodedRows, ResultColumn
+from aurora_mysql.sql.run.row_query import through_duckdb
+from aurora_mysql.sql.select.planner import plan_select
+from aurora_mysql.sql.select.select_plan import ENCODING_THRESHOLD_ROWS, SelectPlan
 from tests.golden.select.data import ROWS, TABLES
 from tests.support.engine_world import MemoryVolume
 from tests.support.query_session import QuerySession, parse

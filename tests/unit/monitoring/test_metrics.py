@@ -23,8 +23,8 @@ from aurora_mysql.monitoring.metrics import BackupStats
 from aurora_mysql.monitoring.metrics_server import MetricsServer
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import StatusCounters
-from aurora_mysql.sql.context.statement_recorder import StatementRecorder
-from aurora_mysql.sql.context.statement_stats import StatementTimes
+from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
+from aurora_mysql.sql.context.statistics.statement_stats import StatementTimes
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubStatus
 from aurora_mysql.storage.quorum.layout import CopyStatus, VolumeStatus
 from tests.support.cluster import ROOT

@@ -12,7 +12,7 @@ from aurora_mysql.query_logs.batches import CONTINUED, Event, group_into_batches
 from aurora_mysql.query_logs.cloudwatch import CloudWatchClient, ExportError, LogExport
 from aurora_mysql.query_logs.files import LogFiles, LogWriter
 from aurora_mysql.query_logs.reader import Entry
-from aurora_mysql.sql.context.log_variables import AUDIT
+from aurora_mysql.sql.context.variables.log_variables import AUDIT
 
 HOUR_MS = 3_600_000
 

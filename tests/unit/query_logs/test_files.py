@@ -13,8 +13,8 @@ from aurora_mysql.query_logs.audit_format import AuditFormat
 from aurora_mysql.query_logs.files import LogFiles, LogWriter
 from aurora_mysql.query_logs.queued_log import MAX_QUEUE_BYTES, QueuedLog
 from aurora_mysql.query_logs.reader import Position, try_read_block
-from aurora_mysql.sql.context.connection_events import CONNECT, ConnectionEvent
-from aurora_mysql.sql.context.log_variables import AUDIT
+from aurora_mysql.sql.context.statistics.connection_events import CONNECT, ConnectionEvent
+from aurora_mysql.sql.context.variables.log_variables import AUDIT
 
 
 @pytest.fixture(params=["plain", "encrypted"])

@@ -8,7 +8,7 @@ from aurora_mysql.catalog.model import Catalog, View
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.replication.replica.statement_scope import StatementScope
 from aurora_mysql.sql.context.replica_control import Filters
-from aurora_mysql.sql.syntax.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 FILTERS = Filters(wild_do_table=["m.%"], ignore_table=["m.old"])
 CATALOG = Catalog(views={("m", "v"): View("m", "v", "SELECT 1"), ("o", "here"): View("o", "here", "SELECT 1")})

@@ -14,7 +14,7 @@ from aurora_mysql.catalog.model import User
 from aurora_mysql.cluster.process.logs import LineFormatter
 from aurora_mysql.errors import StorageError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.syntax.password_masking import mask_statement
+from aurora_mysql.sql.parse.tokens.password_masking import mask_statement
 from aurora_mysql.util.redaction import StatementText, redact
 
 

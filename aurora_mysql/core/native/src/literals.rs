@@ -1,6 +1,6 @@
 //! Finds the literals of a statement without tokenizing it, so that the remaining text can identify a cached plan.
 //!
-//! The scan reads quotes and comments as the tokenizer in `sql/syntax/statement.py` does, and gives up where that
+//! The scan reads quotes and comments as the tokenizer in `sql/parse/tokens/statement.py` does, and gives up where that
 //! depends on more than the text. The planner caches a text only after that tokenizer has found the same literals.
 
 use std::borrow::Cow;
@@ -94,7 +94,7 @@ impl<'a> Query<'a> {
         self.literals.push(literal);
     }
 
-    /// Adds the digits of a hexadecimal literal in a position from which `sql/syntax/lifted_values.py` takes it.
+    /// Adds the digits of a hexadecimal literal in a position from which `sql/parse/rewrites/lifted_values.py` takes it.
     fn try_add_hex(&mut self, digits: &'a [u8]) -> bool {
         let before = self.key.trim_ascii_end();
         let introducer = before.last_chunk::<7>().filter(|word| word.eq_ignore_ascii_case(b"_binary"));

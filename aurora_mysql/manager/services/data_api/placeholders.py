@@ -9,7 +9,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.services.data_api.values import Parameter, encode_parameter
-from aurora_mysql.sql.syntax.lexer import NEAR_CHARACTERS, syntax_error, tokenize
+from aurora_mysql.sql.parse.tokens.lexer import NEAR_CHARACTERS, syntax_error, tokenize
 
 #: A placeholder can be repeated, so the bound values can be much larger than the request.
 MAX_BOUND_BYTES, MAX_BOUND_VALUES = 8 << 20, 200_000

@@ -21,7 +21,7 @@ from aurora_mysql.query_logs import frames
 from aurora_mysql.query_logs.batches import EVENT_OVERHEAD_BYTES, MAX_EVENT_BYTES
 from aurora_mysql.query_logs.files import LogFiles
 from aurora_mysql.query_logs.reader import ENTRY_START, parse_time_us
-from aurora_mysql.sql.context.log_variables import LOG_NAMES, SLOW
+from aurora_mysql.sql.context.variables.log_variables import LOG_NAMES, SLOW
 
 log = logging.getLogger(__name__)
 

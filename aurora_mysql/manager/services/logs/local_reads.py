@@ -19,7 +19,7 @@ from aurora_mysql.manager.services.logs.pages import read_page
 from aurora_mysql.manager.services.logs.patterns import parse_pattern
 from aurora_mysql.manager.services.logs.portions import MAX_PORTION_BYTES, read_last_lines, read_portion
 from aurora_mysql.manager.services.logs.stream import LogStream, Scan
-from aurora_mysql.sql.context.log_variables import AUDIT, GENERAL, SLOW
+from aurora_mysql.sql.context.variables.log_variables import AUDIT, GENERAL, SLOW
 
 DEFAULT_LINES = 10_000
 #: A file's modification time comes from a coarser clock than its entries' times.

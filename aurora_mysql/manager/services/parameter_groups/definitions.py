@@ -7,8 +7,8 @@ from typing import Any, NoReturn
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.manager.core.errors import InvalidParameter
-from aurora_mysql.sql.context.variable_definitions import APPLIED, VARIABLES, Variable
-from aurora_mysql.sql.context.variable_values import validate_value
+from aurora_mysql.sql.context.variables.variable_definitions import APPLIED, VARIABLES, Variable
+from aurora_mysql.sql.context.variables.variable_values import validate_value
 
 MAX_VALUE_CHARS = 2048
 #: Only an instance can check mandatory roles, and the manager itself must be able to write to every cluster.

@@ -12,7 +12,7 @@ from mysql_mimic.charset import Collation
 from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS, NON_UTF8_CODECS, WIDE_CHARSETS
 from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_CHARSETS
 from aurora_mysql.catalog.collations.legacy.table_codec import CODEC_PREFIX
-from aurora_mysql.sql.syntax.lexer import unescape
+from aurora_mysql.sql.parse.tokens.lexer import unescape
 
 #: The Python codecs of the character sets that a client can use.
 CODECS = {name: NON_UTF8_CODECS.get(name, "utf-8") for name in CHARSETS if name not in WIDE_CHARSETS} | {

@@ -13,13 +13,13 @@ from typing import Any
 from aurora_mysql.session.mysql.protocol.transaction_tracking import TransactionTracker
 from aurora_mysql.session.mysql.protocol.wire import lenenc_bytes
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.variable_definitions import VARIABLES
+from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
 
 _SYSTEM_VARIABLE, _SCHEMA, _STATE_CHANGE, _TRANSACTION_CHARACTERISTICS, _TRANSACTION_STATE = 0, 1, 2, 4, 5
 
 
 def tracks_every_statement(ctx: SessionContext) -> bool:
-    """Return True if any statement may cause a report. The fast path, with its prebuilt packets, can't serve these."""
+    """Return True if any statement may cause a report. The core, with its prebuilt packets, can't serve these."""
     get = ctx.variables.get
     return bool(get("session_track_state_change")) or get("session_track_transaction_info", "OFF") != "OFF"
 

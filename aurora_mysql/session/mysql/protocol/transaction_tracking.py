@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import RunningStatement
-from aurora_mysql.sql.context.variable_definitions import VARIABLES
+from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
 
 #: The statements that can start a transaction explicitly, the last two with AND CHAIN.
 _EXPLICIT_STARTS = frozenset(("BEGIN", "START", "XA", "COMMIT", "ROLLBACK"))

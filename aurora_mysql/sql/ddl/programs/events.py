@@ -15,11 +15,11 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.ddl.plan import DdlPlan, DdlRun, capture_creation, ok_with_note
 from aurora_mysql.sql.ddl.programs.event_schedule import UNITS, UNSUPPORTED_UNITS, is_expired, parse_event_interval
 from aurora_mysql.sql.ddl.table_builder import check_identifier
+from aurora_mysql.sql.parse.grammar.statements import check_expression
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Ok, Result, Value
 from aurora_mysql.sql.routines.interpreter import Interpreter
 from aurora_mysql.sql.routines.program import event_program, remaining_body
-from aurora_mysql.sql.syntax.grammar.statements import check_expression
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 from aurora_mysql.sql.udf.temporal_text import parse_datetime
 
 _CLAUSES = ("ON", "ENABLE", "DISABLE", "COMMENT", "DO", "STARTS", "ENDS", "RENAME")

@@ -16,13 +16,13 @@ from aurora_mysql.sql.ddl.programs.events import plan_event
 from aurora_mysql.sql.ddl.table_builder import check_identifier
 from aurora_mysql.sql.ddl.views import get_current_definer, parse_definer
 from aurora_mysql.sql.functions.builtins import is_builtin
+from aurora_mysql.sql.parse.ddl.columns import parse_type
+from aurora_mysql.sql.parse.ddl.printer import type_text
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.routines.program import remaining_body, routine_program, trigger_program
 from aurora_mysql.sql.routines.rds_schema import find_rds_procedure
 from aurora_mysql.sql.routines.triggers import check_row_references
-from aurora_mysql.sql.syntax.ddl.columns import parse_type
-from aurora_mysql.sql.syntax.ddl.printer import type_text
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 
 _ACCESS = (("CONTAINS", "SQL"), ("NO", "SQL"), ("READS", "SQL", "DATA"), ("MODIFIES", "SQL", "DATA"))
 

@@ -15,8 +15,8 @@ from aurora_mysql.sql.ddl.alter_definition import AlteredTable
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.populate import open_scratch_table
 from aurora_mysql.sql.ddl.rows.rebuild import Rebuild, run_on_column_store, values_may_change
-from aurora_mysql.sql.syntax.ddl.printer import format_foreign_key
-from aurora_mysql.sql.syntax.ddl.stored_expressions import referenced_columns
+from aurora_mysql.sql.parse.ddl.printer import format_foreign_key
+from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 
 _COMPUTED = "aurora_altered_rows"
 

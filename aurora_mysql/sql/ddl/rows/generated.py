@@ -17,18 +17,18 @@ from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.sql.bind.select import translate_select
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.populate import open_scratch_table
-from aurora_mysql.sql.expressions.parameters import bind_sources
-from aurora_mysql.sql.expressions.truth import is_true
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.functions.scalar.regexps import allow_old_syntax
+from aurora_mysql.sql.lower_duckdb.parameters import bind_sources
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.ddl.printer import backtick
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
-from aurora_mysql.sql.translate.select import translate_select
+from aurora_mysql.sql.values.truth import is_true
 from aurora_mysql.sql.write.multi_valued_keys import multi_valued_keys
 
 _ROW_NUMBER = "#n"

@@ -19,7 +19,7 @@ from aurora_mysql.catalog.duckdb_schema import (
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, StoredIn, Table
 from aurora_mysql.sql.ddl.alter_definition import AlteredTable
 from aurora_mysql.sql.ddl.rows.rebuild import values_may_change
-from aurora_mysql.sql.syntax.ddl.stored_expressions import is_current_timestamp
+from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
 
 #: DuckDB adds columns one at a time, each slower than the last. Above this many, a copy is faster.
 _MAX_ADDED_COLUMNS = 100

@@ -35,9 +35,9 @@ from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.rows.auto_increment import compute_first_id, fill_auto_increment
 from aurora_mysql.sql.ddl.rows.generated import evaluate, fill_generated, list_generated_positions
 from aurora_mysql.sql.ddl.table_builder import storage_bytes
-from aurora_mysql.sql.expressions.parameters import statement_time
-from aurora_mysql.sql.syntax.ddl.stored_expressions import is_current_timestamp, referenced_columns
-from aurora_mysql.sql.syntax.lexer import tokenize
+from aurora_mysql.sql.lower_duckdb.parameters import statement_time
+from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns
+from aurora_mysql.sql.parse.tokens.lexer import tokenize
 
 _T = TypeVar("_T")
 

@@ -13,11 +13,11 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.fingerprint import literal_key
+from aurora_mysql.sql.parse.parser import literal_text
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.result_types import make_string_type
-from aurora_mysql.sql.syntax.fingerprint import literal_key
-from aurora_mysql.sql.syntax.parser import literal_text
-from aurora_mysql.sql.write.batch_evaluation import try_evaluate_batch
+from aurora_mysql.sql.row_expressions.batch_evaluation import try_evaluate_batch
 
 #: The column type for each Python type of literal.
 _LITERAL_TYPES = {int: ColumnType("bigint"), float: ColumnType("double")}

@@ -26,6 +26,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.session import MAX_WARNINGS, RowFunction, SessionContext
 from aurora_mysql.sql.dml.bulk.constraints import BulkConstraintChecker
 from aurora_mysql.sql.dml.bulk.conversion import (
@@ -33,7 +34,6 @@ from aurora_mysql.sql.dml.bulk.conversion import (
     to_storage_rows,
     try_convert_array,
 )
-from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.write.table_writer import TableWriter
 

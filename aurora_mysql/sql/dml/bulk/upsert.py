@@ -17,13 +17,13 @@ from aurora_mysql.engine.transaction.bulk_rows import try_lock_conflicts
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
+from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.conversion import to_storage_rows
 from aurora_mysql.sql.dml.bulk.update import ColumnAssignment, Columns, compute_column, select_changed_rows
-from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.row_expressions.row_expression import RowExpression
 from aurora_mysql.sql.write.plan import Assignment
-from aurora_mysql.sql.write.row_expression import RowExpression
 from aurora_mysql.sql.write.table_writer import TableWriter
 
 

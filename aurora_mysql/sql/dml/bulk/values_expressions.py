@@ -7,14 +7,14 @@ from typing import Any
 
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.conversion import Repeated
 from aurora_mysql.sql.dml.bulk.duckdb_expressions import are_identical, evaluate_columns
-from aurora_mysql.sql.expressions.tree import RestartInDuckDB
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.row_expressions.row_expression import RowExpression
 from aurora_mysql.sql.write.requests import DEFAULT
-from aurora_mysql.sql.write.row_expression import RowExpression
 
 #: Number of values computed between checks of the time slice.
 _YIELD_CHECK_ROWS = 200

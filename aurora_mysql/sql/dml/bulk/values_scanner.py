@@ -16,9 +16,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from aurora_mysql.sql.dml.bulk.values_csv import parse_dump_rows
+from aurora_mysql.sql.parse.insert_rows import parse_number
+from aurora_mysql.sql.parse.tokens.lexer import unescape
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.syntax.insert_rows import parse_number
-from aurora_mysql.sql.syntax.lexer import unescape
 
 _NAME = r"(?:`[^`]+`|[A-Za-z_][A-Za-z0-9_$]*)"
 _HEAD = re.compile(

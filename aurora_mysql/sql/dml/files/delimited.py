@@ -9,9 +9,9 @@ from dataclasses import dataclass
 
 from aurora_mysql.catalog.values.converters import to_text
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.expressions.result_coercion import has_documents, without_json_tags
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.result_types import NUM
+from aurora_mysql.sql.values.result_coercion import has_documents, without_json_tags
 
 #: A field's string value, or None for NULL.
 Field = str | None

@@ -7,7 +7,7 @@ from dataclasses import astuple
 from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.dml.files.delimited import Delimiters
-from aurora_mysql.sql.syntax.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 #: The Python codec used for CHARACTER SET binary.
 _BINARY_CODEC = "utf-8"

@@ -16,6 +16,7 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import LOAD_S3_ROLE
+from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.conversion import Repeated
@@ -28,14 +29,13 @@ from aurora_mysql.sql.dml.files.s3.source import S3_KINDS, find_files
 from aurora_mysql.sql.dml.files.secure_file_priv import resolve_input_file
 from aurora_mysql.sql.dml.insert import is_default
 from aurora_mysql.sql.functions.column_coercion import for_column
+from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import LocalInfile, Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.result_types import make_string_type
-from aurora_mysql.sql.syntax.lexer import TokenCursor
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
-from aurora_mysql.sql.translate.clauses.from_clause import resolve_table
+from aurora_mysql.sql.row_expressions.row_expression import RowExpression, evaluate_all_in_duckdb
 from aurora_mysql.sql.write.plan import WritePlan
 from aurora_mysql.sql.write.requests import DEFAULT
-from aurora_mysql.sql.write.row_expression import RowExpression, evaluate_all_in_duckdb
 from aurora_mysql.sql.write.row_inserter import BATCH_ROWS
 from aurora_mysql.sql.write.table_writer import TableWriter, get_implicit_value
 

@@ -16,12 +16,12 @@ from aurora_mysql.sql.dml.files.delimited import Delimiters, LineWriter, is_text
 from aurora_mysql.sql.dml.files.delimiters_clause import parse_charset, parse_delimiters
 from aurora_mysql.sql.dml.files.s3.export import S3ExportPlan, parse_target
 from aurora_mysql.sql.dml.files.secure_file_priv import resolve_output_file
-from aurora_mysql.sql.query.planner import plan_select
+from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.parser import parse_fingerprint
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.statement import Statement, split
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
-from aurora_mysql.sql.syntax.fingerprint import parameterize
-from aurora_mysql.sql.syntax.lexer import TokenCursor
-from aurora_mysql.sql.syntax.parser import parse_fingerprint
-from aurora_mysql.sql.syntax.statement import Statement, split
+from aurora_mysql.sql.select.planner import plan_select
 
 #: Checking one token costs as much as searching this many characters of SQL text.
 _CHARS_PER_TOKEN = 50

@@ -6,7 +6,7 @@ import json
 
 from aurora_mysql.catalog.values.json_format import dump_json
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.expressions import types
+from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.documents.schema_validator import Violation, find_violation
 from aurora_mysql.sql.functions.documents.schemas import Schema
 from aurora_mysql.sql.functions.parameters import STRING, WARNINGS

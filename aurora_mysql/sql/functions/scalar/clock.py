@@ -9,8 +9,12 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.expressions import types, zero_dates
-from aurora_mysql.sql.expressions.expression import (
+from aurora_mysql.sql.bound_tree import types
+from aurora_mysql.sql.bound_tree.types import SqlType
+from aurora_mysql.sql.functions.registry import Volatility, native, special
+from aurora_mysql.sql.functions.scalar.temporal_conversion import date_format
+from aurora_mysql.sql.lower_duckdb import zero_dates
+from aurora_mysql.sql.lower_duckdb.expression import (
     TypedSql,
     as_calendar_date,
     as_calendar_datetime,
@@ -21,13 +25,10 @@ from aurora_mysql.sql.expressions.expression import (
     evaluate_once,
     text_literal,
 )
-from aurora_mysql.sql.expressions.parameters import Now
-from aurora_mysql.sql.expressions.scope import Scope
-from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.registry import Volatility, native, special
-from aurora_mysql.sql.functions.scalar.temporal_conversion import date_format
-from aurora_mysql.sql.syntax.dialect import TYPED_LITERAL
+from aurora_mysql.sql.lower_duckdb.parameters import Now
+from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
 from aurora_mysql.sql.udf.temporal_text import read_moment
 
 #: Unix timestamps end with 3001-01-18 23:59:59.999999 UTC.

@@ -7,12 +7,13 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
-from aurora_mysql.sql.expressions import operators, types
-from aurora_mysql.sql.expressions.expression import CONNECTION_COLLATION, TypedSql, as_datetime, as_number, as_string
-from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.expressions.types import SqlType
+from aurora_mysql.sql.bound_tree import types
+from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import ANY, DOUBLE
 from aurora_mysql.sql.functions.registry import ALL, UNLIMITED, builtin, first_length, native
+from aurora_mysql.sql.lower_duckdb import operators
+from aurora_mysql.sql.lower_duckdb.expression import CONNECTION_COLLATION, TypedSql, as_datetime, as_number, as_string
+from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.udf.registry import udf
 

@@ -13,17 +13,18 @@ from sqlglot import exp
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json
 from aurora_mysql.catalog.values.json_tags import TaggedString, strip_tags
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.expressions import duckdb_forms, types
-from aurora_mysql.sql.expressions.casts import cast
-from aurora_mysql.sql.expressions.duckdb_errors import error_expression
-from aurora_mysql.sql.expressions.expression import WARN, TypedSql, as_document, as_string, evaluate_once
-from aurora_mysql.sql.expressions.scope import Scope
-from aurora_mysql.sql.expressions.size_guard import guard_packet_size
-from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.expressions.types import SqlType
+from aurora_mysql.sql.bound_tree import types
+from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
 from aurora_mysql.sql.functions.registry import builtin, native, special
-from aurora_mysql.sql.syntax.grammar.json_value import WITH_CLAUSES
+from aurora_mysql.sql.lower_duckdb import duckdb_forms
+from aurora_mysql.sql.lower_duckdb.casts import cast
+from aurora_mysql.sql.lower_duckdb.duckdb_errors import error_expression
+from aurora_mysql.sql.lower_duckdb.expression import WARN, TypedSql, as_document, as_string, evaluate_once
+from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower_duckdb.size_guard import guard_packet_size
+from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES
 from aurora_mysql.sql.udf.json import compare, json_quote, loads, order_key, parse_argument
 from aurora_mysql.sql.udf.json_path import (
     assign,

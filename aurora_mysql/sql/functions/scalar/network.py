@@ -7,7 +7,7 @@ import re
 import uuid
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.expressions import types
+from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, Parameter
 from aurora_mysql.sql.functions.registry import Volatility, builtin
 

@@ -11,8 +11,12 @@ from functools import partial
 from typing import Any
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.expressions import arithmetic, duckdb_forms, types, wide_decimals
-from aurora_mysql.sql.expressions.expression import (
+from aurora_mysql.sql.bound_tree import types
+from aurora_mysql.sql.bound_tree.types import SqlType
+from aurora_mysql.sql.functions.parameters import DOUBLE
+from aurora_mysql.sql.functions.registry import Volatility, builtin, native
+from aurora_mysql.sql.lower_duckdb import arithmetic, duckdb_forms, wide_decimals
+from aurora_mysql.sql.lower_duckdb.expression import (
     WARN,
     TypedSql,
     as_double,
@@ -21,10 +25,7 @@ from aurora_mysql.sql.expressions.expression import (
     as_string,
     evaluate_once,
 )
-from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.parameters import DOUBLE
-from aurora_mysql.sql.functions.registry import Volatility, builtin, native
+from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.udf.numeric import leading_number
 from aurora_mysql.sql.udf.registry import udf
 

@@ -12,28 +12,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.collations.keys import collation_key, fold_characters, has_plain_ascii
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
-from aurora_mysql.sql.expressions import duckdb_forms, operators, types
-from aurora_mysql.sql.expressions.binary_strings import is_binary_operation, to_byte_text
-from aurora_mysql.sql.expressions.casts import cast
-from aurora_mysql.sql.expressions.coercibility import (
-    IMPLICIT,
-    check_mix,
-    coercibility_of,
-    combine_collations,
-    connection_collation,
-)
-from aurora_mysql.sql.expressions.comparison_keys import is_ci
-from aurora_mysql.sql.expressions.expression import (
-    CONNECTION_COLLATION,
-    TypedSql,
-    as_blob,
-    as_double,
-    as_string,
-    evaluate_once,
-    text_literal,
-)
-from aurora_mysql.sql.expressions.scope import Scope
-from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import CASE_SENSITIVE, INT, STRING
 from aurora_mysql.sql.functions.registry import (
     ALL,
@@ -46,6 +25,28 @@ from aurora_mysql.sql.functions.registry import (
     string_like,
     unbounded_length,
 )
+from aurora_mysql.sql.lower_duckdb import duckdb_forms, operators
+from aurora_mysql.sql.lower_duckdb.binary_strings import is_binary_operation, to_byte_text
+from aurora_mysql.sql.lower_duckdb.casts import cast
+from aurora_mysql.sql.lower_duckdb.coercibility import (
+    IMPLICIT,
+    check_mix,
+    coercibility_of,
+    combine_collations,
+    connection_collation,
+)
+from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci
+from aurora_mysql.sql.lower_duckdb.expression import (
+    CONNECTION_COLLATION,
+    TypedSql,
+    as_blob,
+    as_double,
+    as_string,
+    evaluate_once,
+    text_literal,
+)
+from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.udf.registry import udf
 
 #: LOCATE's start position. An explicit 0 finds nothing, but the UDF takes 0 for an omitted argument.

@@ -9,23 +9,7 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
-from aurora_mysql.sql.expressions import duckdb_forms, types
-from aurora_mysql.sql.expressions.casts import check_utf8, convert_charset
-from aurora_mysql.sql.expressions.coercibility import comparison_collation, connection_collation
-from aurora_mysql.sql.expressions.expression import (
-    SESSION,
-    WARN,
-    TypedSql,
-    as_blob,
-    as_integer,
-    as_string,
-    bit_bytes,
-    evaluate_once,
-    text_literal,
-)
-from aurora_mysql.sql.expressions.scope import Scope
-from aurora_mysql.sql.expressions.size_guard import guard_packet_size, guard_size
-from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS
 from aurora_mysql.sql.functions.registry import (
     ALL,
@@ -38,6 +22,23 @@ from aurora_mysql.sql.functions.registry import (
     string_like,
     unbounded_length,
 )
+from aurora_mysql.sql.lower_duckdb import duckdb_forms
+from aurora_mysql.sql.lower_duckdb.casts import check_utf8, convert_charset
+from aurora_mysql.sql.lower_duckdb.coercibility import comparison_collation, connection_collation
+from aurora_mysql.sql.lower_duckdb.expression import (
+    SESSION,
+    WARN,
+    TypedSql,
+    as_blob,
+    as_integer,
+    as_string,
+    bit_bytes,
+    evaluate_once,
+    text_literal,
+)
+from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower_duckdb.size_guard import guard_packet_size, guard_size
+from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.size_guard import ORDINARY_TEXT, is_too_long
 

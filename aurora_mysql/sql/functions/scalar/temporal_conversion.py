@@ -10,9 +10,13 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.temporal_parser import MAX_TIME
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate, encode_zero_date
-from aurora_mysql.sql.expressions import duckdb_forms, types, zero_dates
-from aurora_mysql.sql.expressions.builder import date_rules, zero_date_level
-from aurora_mysql.sql.expressions.expression import (
+from aurora_mysql.sql.bound_tree import types
+from aurora_mysql.sql.bound_tree.types import SqlType
+from aurora_mysql.sql.functions.parameters import DATETIME, DATETIME_OR_ZERO, DOUBLE, INT, STRING, TIME, WARNINGS
+from aurora_mysql.sql.functions.registry import builtin, native, special
+from aurora_mysql.sql.lower_duckdb import duckdb_forms, zero_dates
+from aurora_mysql.sql.lower_duckdb.builder import date_rules, zero_date_level
+from aurora_mysql.sql.lower_duckdb.expression import (
     WARN,
     TypedSql,
     as_calendar_datetime,
@@ -24,11 +28,8 @@ from aurora_mysql.sql.expressions.expression import (
     temporal_string,
     text_literal,
 )
-from aurora_mysql.sql.expressions.scope import Scope
-from aurora_mysql.sql.expressions.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.expressions.types import SqlType
-from aurora_mysql.sql.functions.parameters import DATETIME, DATETIME_OR_ZERO, DOUBLE, INT, STRING, TIME, WARNINGS
-from aurora_mysql.sql.functions.registry import builtin, native, special
+from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.udf import temporal_format
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE

@@ -9,8 +9,8 @@ from typing import Any
 from aurora_mysql.spatial.geometry import EMPTY, FUNCTION_NAME, Geometry, Kind, SpatialError, make_envelope, make_point
 from aurora_mysql.spatial.shape import Shape
 from aurora_mysql.spatial.wkb import check_stored, read_srid, read_stored
-from aurora_mysql.sql.expressions import types
-from aurora_mysql.sql.expressions.types import SqlType
+from aurora_mysql.sql.bound_tree import types
+from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, INT, SHAPE
 from aurora_mysql.sql.functions.spatial.definition import (
     POINT_RESULT,

@@ -12,7 +12,7 @@ from aurora_mysql.spatial.operations import BufferStyle
 from aurora_mysql.spatial.projections import transform
 from aurora_mysql.spatial.reference_systems import WGS84_SRID, convert_length, get_system
 from aurora_mysql.spatial.shape import Shape
-from aurora_mysql.sql.expressions import types
+from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, INT, SHAPE, STRING
 from aurora_mysql.sql.functions.spatial.definition import (
     POINT_RESULT,

@@ -14,6 +14,7 @@ from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, SystemTable, SystemTables
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.join_view_writes import is_updatable
+from aurora_mysql.sql.parse.ddl.printer import type_text
 from aurora_mysql.sql.show.create_statements import (
     column_key,
     default_text,
@@ -38,7 +39,6 @@ from aurora_mysql.sql.show.table_options import create_options_text
 from aurora_mysql.sql.show.table_sizes import TableSizes
 from aurora_mysql.sql.show.view_columns import view_columns
 from aurora_mysql.sql.show.view_text import view_text
-from aurora_mysql.sql.syntax.ddl.printer import type_text
 from aurora_mysql.util.memoize import identity_cache
 
 Row = tuple[Any, ...]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from aurora_mysql.sql.context.services import SystemTable, SystemTables
+from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.show.information_schema import (
     aurora,
     constraints,
@@ -20,7 +21,6 @@ from aurora_mysql.sql.show.information_schema import (
     usage,
 )
 from aurora_mysql.sql.show.system_table_builders import require_process_privilege
-from aurora_mysql.sql.syntax.keywords import word_set
 
 _INFORMATION_SCHEMA = {
     **objects.RELATIONS,

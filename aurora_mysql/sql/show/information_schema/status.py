@@ -9,8 +9,8 @@ from typing import Any
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.context.statement_stats import COUNTER_NAMES
-from aurora_mysql.sql.context.variable_definitions import VARIABLES
+from aurora_mysql.sql.context.statistics.statement_stats import COUNTER_NAMES
+from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
 
 #: These counters are shown from the start, so that monitoring sees their first increase.
 _INITIAL = dict.fromkeys(

@@ -11,9 +11,9 @@ from aurora_mysql.catalog.values.converters import INTEGER_RANGES
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
 from aurora_mysql.sql.show.information_schema.empty import parse_empty_tables
 from aurora_mysql.sql.show.system_table_builders import bigint, columns_of, text
-from aurora_mysql.sql.syntax.ddl.printer import backtick, type_text
 
 Rows = list[tuple[str | int | Decimal | None, ...]]
 

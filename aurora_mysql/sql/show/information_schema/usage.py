@@ -12,8 +12,8 @@ from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.builtins import is_builtin
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.show.information_schema.objects import database_names, visible_tables
-from aurora_mysql.sql.syntax.parser import parse_one_mysql
 
 Row = tuple[Any, ...]
 

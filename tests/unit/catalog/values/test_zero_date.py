@@ -21,7 +21,7 @@ from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.errors import CorruptRecordError
 from aurora_mysql.redo.values import VALUE_EXTENSIONS, pack_value, unpack_value
 from aurora_mysql.sql.context.settings import SessionSettings
-from aurora_mysql.sql.context.variable_definitions import DEFAULT_SQL_MODE
+from aurora_mysql.sql.context.variables.variable_definitions import DEFAULT_SQL_MODE
 
 SAMPLES = [
     ZeroDate(0, 0, 0),

@@ -13,9 +13,9 @@ import pytest
 from aurora_mysql.engine.columnstore.admission import AdmissionControl, AdmissionSlot
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.query.planner import plan_select
-from aurora_mysql.sql.query.row_query import through_duckdb
-from aurora_mysql.sql.query.select_plan import SelectPlan
+from aurora_mysql.sql.run.row_query import through_duckdb
+from aurora_mysql.sql.select.planner import plan_select
+from aurora_mysql.sql.select.select_plan import SelectPlan
 from tests.support.engine_world import until
 from tests.support.query_session import QuerySession, parse, rows_of
 from tests.support.schema_session import SchemaSession, with_session

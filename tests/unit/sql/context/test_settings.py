@@ -9,8 +9,8 @@ from aurora_mysql.catalog.model import User
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.context.variable_definitions import DEFAULT_SQL_MODE
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.context.variables.variable_definitions import DEFAULT_SQL_MODE
+from aurora_mysql.sql.executor.executor import Executor
 from tests.support.schema_session import SchemaSession, with_session
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from aurora_mysql.sql.context.statement_stats import StatementTimes, counter_of, kind_of
+from aurora_mysql.sql.context.statistics.statement_stats import StatementTimes, counter_of, kind_of
 
 
 @pytest.mark.parametrize(

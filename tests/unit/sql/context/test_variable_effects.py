@@ -12,8 +12,14 @@ import pytest
 
 import aurora_mysql
 from aurora_mysql.manager.services.parameter_groups.definitions import parse_value
-from aurora_mysql.sql.context.variable_definitions import HINTABLE, READ_CONSISTENCY, RESTRICTED, VARIABLES, Effect
-from aurora_mysql.sql.syntax.sql_mode import SqlMode
+from aurora_mysql.sql.context.variables.variable_definitions import (
+    HINTABLE,
+    READ_CONSISTENCY,
+    RESTRICTED,
+    VARIABLES,
+    Effect,
+)
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from tests.support.local_server import LocalServer, query, run_local_server
 
 SOURCE = Path(aurora_mysql.__file__).parent

@@ -18,9 +18,9 @@ from aurora_mysql.sql.ddl import populate
 from aurora_mysql.sql.dml.bulk import insert
 from aurora_mysql.sql.dml.bulk import insert as bulk_insert
 from aurora_mysql.sql.dml.bulk.conversion import try_convert_array
-from aurora_mysql.sql.execution.executor import Executor
-from aurora_mysql.sql.query.select_plan import SelectPlan
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, ResultSet
+from aurora_mysql.sql.select.select_plan import SelectPlan
 from tests.support.schema_session import SchemaSession, with_session
 
 UTF8 = {"charset": "utf8mb4", "collation": "utf8mb4_0900_ai_ci"}

@@ -19,8 +19,8 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.dml.bulk import constraints, insert
-from aurora_mysql.sql.execution import executor
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor import executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import ResultSet
 from aurora_mysql.sql.write import locked_rows
 from tests.support.engine_world import until

@@ -15,7 +15,7 @@ from aurora_mysql.engine.locks.report import list_locks
 from aurora_mysql.errors import MySQLError, QuorumLostError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, ResultSet
 from tests.support.engine_world import until, waiting
 from tests.support.exhaustive import mark_seeds

@@ -9,7 +9,7 @@ import pytest
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from tests.support.schema_session import SchemaSession, with_session
 from tests.support.statement_scripts import answer
 

@@ -14,7 +14,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.dml.bulk import insert
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.write import locked_rows
 from tests.support.schema_session import SchemaSession, with_session
 

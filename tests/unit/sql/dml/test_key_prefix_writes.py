@@ -15,9 +15,9 @@ from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.execution.executor import Executor
-from aurora_mysql.sql.query import row_runner
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok
+from aurora_mysql.sql.run import row_runner
 from tests.support.outcomes import Outcome, outcomes_of
 from tests.support.query_session import bypass_row_store
 from tests.support.schema_session import SchemaSession, with_session

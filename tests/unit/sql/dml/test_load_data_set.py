@@ -11,7 +11,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.dml.bulk import insert
 from aurora_mysql.sql.dml.files import load_data
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import LocalInfile, ResultSet
 from tests.support.schema_session import SchemaSession, with_session
 from tests.support.statement_scripts import run_text

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.expressions.tree import RestartInDuckDB
-from aurora_mysql.sql.write.row_expression import RowExpression
+from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
+from aurora_mysql.sql.row_expressions.row_expression import RowExpression
 from tests.support.query_session import QuerySession, parse
 from tests.support.schema_session import SchemaSession, with_session
 

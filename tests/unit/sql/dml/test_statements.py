@@ -14,8 +14,8 @@ import pytest
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.execution import dispatch
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.dispatch import statements as dispatch
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, ResultSet
 from tests.support.schema_session import SchemaSession, with_session
 

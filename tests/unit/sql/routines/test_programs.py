@@ -14,10 +14,10 @@ import pytest
 from aurora_mysql.catalog.model import Creation, Routine, Trigger
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
+from aurora_mysql.sql.parse.tokens.statement import split
 from aurora_mysql.sql.result import Ok, ResultSet
 from aurora_mysql.sql.routines.program import routine_program, trigger_program
-from aurora_mysql.sql.syntax.statement import split
 from tests.support.schema_session import SchemaSession, with_session
 
 #: (statement, answers): a list of rows for each result set, an int for affected rows, "errno" for an error.

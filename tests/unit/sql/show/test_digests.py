@@ -8,7 +8,7 @@ from typing import Any
 import pymysql
 import pytest
 
-from aurora_mysql.sql.context.digest_summary import DigestSummary
+from aurora_mysql.sql.context.statistics.digest_summary import DigestSummary
 from tests.support.local_server import LocalServer, query, run_local_server
 
 TABLE = "performance_schema.events_statements_summary_by_digest"

@@ -7,7 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
-from aurora_mysql.sql.query.select_plan import SelectPlan
+from aurora_mysql.sql.select.select_plan import SelectPlan
 from aurora_mysql.sql.show.information_schema import objects
 from tests.support.cluster import wait_for
 from tests.support.local_server import LocalServer, query, run_local_server

@@ -27,7 +27,7 @@ thread_local! {
     static ARENA: RefCell<Bump> = RefCell::default();
 }
 
-/// `sql/execution/commands.py` writes the JSON.
+/// `sql/executor/commands.py` writes the JSON.
 #[derive(Deserialize)]
 pub struct Description {
     /// The kind of each literal, or `None` for NULL.

@@ -49,7 +49,7 @@ impl Template {
         values
     }
 
-    /// Converts a prepared statement's values as `sql/syntax/bound_values.py` does, if the plan serves them.
+    /// Converts a prepared statement's values as `sql/parse/bound_values.py` does, if the plan serves them.
     pub fn to_literals<'a>(&self, given: &[Value<'a>], arena: &'a Bump) -> Option<Vec<Value<'a>>> {
         let mut literals = Vec::with_capacity(given.len());
         for (number, (&value, kind)) in given.iter().zip(&self.kinds).enumerate() {
@@ -124,7 +124,7 @@ fn classify(value: Value) -> Option<&'static str> {
     })
 }
 
-/// Returns what `measure_literal` in `sql/syntax/fingerprint.py` does.
+/// Returns what `measure_literal` in `sql/parse/fingerprint.py` does.
 fn measure(value: Value) -> Option<(usize, usize)> {
     match value {
         Value::Int(number) => Some((number.unsigned_abs().checked_ilog10().unwrap_or(0) as usize + 1, 0)),

@@ -17,8 +17,8 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.files.delimited import Delimiters, LineWriter, is_text_column
 from aurora_mysql.sql.dml.files.delimiters_clause import parse_charset, parse_delimiters
 from aurora_mysql.sql.dml.files.s3.requests import MAX_OBJECTS, S3Requests, s3_error
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
-from aurora_mysql.sql.syntax.lexer import TokenCursor
 from aurora_mysql.storage.buckets.access import BucketAccess, ObjectName
 from aurora_mysql.storage.buckets.client import Bucket
 from aurora_mysql.util.closing_stream import close

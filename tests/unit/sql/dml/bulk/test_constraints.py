@@ -17,7 +17,7 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.dml.bulk.constraints import BulkConstraintChecker
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import ResultSet
 from aurora_mysql.sql.write import locked_rows
 from tests.support.exhaustive import mark_seeds

@@ -18,8 +18,8 @@ from aurora_mysql.sql.dml import insert
 from aurora_mysql.sql.dml.bulk import insert as column_inserter
 from aurora_mysql.sql.dml.bulk.insert import ColumnInserter
 from aurora_mysql.sql.dml.bulk.values_expressions import ValuesEvaluator
-from aurora_mysql.sql.execution import executor
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor import executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import ResultSet
 from tests.support.exhaustive import mark_seeds
 from tests.support.schema_session import SchemaSession, with_session

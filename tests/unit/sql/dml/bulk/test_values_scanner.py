@@ -7,8 +7,8 @@ import random
 import pytest
 
 from aurora_mysql.sql.dml.bulk.values_scanner import scan
-from aurora_mysql.sql.syntax.fingerprint import parameterize
-from aurora_mysql.sql.syntax.statement import split
+from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.tokens.statement import split
 
 
 def tokenize_rows(sql: str, width: int) -> list[list[str | None]]:

@@ -11,7 +11,7 @@ import pytest
 from aurora_mysql.catalog.values import json_format
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.execution.executor import Executor
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.write import large_json
 from tests.support.query_session import rows_in
 from tests.support.schema_session import SchemaSession, with_session

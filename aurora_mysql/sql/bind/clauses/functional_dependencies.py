@@ -1,0 +1,258 @@
+"""Functional dependences for ONLY_FULL_GROUP_BY: find the columns that have one value in each group.
+
+The rules are MySQL's: unique keys whose columns cannot be NULL, generated columns, equalities in WHERE and in joins,
+and the same rules inside views, derived tables and CTEs. A column is identified by its DuckDB reference.
+
+The result only decides whether a query is accepted. It must not be used to simplify a grouping, because values that
+compare equal can still fall into different groups (1 and '01').
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from sqlglot import exp
+
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
+from aurora_mysql.sql.functions.builtins import is_volatile_call
+from aurora_mysql.sql.lower_duckdb.scope import JoinCondition, Relation, RelationColumn, Scope, normalize_names
+from aurora_mysql.sql.parse.parentheses import conjuncts, row_items
+from aurora_mysql.sql.parse.parser import LIST_PARAM
+from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF
+from aurora_mysql.sql.parse.tokens.lexer import tokenize
+
+#: Predicates that are never true if one of their two operands is NULL.
+_COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE, exp.Like)
+
+#: A select item as (expression, name, None), or as (None, name, column) if it comes from a star.
+Entry = tuple[exp.Expression | None, str, RelationColumn | None]
+
+
+@dataclass(frozen=True, slots=True)
+class _Rule:
+    """Rows that agree in all `sources` also agree in all `targets`, provided that no column of `non_null` is NULL."""
+
+    sources: frozenset[str]
+    targets: frozenset[str]
+    non_null: frozenset[str] = frozenset()
+
+
+class Dependences:
+    """The functional dependences of one SELECT. Most queries need none, so they are collected on first use."""
+
+    def __init__(self, node: exp.Select, scope: Scope, entries: Sequence[Entry]) -> None:
+        self._where = node.args.get("where")
+        self._scope, self._entries = scope, entries
+        self._outputs: dict[tuple[frozenset[int], frozenset[int]], frozenset[int]] = {}
+
+    def break_cycles(self) -> None:
+        """Break the reference cycle through the scope's grouping when planning ends."""
+        self._scope = Scope()
+
+    def closure(self, columns: Iterable[str], non_null: Iterable[str] = ()) -> set[str]:
+        """Return the columns of the FROM clause that `columns` determine, including themselves.
+
+        `non_null` are columns in which an outer query rejects NULL.
+        """
+        known, present = set(columns), self._non_null.union(non_null)
+        while True:
+            before = len(known)
+            for rule in self._rules:
+                if rule.sources <= known and rule.non_null <= present:
+                    known |= rule.targets
+            for relation in self._scope.relations:
+                known |= _through_query(relation, known, present)
+            if len(known) == before:
+                return known
+
+    def determined_outputs(self, positions: frozenset[int], non_null: frozenset[int]) -> frozenset[int]:
+        """Return the positions of the select items that the items at `positions` determine."""
+        # Without the cache, the work would multiply with each level of nested derived tables.
+        if (positions, non_null) not in self._outputs:
+            self._outputs[positions, non_null] = self._find_outputs(positions, non_null)
+        return self._outputs[positions, non_null]
+
+    def _selected_columns(self, positions: Iterable[int]) -> list[str]:
+        """Return the columns among the select items at `positions`."""
+        entries = (self._entries[position] for position in positions)
+        columns = (column if item is None else _column(item, self._scope) for item, _, column in entries)
+        return [column.sql for column in columns if column is not None]
+
+    def _find_outputs(self, positions: frozenset[int], non_null: frozenset[int]) -> frozenset[int]:
+        scope, group = self._scope, self._scope.group
+        if group is not None and group.rollup:
+            return positions
+        known = self.closure(self._selected_columns(positions), self._selected_columns(non_null))
+        if group is not None:
+            entries = (self._entries[position] for position in positions)
+            items = [normalize_names(item, scope).unnest() for item, _, _ in entries if item is not None]
+            keys = [key.unnest() for key, _ in group.nodes]
+            if all(key in items or (isinstance(key, exp.Column) and key.name in known) for key in keys):
+                return frozenset(range(len(self._entries)))
+        determined = set(positions)
+        for position, (item, _, column) in enumerate(self._entries):
+            inputs = {column.sql} if column is not None else None if item is None else _inputs(item, scope)
+            if inputs is not None and inputs <= known:
+                determined.add(position)
+        return frozenset(determined)
+
+    @cached_property
+    def _rejected_by_where(self) -> set[str]:
+        return set() if self._where is None else _rejects_null(self._where.this, self._scope)
+
+    @cached_property
+    def _non_null(self) -> set[str]:
+        """Return the columns in which the conditions let no stored NULL through."""
+        columns = set(self._rejected_by_where)
+        for join in self._scope.joins:
+            rejected = {column.sql for pair in join.using for column in pair}
+            if join.on is not None:
+                rejected |= _rejects_null(join.on, join.scope)
+            optional = self._optional_columns(join)
+            columns |= rejected & optional if optional else rejected
+        return columns
+
+    def _optional_columns(self, join: JoinCondition) -> set[str]:
+        """Return the columns that `join` may fill with NULL. There are none if WHERE makes it an inner join."""
+        optional = {column.sql for relation in join.optional for column in relation.columns}
+        return optional if optional.isdisjoint(self._rejected_by_where) else set()
+
+    @cached_property
+    def _rules(self) -> list[_Rule]:
+        rules = [rule for relation in self._scope.relations for rule in _table_rules(relation)]
+        if self._where is not None:
+            rules += _equality_rules(self._where.this, self._scope)
+        for join in self._scope.joins:
+            rules += _join_rules(join, self._optional_columns(join))
+        return rules
+
+
+def _through_query(relation: Relation, known: set[str], non_null: set[str]) -> set[str]:
+    """Return the columns of a view, derived table or CTE that the `known` ones determine."""
+    if relation.determined_outputs is None or not relation.lateral_inputs <= known:
+        return set()
+    positions = frozenset(at for at, column in enumerate(relation.columns) if column.sql in known)
+    if relation.nullable and not positions:
+        return set()  # An outer join turns even a constant into NULL in some rows.
+    present = frozenset(at for at, column in enumerate(relation.columns) if column.sql in non_null)
+    return {relation.columns[at].sql for at in relation.determined_outputs(positions, present)}
+
+
+def _table_rules(relation: Relation) -> Iterator[_Rule]:
+    """Yield the rules of a base table's unique keys and generated columns."""
+    table = relation.table
+    if table is None:
+        return
+    by_name = {column.name.lower(): column.sql for column in relation.columns}
+    nullable = {by_name[column.name.lower()] for column in table.columns if column.nullable}
+    for index in table.indexes:
+        names = {name.lower() for name in index.columns}
+        if index.unique and names <= by_name.keys():
+            key = frozenset(by_name[name] for name in names)
+            yield _Rule(key, frozenset(by_name.values()), key & nullable)
+    for column in table.columns:
+        if column.generated is not None:
+            sources = frozenset(by_name[name] for name in _names_in(column.generated) if name in by_name)
+            yield _Rule(sources, frozenset((by_name[column.name.lower()],)))
+
+
+def _names_in(source: str) -> set[str]:
+    """Return the lower-case identifiers of an expression's text, without the names of functions."""
+    tokens = tokenize(source)
+    following = [token.text for token in tokens[1:]] + [""]
+    pairs = zip(tokens, following, strict=True)
+    return {str(token.value).lower() for token, after in pairs if token.kind in ("word", "ident") and after != "("}
+
+
+def _join_rules(join: JoinCondition, optional: set[str]) -> Iterator[_Rule]:
+    rules = [rule for left, right in join.using for rule in (_implies(left, right), _implies(right, left))]
+    inputs = {column.sql for pair in join.using for column in pair}
+    if join.on is not None:
+        rules += _equality_rules(join.on, join.scope)
+        inputs = _referenced_columns(join.on, join.scope)
+    if not optional:
+        yield from rules
+        return
+    # An outer join fixes a column of its optional side only where the other side decides whether there is a match.
+    for rule in rules:
+        if rule.targets <= optional:
+            yield _Rule(rule.sources | (inputs - optional), rule.targets)
+
+
+def _implies(source: RelationColumn, target: RelationColumn) -> _Rule:
+    return _Rule(frozenset((source.sql,)), frozenset((target.sql,)))
+
+
+def _equality_rules(condition: exp.Expression, scope: Scope) -> Iterator[_Rule]:
+    """Yield a rule for each column that `condition` makes equal to another column or to a constant."""
+    for left, right in _equalities(condition):
+        for one, other in ((left, right), (right, left)):
+            target = _column(one, scope)
+            if target is None:
+                continue
+            source = _column(other, scope)
+            if source is not None:
+                yield _implies(source, target)
+            elif _inputs(other, scope) == set():
+                yield _Rule(frozenset(), frozenset((target.sql,)))
+
+
+def _equalities(condition: exp.Expression) -> Iterator[tuple[exp.Expression, exp.Expression]]:
+    """Yield both sides of each equality that must hold for `condition` to be true."""
+    for node in conjuncts(condition):
+        if isinstance(node, exp.EQ) or (isinstance(node, exp.In) and _has_one_value(node)):
+            sides = node.this, node.expression if isinstance(node, exp.EQ) else node.expressions[0]
+            left, right = (row_items(side) or [side] for side in sides)
+            if len(left) == len(right):
+                yield from zip(left, right, strict=True)
+
+
+def _rejects_null(condition: exp.Expression, scope: Scope) -> set[str]:
+    """Return the columns of `scope` that are not NULL where `condition` is true."""
+    operands: list[exp.Expression] = []
+    for node in conjuncts(condition):
+        if isinstance(node, _COMPARISONS) and not isinstance(node.expression, exp.All):
+            operands += (node.this, node.expression)
+        elif isinstance(node, exp.In | exp.Between):
+            operands.append(node.this)
+        elif isinstance(node, exp.Not) and isinstance(node.this, exp.Is) and isinstance(node.this.expression, exp.Null):
+            operands.append(node.this.this)
+    columns = (_column(operand, scope) for operand in operands)
+    return {column.sql for column in columns if column is not None}
+
+
+def _has_one_value(node: exp.In) -> bool:
+    # A long list is folded into one node, with a mark on the IN or a function call as its only item.
+    return (
+        len(node.expressions) == 1 and LIST_PARAM not in node.meta and call_name(node.expressions[0]) != ANY_OF.lower()
+    )
+
+
+def _column(node: exp.Expression, scope: Scope) -> RelationColumn | None:
+    """Return the column of `scope` that `node` names, or None for any other expression and for an outer reference."""
+    while isinstance(node, exp.Paren):
+        node = node.this
+    if not isinstance(node, exp.Column) or isinstance(node.this, exp.Star):
+        return None
+    try:
+        return scope.find(node.name, node.table, node.db)
+    except MySQLError:
+        return None  # Only a name inside a subquery can be ambiguous here, and it belongs to that subquery.
+
+
+def _referenced_columns(node: exp.Expression, scope: Scope) -> set[str]:
+    columns = (_column(name, scope) for name in node.find_all(exp.Column))
+    return {column.sql for column in columns if column is not None}
+
+
+def _inputs(node: exp.Expression, scope: Scope) -> set[str] | None:
+    """Return the columns of `scope` that decide the value of `node`, or None if it depends on more than those."""
+    for part in node.find_all(exp.Expression):
+        if isinstance(part, exp.Window | exp.Table | exp.Any | exp.All | exp.PropertyEQ) or is_aggregate(part):
+            return None
+        if is_volatile_call(part):
+            return None
+    return _referenced_columns(node, scope)

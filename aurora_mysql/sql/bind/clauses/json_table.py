@@ -1,0 +1,133 @@
+"""Translate JSON_TABLE to a lateral subquery over the `my_json_table` UDF."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
+from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.catalog.values.converters import INTEGER_RANGES
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bind.protocols import QueryTranslator
+from aurora_mysql.sql.bound_tree import types
+from aurora_mysql.sql.bound_tree.types import SqlType
+from aurora_mysql.sql.lower_duckdb.expression import WARN, as_document, text_literal
+from aurora_mysql.sql.lower_duckdb.scope import Relation, RelationColumn, Scope
+
+_STRING_TYPES = {"VARCHAR": "varchar", "CHAR": "char", "NCHAR": "char", "NVARCHAR": "varchar", "TEXT": "text"}
+_STRING_TYPES |= {"MEDIUMTEXT": "mediumtext", "LONGTEXT": "longtext", "TINYTEXT": "tinytext"}
+_INTEGERS = {"TINYINT": "tinyint", "SMALLINT": "smallint", "MEDIUMINT": "mediumint", "INT": "int", "BIGINT": "bigint"}
+
+
+def json_table(selects: QueryTranslator, node: exp.JSONTable, alias: str, scope: Scope) -> tuple[str, Relation]:
+    """Return the table's SQL and relation. `scope` holds the preceding tables, which the document may reference.
+
+    Raises:
+        MySQLError: 3667 without an alias, 1060 for a duplicate column, 1235 for an unsupported type.
+    """
+    if not alias:
+        raise mysql_error(3667)
+    builder = selects.builder
+    builder.pin_literals(node.args["path"])
+    builder.pin_literals(node.args["schema"])
+    columns: list[tuple[str, SqlType]] = []
+    specification = [
+        node.args["path"].name,
+        _columns(node.args["schema"], columns, builder.plan_ctx.settings.zone_name),
+    ]
+    seen: set[str] = set()
+    for name, _ in columns:
+        if name.lower() in seen:
+            raise mysql_error(1060, name)
+        seen.add(name.lower())
+    document = as_document(selects.translator.expr(node.this, scope))
+    sql_alias, rows = builder.alias(), builder.alias("j")
+    items = [f"{_value(f'{rows}.v[{i}]', t)} AS c{i}" for i, (_, t) in enumerate(columns, 1)]
+    call = f"my_json_table({document}, {text_literal(json.dumps(specification))})"
+    lateral = "LATERAL " if scope.relations else ""
+    sql = f"{lateral}(SELECT {', '.join(items)} FROM (SELECT unnest({call}) AS v) AS {rows}) AS {sql_alias}"
+    outputs = [RelationColumn(n, f"{sql_alias}.c{i}", t) for i, (n, t) in enumerate(columns, 1)]
+    return sql, Relation(alias, "", sql_alias, outputs)
+
+
+def _columns(schema: exp.Expression, out: list[tuple[str, SqlType]], time_zone: str) -> list[dict[str, Any]]:
+    """Return the column specification for the UDF, and append the visible columns to `out`."""
+    items: list[dict[str, Any]] = []
+    for column in schema.expressions:
+        nested = column.args.get("nested_schema")
+        path = column.args.get("path")
+        if nested:
+            inner = _columns(nested, out, time_zone)
+            items.append({"name": "", "kind": "nested", "path": path.name, "columns": inner})
+            continue
+        name = column.this.name
+        if column.args.get("ordinality"):
+            items.append({"name": name, "kind": "ordinality"})
+            out.append((name, SqlType("int")))
+            continue
+        t, item = _type(column.args["kind"])
+        if t.kind == "string":
+            t = SqlType("string", collation=_collation(column))
+        item |= {"name": name, "path": path.name}
+        if t.temporal and time_zone != "UTC":
+            item["time_zone"] = time_zone
+        if column.args.get("exists"):
+            item["kind"] = "exists"
+        for key in ("on_empty", "on_error"):
+            action = column.args.get(key)
+            if action is not None:
+                item[key] = action.name.lower() if isinstance(action, exp.Var) else ["default", action.name]
+        items.append(item)
+        out.append((name, t))
+    return items
+
+
+def _collation(column: exp.Expression) -> str | None:
+    """Return the column's collation, or None for the connection's. Raises 1115, 1273."""
+    if column.args.get("collation"):
+        return get_collation(column.args["collation"]).name
+    return get_charset(column.args["charset"]).default_collation if column.args.get("charset") else None
+
+
+def _type(kind: exp.DataType) -> tuple[SqlType, dict[str, Any]]:
+    name = kind.this.value if isinstance(kind.this, exp.DataType.Type) else str(kind.this)
+    arguments = [int(p.name) for p in kind.expressions]
+    unsigned = name.startswith("U") and name[1:] in _INTEGERS
+    base = name[1:] if unsigned else name
+    if base in _INTEGERS:
+        declared = ColumnType(_INTEGERS[base], unsigned=unsigned)
+        low, high = INTEGER_RANGES[declared.name, unsigned]
+        t = types.from_column_type(declared)
+        return t, {"kind": t.kind, "low": low, "high": high}
+    if base == "BOOLEAN":
+        return SqlType("int"), {"kind": "int", "low": -128, "high": 127}
+    if base == "DECIMAL":
+        precision = arguments[0] if arguments else 10
+        scale = arguments[1] if len(arguments) > 1 else 0
+        if precision > types.MAX_DIGITS:
+            raise unsupported(f"DECIMAL with more than {types.MAX_DIGITS} digits")
+        return SqlType("decimal", precision, scale), {"kind": "decimal", "length": precision, "scale": scale}
+    if base in ("DOUBLE", "FLOAT"):
+        return types.DOUBLE, {"kind": "double"}
+    if base in _STRING_TYPES:
+        return SqlType("string"), {"kind": "string", "length": arguments[0] if arguments else 0}
+    if base == "JSON":
+        return types.JSON, {"kind": "json"}
+    if base == "DATE":
+        return types.DATE, {"kind": "date"}
+    if base in ("DATETIME", "TIMESTAMP", "TIMESTAMPTZ"):
+        return types.datetime(arguments[0] if arguments else 0), {"kind": "datetime"}
+    if base == "TIME":
+        return types.time(arguments[0] if arguments else 0), {"kind": "time"}
+    raise unsupported(f"JSON_TABLE column of type {base}")
+
+
+def _value(sql: str, t: SqlType) -> str:
+    if t.kind in ("string", "json"):
+        return sql
+    if t.kind == "time":
+        return f"my_time({sql}, {WARN})"
+    return f"CAST({sql} AS {types.duckdb_type(t)})"

@@ -1,0 +1,1 @@
+"""Binds the queries that find the stored rows of tables, for writes and locks."""

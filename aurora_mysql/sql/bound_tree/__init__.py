@@ -1,0 +1,1 @@
+"""The types and nodes that binding produces, and that planning and lowering read."""

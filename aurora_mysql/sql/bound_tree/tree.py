@@ -1,0 +1,282 @@
+"""The bound tree of an expression: every name is resolved, every node has a type, and every conversion is explicit.
+
+Nodes are compared by identity. A node that occurs twice in a tree stands for the same value.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.sql.bound_tree.types import SqlType
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.result import Value
+
+if TYPE_CHECKING:
+    from aurora_mysql.engine.transaction.transaction import Transaction
+
+#: A function of the row executor, as `core/native/src/exec/functions/` reads it from JSON.
+Opcode = Any
+#: The position of a derived table's hidden column that numbers its rows.
+ROW_NUMBER = -1
+
+
+class Run(NamedTuple):
+    """One execution of a statement. A plain read outside a transaction may have no `tx`."""
+
+    ctx: SessionContext
+    tx: Transaction | None
+    params: Sequence[Value]
+    #: Returns the next input rows of a stateful query.
+    read_batch: Callable[[], Any] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class PythonFunction:
+    """What the row executor asks Python for. `call` takes a `Run` and the arguments, and is awaited if `may_wait`."""
+
+    call: Callable[..., Any]
+    may_wait: bool = False
+    #: A call may take long, so it runs in a thread.
+    is_slow: bool = False
+    #: A call runs statements in the transaction.
+    runs_query: bool = False
+
+
+class RestartInDuckDB(Exception):
+    """A `PythonFunction` has met a value with which only DuckDB can run the statement."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Source:
+    """Something that a FROM clause reads. Its subclasses are here and in `query_tree`."""
+
+    alias: str
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class TableSource(Source):
+    table: Table
+    #: The lower-case names of the indexes that hints exclude.
+    ignored_indexes: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Query:
+    """The base class of the queries in `query_tree`."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Expr:
+    type: SqlType
+    operands: tuple[Expr, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Unsupported(Expr):
+    """Only DuckDB can compute the expression, as a part of the whole query."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Constant(Expr):
+    value: Value
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Parameter(Expr):
+    """A literal of the statement, which may differ in each execution."""
+
+    index: int
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class ColumnRef(Expr):
+    """A column as it is stored, so a TIMESTAMP is in UTC."""
+
+    source: Source
+    position: int
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Relabel(Expr):
+    """The operand's value under another type."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class DateString(Relabel):
+    """A string from date arithmetic, which as a number is the digits of the date."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Call(Expr):
+    """A function of the row executor. `fallback` computes it for unusual arguments; without one, DuckDB takes over."""
+
+    opcode: Opcode
+    fallback: PythonFunction | None = None
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Cast(Call):
+    """A conversion. That of a literal happens once, before any row is read."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class LocalTime(Call):
+    """A TIMESTAMP in the session's time zone."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class PrefixMatch(Call):
+    """LIKE with a pattern whose start an index in `collation` can find."""
+
+    collation: str | None
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class PythonCall(Expr):
+    """A call that `is_stateful` has an effect on later rows, or depends on that of earlier ones."""
+
+    function: PythonFunction
+    is_volatile: bool = False
+    is_stateful: bool = False
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class RoundedVariable(Call):
+    """A user variable that was an integer when the statement began, and may have gained a fraction."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class CurrentTime(Expr):
+    """The statement's start time in UTC, with the fractional digits of its type."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Random(Expr):
+    """RAND() without a seed."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class CollationKey(Expr):
+    """A value that is equal for equal strings, and with `is_sorted` also sorts like them."""
+
+    collation: str
+    is_sorted: bool
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Comparison(Expr):
+    """Compares two numbers, two dates, two times or two strings. Only character strings have a `collation`."""
+
+    operator: str
+    collation: str | None = None
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class InList(Expr):
+    """Tests whether the first operand equals one of the others, or one of the list in the parameter `list_index`."""
+
+    collation: str | None = None
+    list_index: int | None = None
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class And(Expr):
+    """Evaluates its conditions in order, up to the first false one."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Or(Expr):
+    """Evaluates its conditions in order, up to the first true one."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Case(Expr):
+    """Has pairs of a condition and a result, and then the default."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Coalesce(Expr):
+    """Evaluates its operands in order, up to the first that is not NULL."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Let(Expr):
+    """Evaluates all operands but the last once, for their occurrences in the last one, which is the result."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Subquery(Expr):
+    query: Query
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Exists(Subquery):
+    """Tests whether the query has a row."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Scalar(Subquery):
+    """The first column of the query's only row, or NULL. Several rows are an error."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class InQuery(Expr):
+    """IN with a subquery. The operands are its result, and a cheaper test that is false where that result is NULL.
+
+    An index on `subject` can be searched for the first column of `values`.
+    """
+
+    subject: Expr
+    values: Query
+    collation: str | None
+
+
+class OrderTerm(NamedTuple):
+    """A value by which rows are sorted or grouped, and the key that stands for it in comparisons."""
+
+    value: Expr
+    key: Expr
+    descends: bool = False
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Block:
+    """Identifies the SELECT whose groups or windows compute a value."""
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Aggregate(Expr):
+    """Aggregates its operand. `function` is an `AggregateFunction` of `core/native/src/exec/plan.rs`."""
+
+    block: Block
+    function: Opcode
+    distinct: tuple[Expr, ...] = ()
+    order: tuple[OrderTerm, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class RollupKey(Expr):
+    """The value of a key of WITH ROLLUP. With `is_flag`, 1 in the rows that total over this key, else 0."""
+
+    block: Block
+    number: int
+    is_flag: bool = False
+
+
+#: "Unbounded", "Peers", a number of rows, or the sort value at which a RANGE ends.
+FrameBound = str | int | Expr
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class WindowCall(Expr):
+    """A window function with its operands, or else an `aggregate` over the frame."""
+
+    block: Block
+    function: str
+    partition: tuple[Expr, ...]
+    order: tuple[OrderTerm, ...]
+    frame: tuple[FrameBound, FrameBound]
+    aggregate: Aggregate | None = field(default=None)

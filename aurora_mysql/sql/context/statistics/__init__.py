@@ -1,0 +1,1 @@
+"""Counts and records statements and connections."""

@@ -1,0 +1,1 @@
+"""Parses a statement and passes it to the planner of its kind."""

@@ -1,1 +1,0 @@
-"""The executor: statement dispatch, the plan cache and the event scheduler."""

@@ -1,0 +1,217 @@
+"""Run a plan in the session's open transaction or in an autocommit transaction."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from typing import Any, TypeVar
+
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.transaction.read_view import allow_statement_view, end_statement_view
+from aurora_mysql.engine.transaction.transaction import Mark, Transaction
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.admin.action import ActionPlan
+from aurora_mysql.sql.context.plan import Plan
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower_duckdb.parameters import diagnostics
+from aurora_mysql.sql.result import Consume, EncodedResult, LocalInfile, Ok, Result, ResultSet, Value
+from aurora_mysql.sql.transactions import statements
+from aurora_mysql.util.closing_stream import ClosingStream, close
+
+_Batch = TypeVar("_Batch")
+
+#: Values of character_set_results for which strings need no conversion.
+_UTF8 = (None, "utf8mb4", "utf8mb3", "utf8", "binary")
+_QUERY_TYPES = ("SELECT", "WITH", "(", "VALUES", "TABLE")
+
+
+async def run_plan(
+    services: InstanceServices, ctx: SessionContext, plan: Plan, params: Sequence[Value], text: str = ""
+) -> Result:
+    """Run a plan in the session's transaction, or in one that ends with the statement or its last streamed row.
+
+    A schema change needs its `text` for the binary log.
+
+    Raises:
+        StalePlanError: a table changed while the statement waited for its lock; nothing was done.
+        MySQLError: the error for the client; the statement has changed nothing.
+    """
+    if not services.engine.is_writer and writes_stored_tables(plan, ctx):
+        raise mysql_error(1836)
+    if plan.writes:
+        ctx.cancel_time_limit()  # WITH may begin a write
+        await _wait_for_global_read_lock(services.engine, ctx)
+        # read_only exempts the control of replication, which only the engine can tell apart.
+        if not ctx.temporary.tables and not isinstance(plan, ActionPlan):
+            services.engine.check_write(ctx)
+    if plan.is_ddl:
+        await statements.commit(ctx)
+        ctx.ddl_text = text
+        try:
+            return await plan.run(ctx, None, params)
+        finally:
+            ctx.ddl_text = ""
+    if plan.writes or ctx.diagnostics is not None:
+        strict = ctx.settings.strict and not getattr(plan, "ignore", False)
+        diagnostics(ctx).strict = plan.writes and strict
+    if not plan.needs_transaction:
+        return await plan.run(ctx, ctx.transaction, params)
+    if ctx.transaction is None and not ctx.autocommit:
+        statements.begin(services, ctx)
+    if ctx.transaction is not None:
+        return await _run_in_transaction(services, ctx, ctx.transaction, plan, params)
+    return await _run_autocommit(services, ctx, plan, params)
+
+
+def writes_stored_tables(plan: Plan, ctx: SessionContext) -> bool:
+    """Return True if `plan` is known to write more than temporary tables, which readers and read-only transactions
+    allow. For a session that has such tables, the engine checks each table that is written."""
+    return plan.writes and (not ctx.temporary.tables or isinstance(plan, ActionPlan))
+
+
+async def _wait_for_global_read_lock(engine: Engine, ctx: SessionContext) -> None:
+    """Make a write wait while another session holds the global read lock. Raises 1223 if this session holds it."""
+    if not engine.global_read_lock.is_requested or (ctx.table_locks and not engine.global_read_lock.is_held_by(ctx)):
+        return  # a WRITE table lock predates the global read lock; without one, the write is rejected anyway
+    owner = engine.locks.create_owner(ctx) if ctx.transaction is None else ctx.transaction.owner
+    await engine.global_read_lock.wait_until_unlocked(owner, engine.get_metadata_timeout_s(ctx))
+
+
+async def _run_in_transaction(
+    services: InstanceServices, ctx: SessionContext, transaction: Transaction, plan: Plan, params: Sequence[Value]
+) -> Result:
+    """Run one statement atomically inside an open transaction."""
+    if transaction.read_only and writes_stored_tables(plan, ctx):
+        raise mysql_error(1792)
+    savepoint = transaction.statement_mark()
+    result: Result | None = None
+    if not plan.writes:
+        allow_statement_view(transaction)
+    try:
+        result = await _start_plan(plan, ctx, transaction, params)
+        if isinstance(result, LocalInfile):
+            result.abandon = _make_undo(transaction, savepoint)
+        return result
+    except MySQLError as error:
+        if error.errno == 1213 or (error.errno == 1205 and rolls_back_on_timeout(services, ctx)):
+            await statements.abort(services, ctx, error)
+        else:
+            await transaction.go_back_to(savepoint)
+        raise
+    except BaseException:
+        transaction.rollback_to_mark(savepoint)
+        raise
+    finally:
+        ctx.locks_program_reads = False
+        _end_statement_view(transaction, result)
+
+
+def _end_statement_view(transaction: Transaction, result: Result | None) -> None:
+    """End the read view of a statement at READ COMMITTED. A streamed result keeps its cursor until it is closed."""
+    snapshots = end_statement_view(transaction)
+    if not snapshots:
+        return
+    if not isinstance(result, ResultSet | EncodedResult) or not isinstance(result.rows, AsyncIterator):
+        transaction.engine.read_views.release(snapshots)
+        return
+    rows: AsyncIterator[Any] = result.rows
+
+    async def release() -> None:
+        try:
+            await close(rows)
+        finally:
+            transaction.engine.read_views.release(snapshots)
+
+    result.rows = ClosingStream(rows, release)
+
+
+def rolls_back_on_timeout(services: InstanceServices, ctx: SessionContext) -> bool:
+    return bool(services.variables.get("innodb_rollback_on_timeout", ctx))
+
+
+async def _run_autocommit(
+    services: InstanceServices, ctx: SessionContext, plan: Plan, params: Sequence[Value]
+) -> Result:
+    read_only = statements.read_only_of(services, ctx)
+    if read_only and writes_stored_tables(plan, ctx):
+        raise mysql_error(1792)
+    isolation = statements.isolation_of(services, ctx)
+    transaction = services.engine.begin(ctx, isolation=isolation, read_only=read_only, autocommit=True)
+    try:
+        result = await _start_plan(plan, ctx, transaction, params)
+        if transaction.uses_tables:
+            # SET TRANSACTION applies to the next transaction, and a statement without tables doesn't count as one.
+            ctx.next_isolation = ctx.next_read_only = None
+        if isinstance(result, ResultSet | EncodedResult) and isinstance(result.rows, AsyncIterator):
+            rows: AsyncIterator[Any] = result.rows
+            result.rows = ClosingStream(_stream_and_commit(rows, transaction), _make_cleanup(rows, transaction))
+            return result
+        if isinstance(result, LocalInfile):
+            result.consume, result.abandon = _commit_after_load(result.consume, transaction), transaction.rollback
+            return result
+        await _commit_statement(ctx, transaction)
+        return result
+    except BaseException:
+        await transaction.rollback()
+        raise
+    finally:
+        ctx.locks_program_reads = False
+
+
+async def _commit_statement(ctx: SessionContext, transaction: Transaction) -> None:
+    """Commit an autocommit statement. Neither the time limit nor KILL may then fail a query that has written."""
+    if transaction.has_writes:
+        ctx.cancel_time_limit()
+    running = ctx.running
+    if await transaction.commit() and running is not None and running.type in _QUERY_TYPES and not ctx.programs:
+        running.has_committed, ctx.kill_query = True, False
+
+
+def _start_plan(plan: Plan, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Awaitable[Result]:
+    ctx.locks_program_reads = plan.writes and tx.locks_sources
+    if ctx.wire_format and ctx.variables.get("character_set_results") in _UTF8:
+        packed = getattr(plan, "run_packed", None)
+        if packed is not None:
+            return packed(ctx, tx, params)  # type: ignore[no-any-return]
+    return plan.run(ctx, tx, params)
+
+
+async def _stream_and_commit(rows: AsyncIterator[_Batch], transaction: Transaction) -> AsyncIterator[_Batch]:
+    """Yield the rows of an autocommit query, then commit, because stored functions may have written."""
+    async for batch in rows:
+        yield batch
+    await transaction.commit()
+
+
+def _make_cleanup(rows: AsyncIterator[_Batch], transaction: Transaction) -> Callable[[], Awaitable[None]]:
+    """Return the cleanup function that closes an autocommit query's rows and ends its transaction."""
+
+    async def end() -> None:
+        try:
+            await close(rows)
+        finally:
+            await transaction.rollback()
+
+    return end
+
+
+def _make_undo(transaction: Transaction, savepoint: Mark) -> Callable[[], Awaitable[None]]:
+    """Return a function that undoes a failed LOAD DATA LOCAL and leaves the transaction open."""
+
+    async def abandon() -> None:
+        if transaction.active:
+            await transaction.go_back_to(savepoint)
+
+    return abandon
+
+
+def _commit_after_load(consume: Consume, transaction: Transaction) -> Consume:
+    """Wrap the consumer of LOAD DATA LOCAL so that it commits after the end of the file."""
+
+    async def wrapped(data: bytes | None) -> Ok | None:
+        done = await consume(data)
+        if done is not None:
+            await transaction.commit()
+        return done
+
+    return wrapped

@@ -1,0 +1,1 @@
+"""The caches of plans and texts, their memory budget and their invalidation."""

@@ -1,0 +1,200 @@
+"""The memory budget that all plan and statement caches of an instance share, with generational eviction."""
+
+from __future__ import annotations
+
+import gc
+import sys
+import types
+from collections.abc import Callable, Collection, Hashable, Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import Any, Generic, Protocol, TypeVar
+
+from aurora_mysql.catalog.model import Catalog, Column, Table
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.sql.context.plan import Plan
+from aurora_mysql.sql.context.required_privileges import ContextPrivileges
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.functions.registry import Function
+from aurora_mysql.sql.parse.column_names import ColumnNameTemplates, Spelling
+from aurora_mysql.sql.parse.trees import Node, detach_node
+
+K = TypeVar("K", bound=Hashable)
+V = TypeVar("V")
+
+#: Overhead of one entry: its key tuples and dictionary slot.
+ENTRY_BYTES = 500
+#: Types that plans reference but do not own.
+_SHARED = (
+    type,
+    types.ModuleType,
+    types.BuiltinFunctionType,
+    Engine,
+    InstanceServices,
+    Table,
+    Column,
+    Function,
+    Catalog,
+    SessionContext,
+    SessionSettings,
+)
+_CONSTANTS = frozenset((type, bool, types.NoneType))
+#: Measuring a plan stops after this many objects.
+_MAX_OBJECTS = 500_000
+#: An entry larger than 1/N of a generation is not cached, because it would evict many others.
+_MAX_ENTRY_DIVISOR = 4
+
+
+@dataclass(slots=True)
+class CachedPlan:
+    plan: Plan
+    needs: tuple[ContextPrivileges, ...]
+    #: The plan takes its literals with the sign and in the order of the text, so the text cache may hold it.
+    follows_text: bool = False
+    #: (user, host, active roles, catalog version) combinations that have passed the privilege check.
+    allowed_for: set[tuple[str, str, tuple[tuple[str, str], ...], int]] = field(default_factory=set)
+    headings: ColumnNameTemplates = field(default_factory=dict)
+    #: See :class:`aurora_mysql.sql.context.plan.PlanContext` for these five.
+    spelling: Spelling | None = None
+    pinned_params: frozenset[int] = frozenset()
+    sized_params: frozenset[int] = frozenset()
+    numeric_placeholders: frozenset[int] = frozenset()
+    repeatable_params: frozenset[int] = frozenset()
+    #: The plan's size, and the budget generation that it was last charged to (:class:`CacheBudget`).
+    size_bytes: int = 0
+    generation: int = 0
+
+
+class EvictableCache(Protocol):
+    """A cache that evicts the entries that were not used in the last generation."""
+
+    def rotate(self) -> None: ...
+
+    def evict(self, words: Sequence[str]) -> None:
+        """Evict statements that contain one of `words` (lower case)."""
+        ...
+
+
+class CacheBudget:
+    """Splits the budget between two generations. New and reused entries are charged to the current one. When it is
+    full, a new generation starts and each cache evicts the entries that were unused since the last rotation."""
+
+    def __init__(self, limit_bytes: int) -> None:
+        self._generation_bytes = limit_bytes // 2
+        self._caches: list[EvictableCache] = []
+        self._generation = 1
+        #: Size of the current generation.
+        self.bytes = 0
+
+    def register(self, cache: EvictableCache) -> None:
+        self._caches.append(cache)
+
+    def add(self, size_bytes: int, plans: Collection[CachedPlan] = ()) -> bool:
+        """Charge an entry and its plans, which may be shared, to the current generation. Return False if too large."""
+        total_bytes = size_bytes + sum([plan.size_bytes for plan in plans])
+        new_bytes = size_bytes + sum([plan.size_bytes for plan in plans if plan.generation != self._generation])
+        if total_bytes > self._generation_bytes // _MAX_ENTRY_DIVISOR:
+            return False
+        if self.bytes + new_bytes > self._generation_bytes:
+            self._rotate()
+            new_bytes = total_bytes
+        for plan in plans:
+            plan.generation = self._generation
+        self.bytes += new_bytes
+        return True
+
+    def evict(self, words: Sequence[str] | None) -> None:
+        """Evict statements that contain one of `words`, or all if it is None, after a schema change."""
+        if words is None:
+            self._rotate()
+            self._rotate()
+            return
+        for cache in self._caches:
+            cache.evict(words)
+
+    def _rotate(self) -> None:
+        self._generation += 1
+        self.bytes = 0
+        for cache in self._caches:
+            cache.rotate()
+
+
+class GenerationalCache(Generic[K, V]):
+    """A two-generation dictionary of recently used entries. `weigh` returns an entry's own size and its plans. `text`
+    returns the SQL text to search for table names."""
+
+    def __init__(
+        self,
+        memory: CacheBudget,
+        weigh: Callable[[K, V], tuple[int, Collection[CachedPlan]]],
+        text: Callable[[K, V], str],
+    ) -> None:
+        self._memory, self._weigh, self._text = memory, weigh, text
+        self._new: dict[K, V] = {}
+        self._old: dict[K, V] = {}
+        memory.register(self)
+
+    def __len__(self) -> int:
+        return len(self._new) + len(self._old)
+
+    def get(self, key: K) -> V | None:
+        value = self._new.get(key)
+        if value is None and self._old:
+            value = self._old.get(key)
+            if value is not None:
+                self.put(key, value)
+        return value
+
+    def put(self, key: K, value: V) -> None:
+        """Insert `value`, or charge it again if it is already present and has grown."""
+        fits = self._memory.add(*self._weigh(key, value))
+        self._old.pop(key, None)
+        if fits:
+            self._new[key] = value
+        else:
+            self._new.pop(key, None)
+
+    def rotate(self) -> None:
+        self._old, self._new = self._new, {}
+
+    def evict(self, words: Sequence[str]) -> None:
+        for generation in (self._old, self._new):
+            for key, value in list(generation.items()):
+                text = self._text(key, value).lower()
+                if any([word in text for word in words]):
+                    del generation[key]
+
+
+def detach_and_measure(plan: object, pinned: Collection[int], services: InstanceServices) -> int:
+    """Prepare a plan for caching and return its size in bytes.
+
+    Syntax tree nodes in the plan are detached from their parents, and their literals are cleared unless they are in
+    `pinned`. The members of `services` are skipped: they lead to the whole instance, including other plans' literals.
+    """
+    seen = {id(plan), *map(id, vars(services).values())}
+    pending: list[Any] = [plan]
+    size_bytes = 0
+    while pending and len(seen) < _MAX_OBJECTS:
+        obj = pending.pop()
+        kind = type(obj)
+        if issubclass(kind, Node):
+            detach_node(obj, pinned)
+        for referent in obj.__closure__ or () if kind is types.FunctionType else gc.get_referents(obj):
+            kind = type(referent)
+            if kind in _CONSTANTS or (key := id(referent)) in seen:
+                continue
+            seen.add(key)
+            if kind is str or kind is int:
+                size_bytes += referent.__sizeof__()  # This is much faster than sys.getsizeof.
+            elif not _is_shared(referent.__class__):
+                size_bytes += sys.getsizeof(referent)
+                if gc.is_tracked(referent):
+                    pending.append(referent)
+    return size_bytes
+
+
+@lru_cache(1024)
+def _is_shared(kind: type) -> bool:
+    return issubclass(kind, _SHARED)

@@ -1,0 +1,76 @@
+"""Cache plans by statement fingerprint."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
+from aurora_mysql.sql.parse.fingerprint import make_variant_key
+from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.result import Value
+
+#: The most plans that differ only in the spelling of their result columns' names.
+_MAX_SPELLINGS = 8
+
+
+@dataclass(slots=True)
+class _Variants:
+    pinned: tuple[int, ...] = ()
+    sized: tuple[int, ...] = ()
+    plans: dict[tuple[Any, ...], CachedPlan] = field(default_factory=dict)
+
+
+class PlanCache:
+    """Maps a key, which covers everything a plan depends on except literals, to the variants of the plan. A variant is
+    selected by the values of the pinned parameters, the sizes of the sized ones, and the spelling of names."""
+
+    def __init__(self, memory: CacheBudget, *, variants: int = 64) -> None:
+        self._variants = variants
+        self._entries: GenerationalCache[tuple[Any, ...], _Variants] = GenerationalCache(
+            memory, _weigh, lambda key, _: str(key[0])
+        )
+        self.hits = self.misses = 0
+
+    def get(
+        self, key: tuple[Any, ...], params: Sequence[Value], statement: Statement | None = None
+    ) -> CachedPlan | None:
+        """Return the plan for `params`. One that depends on its spelling is found only with a matching `statement`."""
+        entry = self._entries.get(key)
+        if entry is not None:
+            variant, slot = make_variant_key(entry.pinned, entry.sized, params), 0
+            while (cached := entry.plans.get((variant, slot))) is not None:
+                if cached.spelling is None or (statement is not None and cached.spelling.matches(statement)):
+                    self.hits += 1
+                    return cached
+                slot += 1
+        self.misses += 1
+        return None
+
+    def put(
+        self,
+        key: tuple[Any, ...],
+        params: Sequence[Value],
+        pinned: set[int],
+        plan: CachedPlan,
+        sized: Collection[int] = (),
+    ) -> None:
+        entry = self._entries.get(key) or _Variants()
+        all_pinned = tuple(sorted(pinned.union(entry.pinned)))
+        all_sized = tuple(sorted({*sized, *entry.sized}.difference(all_pinned)))
+        if (all_pinned, all_sized) != (entry.pinned, entry.sized):
+            # The existing variants were stored under keys without these parameters.
+            entry.pinned, entry.sized = all_pinned, all_sized
+            entry.plans.clear()
+        if len(entry.plans) >= self._variants:
+            entry.plans.pop(next(iter(entry.plans)))
+        variant, slot = make_variant_key(entry.pinned, entry.sized, params), 0
+        while slot < _MAX_SPELLINGS - 1 and entry.plans.get((variant, slot), plan).spelling != plan.spelling:
+            slot += 1
+        entry.plans[variant, slot] = plan
+        self._entries.put(key, entry)
+
+
+def _weigh(key: tuple[Any, ...], entry: _Variants) -> tuple[int, Collection[CachedPlan]]:
+    return ENTRY_BYTES + len(key[0]), entry.plans.values()

@@ -1,0 +1,142 @@
+"""Finds the cached plan of a statement by its text, without tokenizing it.
+
+The key is the text without its literals. An entry is made only after the tokenizer has found the same literals in such
+a text. Where a plan depends on some literals, each variant has an entry of its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Hashable, Sequence, Sized
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from aurora_mysql.sql.context.statement_record import ROW_STORE, StatementFacts, StatementShape, uses_tables
+from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
+from aurora_mysql.sql.parse.bound_values import to_literals
+from aurora_mysql.sql.parse.fingerprint import make_variant_key
+from aurora_mysql.sql.parse.portability.window import FormWarning
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut, cut_any_length
+from aurora_mysql.sql.parse.tokens.statement import (
+    PARAMETERIZED_STATEMENTS,
+    Statement,
+)
+from aurora_mysql.sql.result import ResultColumn, Value
+
+Key = tuple[Any, ...]
+
+
+@dataclass(frozen=True)
+class KnownStatement:
+    """What serves every text with the same key: a plan, or the `statement` of a verb without one; and its counter.
+    `nulls`: where the plan's parameters have a NULL, which is no literal of the text. `columns`: those of the result,
+    if the plan's headings depend on literals but the statement's don't. `warnings` are about the text's syntax."""
+
+    found: CachedPlan | None
+    verb: str
+    counter: str
+    statement: Statement | None = None
+    nulls: tuple[int, ...] = ()
+    columns: list[ResultColumn] | None = None
+    warnings: tuple[FormWarning, ...] = field(default=(), kw_only=True)
+    shape: StatementShape = field(kw_only=True)
+    #: See :func:`aurora_mysql.sql.parse.bound_values.to_literals`.
+    has_cells: bool = field(default=False, kw_only=True)
+
+    @property
+    def facts(self) -> StatementFacts:
+        """The fields that the records of all executions outside the general path have in common."""
+        needs = () if self.found is None else self.found.needs
+        privileges = frozenset(privilege for required in needs for privilege in required.privileges)
+        return StatementFacts(self.shape, ROW_STORE if uses_tables(privileges) else "", privileges)
+
+    def params(self, literals: Sequence[Value]) -> Sequence[Value]:
+        """Return the plan's parameters, given the literals of a text."""
+        return _insert_nulls(literals, self.nulls)
+
+    def bind(self, values: Sequence[Value]) -> Sequence[Value]:
+        """Return the plan's parameters, given the literals and the bound values of a prepared statement."""
+        return self.params(to_literals(values, has_cells=self.has_cells))
+
+
+def _insert_nulls(literals: Sequence[Value], nulls: Sequence[int]) -> Sequence[Value]:
+    if not nulls:
+        return literals
+    values = list(literals)
+    for at in nulls:
+        values.insert(at, None)
+    return values
+
+
+class _Selector(NamedTuple):
+    """Stands in the cache for a text whose plans depend on literals."""
+
+    pinned: list[int]
+    sized: list[int]
+    nulls: tuple[int, ...]
+    has_cells: bool
+
+    def refine(self, key: Key, values: Sequence[Value]) -> Key:
+        params = _insert_nulls(to_literals(values, has_cells=self.has_cells), self.nulls)
+        if any(isinstance(one := params[at], Sized) and len(one) > LONGEST_CHARS for at in self.pinned):
+            return key
+        return (*key, repr((self.pinned, self.sized, make_variant_key(self.pinned, self.sized, params))))
+
+
+def cut(sql: str) -> Cut | None:
+    """Return a text's key and literals, or None if the cache can't hold it."""
+    return None if len(sql) > LONGEST_CHARS else cut_any_length(sql)
+
+
+def nulls_of(lifted: Sequence[Value]) -> tuple[int, ...]:
+    """Where a plan's parameters have a NULL."""
+    return tuple(at for at, value in enumerate(lifted) if value is None)
+
+
+class KnownStatements:
+    """The entries by the key of a text, or by a prepared text and the kinds of its values.
+
+    `environment` is everything else that a plan depends on, as in the plan cache's key.
+    """
+
+    def __init__(self, memory: CacheBudget) -> None:
+        self._plans: GenerationalCache[tuple[Key, Hashable], KnownStatement | _Selector] = GenerationalCache(
+            memory, _weigh, _text
+        )
+        self.hits = 0
+
+    def refine(self, key: Key, environment: Hashable, values: Sequence[Value]) -> Key:
+        """Return the key of the entry for these literals or bound values."""
+        found = self._plans.get((key, environment))
+        return found.refine(key, values) if isinstance(found, _Selector) else key
+
+    def get(self, key: Key, environment: Hashable) -> KnownStatement | None:
+        """Return the entry of a refined key, or of a text whose plan serves all literals."""
+        known = self._plans.get((key, environment))
+        if not isinstance(known, KnownStatement):
+            return None
+        self.hits += 1
+        return known
+
+    def learn(self, key: Key, environment: Hashable, statement: KnownStatement, values: Sequence[Value]) -> None:
+        cached = statement.found
+        if cached is None or not (cached.pinned_params or cached.sized_params):
+            self._plans.put((key, environment), statement)
+            return
+        pinned, sized = cached.pinned_params, cached.sized_params
+        if isinstance(older := self._plans.get((key, environment)), _Selector):
+            pinned, sized = pinned.union(older.pinned), sized.union(older.sized)
+        selector = _Selector(sorted(pinned), sorted(sized - pinned), statement.nulls, statement.has_cells)
+        self._plans.put((key, environment), selector)
+        if (refined := selector.refine(key, values)) is not key:
+            self._plans.put((refined, environment), statement)
+
+
+def _text(key: tuple[Key, Hashable], known: KnownStatement | _Selector) -> str:
+    """Return the words by which a catalog change evicts an entry. SHOW may describe tables that it doesn't name."""
+    names_tables = isinstance(known, _Selector) or known.found is None or known.verb in PARAMETERIZED_STATEMENTS
+    return " ".join(key[0][::2]) if names_tables else "information_schema"
+
+
+def _weigh(key: tuple[Key, Hashable], known: KnownStatement | _Selector) -> tuple[int, Collection[CachedPlan]]:
+    size_bytes = 2 * ENTRY_BYTES + sum([len(part) for part in key[0]])
+    return size_bytes, () if isinstance(known, _Selector) or known.found is None else (known.found,)

@@ -1,0 +1,511 @@
+"""Execute a session's statements: find or build the plan, check privileges, run it and record the outcome."""
+
+from __future__ import annotations
+
+import asyncio
+import datetime as dt
+import logging
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Hashable, Sequence
+from contextlib import aclosing
+from time import perf_counter
+from typing import Any
+
+import duckdb
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.time_slice import ensure_task
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.sql.access.privileges import INTERNAL_USER
+from aurora_mysql.sql.context.interruption import is_transaction_outcome
+from aurora_mysql.sql.context.plan import Plan, make_runtime_context
+from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import RowFunction, SessionContext
+from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.context.statement_record import StatementShape
+from aurora_mysql.sql.context.statistics.statement_stats import counter_of
+from aurora_mysql.sql.dml.bulk.values_scanner import ScannedValues, scan
+from aurora_mysql.sql.dml.insert import InsertPlan
+from aurora_mysql.sql.dml.scanned_insert import ScannedInsert
+from aurora_mysql.sql.executor import prepared_plans, sql_prepare
+from aurora_mysql.sql.executor.autocommit import run_plan, writes_stored_tables
+from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan, detach_and_measure
+from aurora_mysql.sql.executor.caches.text_cache import KnownStatement, KnownStatements, cut, nulls_of
+from aurora_mysql.sql.executor.hints import applying_hints, read_hints
+from aurora_mysql.sql.executor.native_caches import NativeCaches
+from aurora_mysql.sql.executor.native_statements import NativeStatements, ResultFormat
+from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS
+from aurora_mysql.sql.executor.prepared_plans import bind_any, record_source, use_database_of
+from aurora_mysql.sql.executor.session_operations import SessionOperations
+from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.parse.bound_values import bind, convert_numbers, list_value_kinds
+from aurora_mysql.sql.parse.column_names import format_literals, literal_texts, name_result_columns
+from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.grammar.statements import check_parameters
+from aurora_mysql.sql.parse.insert_rows import try_read_rows
+from aurora_mysql.sql.parse.portability.scan import find_form_warnings
+from aurora_mysql.sql.parse.portability.window import FormWarning
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut, has_same_literals
+from aurora_mysql.sql.parse.tokens.lexer import syntax_error
+from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.parse.trees import Node
+from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
+from aurora_mysql.sql.routines.call import is_stored_call
+from aurora_mysql.sql.routines.interpreter import call
+from aurora_mysql.sql.row_expressions.compiled_expression import try_compile_expression
+from aurora_mysql.sql.transactions import statements as verbs
+from aurora_mysql.util.closing_stream import close
+from aurora_mysql.util.recursion_limit import stack_overrun_error
+from aurora_mysql.util.redaction import statement_prefix
+
+log = logging.getLogger(__name__)
+
+
+#: A longer INSERT (in characters) is scanned for rows that can be loaded as columns.
+BULK_INSERT_THRESHOLD = 32_768
+#: Naming more result columns than this would block the event loop for about 10 ms.
+_WIDE_RESULT_THRESHOLD = 1000
+#: The first row of a bulk INSERT must end within this many characters.
+_MAX_FIRST_ROW_LENGTH = 32_768
+
+#: Statements that leave the diagnostics area for the next one to read.
+_KEEP_WARNINGS = ("SHOW", "GET")
+
+
+class Executor(SessionOperations):
+    """Implements the session layer's ExecutorLike over one engine."""
+
+    def __init__(self, services: InstanceServices) -> None:
+        super().__init__(services)
+        services.run_inner = self
+        self._text_cache = KnownStatements(self.planning.memory)
+        self._native_caches = NativeCaches(services, self.planning, self._text_cache)
+
+    # -- statements ---------------------------------------------------------------------------------------------
+
+    async def execute(self, ctx: SessionContext, sql: str) -> AsyncIterator[Result]:
+        """Yield one result per statement in `sql`."""
+        if len(sql) > BULK_INSERT_THRESHOLD and ctx.settings.backslash_escapes and _may_have_many_rows(sql):
+            scanned = await asyncio.to_thread(scan, sql)
+            if scanned is not None:
+                yield await self._run_scanned(ctx, sql, scanned)
+                return
+        long = len(sql) > LONG_SQL_THRESHOLD
+        row_list = None
+        if len(sql) > LONGEST_CHARS and ctx.settings.backslash_escapes:  # shorter statements use the text cache
+            row_list = await asyncio.to_thread(try_read_rows, sql) if long else try_read_rows(sql)
+        if row_list is not None:
+            (first,) = self.planning.split(ctx, row_list.first)
+            first.is_first_row = True
+            if parameterize(first).row_params == row_list.width:
+                first.text, first.row_values = sql, row_list.values
+                yield await self.run(ctx, first)
+                return
+        statements = await self.planning.split_in_thread(ctx, sql) if long else self.planning.split(ctx, sql)
+        if not statements:
+            if not sql.strip("; \t\r\n"):
+                raise mysql_error(1065)
+            yield Ok(0)  # only a comment, which is common in dumps
+            return
+        for statement in statements:
+            check_parameters(statement)
+        if len(statements) > 1 and not ctx.multi_statements:
+            raise syntax_error(statements[1].text, 0)
+        only = sql if len(statements) == 1 else None
+        self.services.status["Questions"] += len(statements) - 1  # the session has counted the command
+        for statement in statements:
+            if ctx.running is not None:
+                if statement is not statements[0]:  # the session has sent the previous statement's rows
+                    self.services.statements.end(ctx)
+                    self.services.statements.begin(ctx, "Query", statement.text)
+                ctx.running.sql, ctx.running.type = only or statement.text, statement.type
+            source = None
+            if statement.type == "EXECUTE" and sql_prepare.is_stored_call(ctx, statement):
+                source, statement = sql_prepare.bind_execute(ctx, statement)
+            if source is not None or is_stored_call(statement, ctx.database):
+                async with aclosing(self._call(ctx, statement, source or ctx.make_source(statement.text))) as results:
+                    async for result in results:
+                        yield result
+            else:
+                yield await self.run(ctx, statement, text=only)
+
+    async def _run_scanned(self, ctx: SessionContext, sql: str, scanned: ScannedValues) -> Result:
+        """Run a long INSERT whose rows were already scanned into columns."""
+        first = self.planning.split(ctx, scanned.first)[0]
+        first.is_first_row = True
+
+        async def run_unscanned(ctx: SessionContext, tx: Transaction) -> Result:
+            cached, params = await self.planning.plan_in_thread(ctx, (await self.planning.split_in_thread(ctx, sql))[0])
+            return await cached.plan.run(ctx, tx, params)
+
+        async def work() -> Result:
+            for _ in range(MAX_REPLANS):
+                cached, params = self.planning.plan(ctx, first)
+                self.planning.check_privileges(ctx, cached)
+                plan: Plan = cached.plan
+                if isinstance(plan, InsertPlan):
+                    plan = ScannedInsert(plan, scanned, run_unscanned)
+                else:
+                    return await self._run(ctx, (await self.planning.split_in_thread(ctx, sql))[0])
+                ctx.warnings.clear()  # those of an earlier attempt
+                _warn_about_forms(ctx, find_form_warnings(first))
+                try:
+                    return await run_plan(self.services, ctx, plan, params)
+                except StalePlanError:
+                    continue
+            raise mysql_error(1412)
+
+        return await self._run_tracked(ctx, first.type, counter_of(first.type), sql, work())
+
+    # -- stored programs ------------------------------------------------------------------------------------------
+
+    async def __call__(self, ctx: SessionContext, statement: Statement, tx: Transaction | None) -> Result:
+        """Run a statement of a stored program (see :class:`aurora_mysql.sql.context.services.RunInner`).
+
+        Raises:
+            MySQLError: the errors of :meth:`run`; 1422 for a statement that would end the enclosing transaction.
+        """
+        try:
+            if tx is None:
+                return await self._run(ctx, statement)
+            if statement.hints:
+                with applying_hints(statement, self.services.variables, ctx):
+                    return await self._run_in_transaction(ctx, statement, tx)
+            return await self._run_in_transaction(ctx, statement, tx)
+        except duckdb.InterruptException:
+            raise mysql_error(1317) from None
+        except duckdb.Error as error:
+            raise map_duckdb_error(error) from None
+
+    def compile_function(self, node: Node, table: Table, ctx: SessionContext) -> RowFunction | None:
+        compiled = try_compile_expression(node, table, make_runtime_context(self.services, ctx))
+        return None if compiled is None or compiled.may_wait else compiled.compute
+
+    async def _run_in_transaction(self, ctx: SessionContext, statement: Statement, tx: Transaction) -> Result:
+        if statement.type in verbs.KEYWORDS:
+            raise mysql_error(1422)
+        for _ in range(MAX_REPLANS):
+            cached, params = await self.planning.plan_any(ctx, statement)
+            if cached.plan.is_ddl:
+                raise mysql_error(1422)
+            if writes_stored_tables(cached.plan, ctx):
+                # The statement that calls a stored function may be a SELECT, which skipped these checks.
+                if not self.engine.is_writer:
+                    raise mysql_error(1836)
+                if tx.read_only:
+                    raise mysql_error(1792)
+            self.planning.check_privileges(ctx, cached)
+            savepoint = tx.statement_mark()
+            try:
+                result = await cached.plan.run(ctx, tx, params)
+                return name_result_columns(result, cached.headings, params, literal_texts(statement))
+            except StalePlanError:
+                continue
+            except BaseException:
+                tx.rollback_to_mark(savepoint)
+                raise
+        raise mysql_error(1412)
+
+    async def _call(
+        self, ctx: SessionContext, statement: Statement, source: StatementSource
+    ) -> AsyncGenerator[Result, None]:
+        """Yield the result sets of a procedure, then its OK."""
+        self.services.status["Com_call_procedure"] += 1
+        if ctx.running is not None:
+            ctx.running.type = "CALL"
+        ctx.kill_query, ctx.wire_format = ctx.killed, ""
+        ctx.warnings.clear()
+        ctx.row_count = 0
+        try:
+            with use_database_of(source, self.engine, ctx):
+                results = call(self, statement, ctx, None, None)
+                try:
+                    async for result in results:
+                        yield result
+                finally:
+                    await close(results)  # it restores the database that was current inside this block
+        except MySQLError as error:
+            ctx.warn("Error", error.errno, error.message)
+            ctx.row_count = -1
+            raise error from None
+        yield Ok(max(ctx.row_count, 0), 0, "", min(len(ctx.warnings), 65535))
+
+    def find_native_statements(self, ctx: SessionContext, results: ResultFormat) -> NativeStatements | None:
+        """Return the compiled statements that are valid in the session's current state."""
+        return self._native_caches.find(ctx, results)
+
+    def try_run_cached(
+        self, ctx: SessionContext, sql: str, normalized: Cut | None
+    ) -> Coroutine[Any, Any, Result] | None:
+        """Return a coroutine that runs `sql` if its `normalized` form is in the text cache, else None."""
+        if normalized is None:
+            return None
+        (key, literals, has_unusual_spelling), environment = normalized, self.planning.environment(ctx)
+        entry = self._text_cache.get(self._text_cache.refine(key, environment, literals), environment)
+        if entry is None or (entry.found is not None and entry.found.headings and has_unusual_spelling):
+            return None  # a column name may show how a literal is written
+        work = self._run_cached(ctx, entry, entry.params(literals), lambda: self.planning.split(ctx, sql)[0])
+        return self._run_tracked(ctx, entry.verb, entry.counter, sql, work)
+
+    async def _run_cached(
+        self, ctx: SessionContext, entry: KnownStatement, params: Sequence[Value], statement: Callable[[], Statement]
+    ) -> Result:
+        """Run a text cache entry. If its plan is stale, plan `statement()` again."""
+        if ctx.running is not None:
+            ctx.running.shape = entry.shape
+        if entry.found is None:
+            assert entry.statement is not None
+            return await verbs.run_transaction_control(self.services, ctx, entry.statement)
+        self.planning.check_privileges(ctx, entry.found)
+        _warn_about_forms(ctx, entry.warnings)
+        try:
+            result = await run_plan(self.services, ctx, entry.found.plan, params)
+            headings = entry.found.headings
+            if not headings or not isinstance(result, ResultSet | EncodedResult):
+                return result
+            if entry.columns is None:
+                return name_result_columns(result, headings, params, format_literals(params))
+            result.columns = entry.columns
+            return result
+        except StalePlanError:  # the table changed during the wait for its lock
+            del ctx.warnings[: len(entry.warnings)]
+            return await self._run(ctx, statement())
+
+    def _cache_text(
+        self,
+        environment: Hashable,
+        text: str,
+        statement: Statement,
+        cached: CachedPlan | None,
+        extracted: Sequence[Value],
+        shape: StatementShape,
+        warnings: tuple[FormWarning, ...] = (),
+    ) -> None:
+        """Add `text` to the text cache if normalizing it finds exactly the literals that the parser found.
+        `environment` and `shape` are from before the statement ran, because a SET may have changed the settings.
+        """
+        if cached is not None and not (cached.plan.cacheable and cached.follows_text):
+            return
+        normalized = cut(text)
+        if normalized is not None and has_same_literals(normalized, extracted):
+            if cached is not None and not cached.size_bytes:  # this statement type bypasses the plan cache
+                cached.size_bytes = detach_and_measure(cached, (), self.services)
+            counter = counter_of(statement.type)
+            entry = KnownStatement(
+                cached,
+                statement.type,
+                counter,
+                statement if cached is None else None,
+                nulls_of(extracted),
+                warnings=warnings,
+                shape=shape,
+            )
+            self._text_cache.learn(normalized.key, environment, entry, normalized.literals)
+
+    async def run(self, ctx: SessionContext, statement: Statement, *, text: str | None = None) -> Result:
+        """Run one statement; a large result is streamed. Pass `text` if the statement was the client's whole query.
+
+        Raises:
+            MySQLError: the statement failed and changed nothing. The transaction stays open, except after 1213.
+        """
+        keyword = statement.type
+        work = self._run(ctx, statement, text)
+        return await self._run_tracked(ctx, keyword, counter_of(keyword), statement.text, work, statement)
+
+    async def _run_tracked(
+        self,
+        ctx: SessionContext,
+        keyword: str,
+        counter: str,
+        text: str,
+        work: Coroutine[Any, Any, Result],
+        statement: Statement | None = None,
+    ) -> Result:
+        """Await `work` with the per-statement bookkeeping: counters, diagnostics, time limit and error translation.
+
+        `statement` supplies the hints. A statement from the text cache has none.
+        """
+        self.services.status[counter] += 1
+        began_s = perf_counter()
+        if ctx.running is not None:
+            ctx.running.type = keyword
+        ctx.kill_query = ctx.killed
+        ctx.statement_time = dt.datetime.now(dt.UTC)
+        if ctx.warnings and keyword not in _KEEP_WARNINGS:
+            ctx.clear_warnings()
+        try:
+            limit_ms = _get_time_limit_ms(ctx, keyword, statement)
+            result = await (self._run_within(ctx, limit_ms, work) if limit_ms else work)
+        except (MySQLError, RecursionError) as failed:
+            # Don't bind the error to a local: its traceback holds this frame, and the cycle would retain the statement.
+            raise _record_error(ctx, failed) from None
+        except TimeoutError:
+            self.services.status["Max_execution_time_exceeded"] += 1
+            raise _record_error(ctx, mysql_error(3024)) from None
+        except duckdb.InterruptException:
+            raise mysql_error(1317) from None
+        except duckdb.Error as error:
+            log.warning("%s: %s", statement_prefix(text), error)
+            raise map_duckdb_error(error) from None
+        finally:
+            ctx.statement_time, ctx.previous_warnings = None, ()
+            if ctx.user is not INTERNAL_USER:  # the console's polling would distort the clients' latency
+                self.services.times.record(counter, began_s)
+        warning_count = min(len(ctx.warnings), 65535) if keyword not in _KEEP_WARNINGS else 0
+        if isinstance(result, Ok):
+            ctx.row_count = result.affected_rows
+            result.warnings = warning_count
+        elif isinstance(result, ResultSet | EncodedResult):
+            ctx.row_count = -1
+            result.warnings = warning_count
+        return result
+
+    async def _run_within(self, ctx: SessionContext, limit_ms: int, work: Coroutine[Any, Any, Result]) -> Result:
+        self.services.status["Max_execution_time_set"] += 1
+        await ensure_task()
+        try:
+            async with asyncio.timeout(limit_ms / 1000) as ctx.time_limit:
+                return await work
+        finally:
+            ctx.time_limit = None
+
+    def _run(self, ctx: SessionContext, statement: Statement, text: str | None = None) -> Coroutine[Any, Any, Result]:
+        return self._run_hinted(ctx, statement) if statement.hints else self._plan_and_run(ctx, statement, text)
+
+    async def _run_hinted(self, ctx: SessionContext, statement: Statement) -> Result:
+        with applying_hints(statement, self.services.variables, ctx):
+            return await self._plan_and_run(ctx, statement, None)
+
+    async def _plan_and_run(self, ctx: SessionContext, statement: Statement, text: str | None) -> Result:
+        keyword, environment, settings = statement.type, self.planning.environment(ctx), ctx.settings
+        if verbs.is_transaction_control(statement) or verbs.sets_transaction(statement):
+            ok = await verbs.run_transaction_control(self.services, ctx, statement)
+            if text is not None and not statement.literals:
+                self._cache_text(environment, text, statement, None, (), _new_shape(keyword, settings))
+            return ok
+        if keyword in ("PREPARE", "EXECUTE", "DEALLOCATE"):
+            return await self._sql_prepared(ctx, statement)
+        if keyword == "DROP" and len(statement.tokens) > 1 and statement.tokens[1].upper() == "PREPARE":
+            return await self._sql_prepared(ctx, statement)
+        # In a stored program, the warnings would start its handlers.
+        warnings = () if ctx.programs else find_form_warnings(statement)
+        _warn_about_forms(ctx, warnings)
+        for _ in range(MAX_REPLANS):
+            cached, params = await self.planning.plan_any(ctx, statement)
+            self.planning.check_privileges(ctx, cached)
+            catalog = self.engine.catalog
+            try:
+                result = await run_plan(self.services, ctx, cached.plan, params, statement.text)
+            except StalePlanError:
+                continue
+            if text is not None and self.engine.catalog is catalog:
+                self._cache_text(environment, text, statement, cached, params, _new_shape(keyword, settings), warnings)
+            if len(cached.headings) > _WIDE_RESULT_THRESHOLD:
+                return await asyncio.to_thread(
+                    name_result_columns, result, cached.headings, params, literal_texts(statement)
+                )
+            return (
+                name_result_columns(result, cached.headings, params, literal_texts(statement))
+                if cached.headings
+                else result
+            )
+        raise mysql_error(1412)
+
+    # -- prepared statements ------------------------------------------------------------------------------------
+
+    async def prepare(self, ctx: SessionContext, source: StatementSource) -> Prepared:
+        """Validate a statement in the database and sql_mode of `source`, and determine its result columns."""
+        with use_database_of(source, self.engine, ctx):
+            return await prepared_plans.prepare(self.planning, ctx, source)
+
+    def call_prepared(
+        self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]
+    ) -> AsyncIterator[Result] | None:
+        """Return the results of a prepared CALL of a stored procedure, or None for any other statement."""
+        if not is_stored_call(prepared.statement, prepared.source.database):
+            return None
+        record_source(ctx, prepared.source)
+        return self._call(ctx, bind(prepared.statement, params), prepared.source)
+
+    async def execute_prepared(self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> Result:
+        record_source(ctx, prepared.source)
+        with use_database_of(prepared.source, self.engine, ctx):
+            return await self._bind_and_run(ctx, prepared, params)
+
+    async def _bind_and_run(self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> Result:
+        params = convert_numbers(params, prepared.numeric_placeholders)
+        kinds = list_value_kinds(params)
+        if kinds is None or (prepared.statement.hints and read_hints(prepared.statement).changes_session):
+            return await self.run(ctx, await bind_any(self.planning, ctx, prepared.statement, params))
+        environment, catalog, values = self.planning.environment(ctx), self.engine.catalog, prepared.values(params)
+        entry = self._text_cache.get(
+            self._text_cache.refine(prepared.make_key(kinds), environment, values), environment
+        )
+        if entry is not None:
+            work = self._run_cached(ctx, entry, entry.bind(values), lambda: bind(prepared.statement, params))
+            return await self._run_tracked(ctx, entry.verb, entry.counter, prepared.sql, work, prepared.statement)
+        statement = await bind_any(self.planning, ctx, prepared.statement, params)
+        result = await self.run(ctx, statement)
+        # The statement, or a function that it called, may have changed what a plan depends on.
+        if self.engine.catalog is not catalog or self.planning.environment(ctx) != environment:
+            return result
+        prepared.numeric_placeholders |= statement.numeric_placeholders
+        # An entry for a string at such a placeholder would also serve the strings that are numbers.
+        if all(kinds[number] != "s" for number in statement.numeric_placeholders):
+            entry = await prepared_plans.try_make_entry(self.planning, ctx, prepared, statement, params)
+            if entry is not None:
+                self._text_cache.learn(prepared.make_key(kinds), environment, entry, values)
+        return result
+
+    async def _sql_prepared(self, ctx: SessionContext, statement: Statement) -> Result:
+        """PREPARE name FROM 'text'|@v, EXECUTE name [USING @a, ...], DEALLOCATE|DROP PREPARE name."""
+        if statement.type == "EXECUTE":
+            source, bound = sql_prepare.bind_execute(ctx, statement)
+            limit_ms = 0 if ctx.programs else _get_time_limit_ms(ctx, bound.type, bound)
+            with use_database_of(source, self.engine, ctx):
+                work = self._run(ctx, bound)
+                return await (self._run_within(ctx, limit_ms, work) if limit_ms else work)
+        if statement.type == "PREPARE":
+            name, sql = sql_prepare.parse_prepare(ctx, statement)
+            ctx.prepared_sql.pop(name, None)  # also if the new statement is invalid
+            ctx.prepared_sql[name] = (await self.prepare(ctx, ctx.make_source(sql))).source
+            if ctx.running is not None and ctx.running.type == "PREPARE":
+                ctx.running.privileges.clear()  # no table has been used yet
+            return Ok(info="Statement prepared")
+        sql_prepare.deallocate(ctx, statement)
+        return Ok()
+
+
+def _get_time_limit_ms(ctx: SessionContext, keyword: str, statement: Statement | None) -> int:
+    """Return the time limit of a query from its hints or from max_execution_time, or 0 if it has none."""
+    if keyword not in ("SELECT", "WITH", "("):
+        return 0
+    hinted_ms = read_hints(statement).time_limit_ms if statement is not None and statement.hints else None
+    limit_ms: int = ctx.variables.get("max_execution_time", 0) if hinted_ms is None else hinted_ms
+    return limit_ms
+
+
+def _warn_about_forms(ctx: SessionContext, warnings: Sequence[FormWarning]) -> None:
+    for number, message in warnings:
+        ctx.warn("Warning", number, message)
+
+
+def _new_shape(keyword: str, settings: SessionSettings) -> StatementShape:
+    return StatementShape(keyword, settings.backslash_escapes, settings.ansi_quotes)
+
+
+def _record_error(ctx: SessionContext, failed: MySQLError | RecursionError) -> MySQLError:
+    """Record a statement's failure in the diagnostics area and return the error for the client."""
+    error = stack_overrun_error() if isinstance(failed, RecursionError) else failed
+    if ctx.kill_query and error.errno != 1317 and not is_transaction_outcome(error.errno):
+        error = mysql_error(1317)
+    ctx.warn("Error", error.errno, error.message)
+    ctx.row_count = -1
+    return error
+
+
+def _may_have_many_rows(sql: str) -> bool:
+    """Return True if a bulk scan is worth trying: the first row is short and has no binary literal or hint."""
+    first = sql[:_MAX_FIRST_ROW_LENGTH]
+    return ")" in first[first.upper().find("VALUES") :] and "_binary" not in first and "/*+" not in first

@@ -1,0 +1,127 @@
+"""Read a statement's optimizer hints, and apply those that have an effect: SET_VAR and MAX_EXECUTION_TIME.
+
+The other hints choose among MySQL's query plans, so ignoring them changes no result. As in MySQL, a hint that can't be
+followed gives a warning and never an error.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from decimal import Decimal
+
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.system_variables import SystemVariables
+from aurora_mysql.sql.context.variables.variable_definitions import HINTABLE, VARIABLES
+from aurora_mysql.sql.parse.tokens.keywords import word_set
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
+from aurora_mysql.sql.result import Value
+
+PLAN_HINTS = word_set("""
+    BKA NO_BKA BNL NO_BNL DERIVED_CONDITION_PUSHDOWN NO_DERIVED_CONDITION_PUSHDOWN GROUP_INDEX NO_GROUP_INDEX HASH_JOIN
+    NO_HASH_JOIN INDEX NO_INDEX INDEX_MERGE NO_INDEX_MERGE JOIN_FIXED_ORDER JOIN_INDEX NO_JOIN_INDEX JOIN_ORDER
+    JOIN_PREFIX JOIN_SUFFIX MERGE NO_MERGE MRR NO_MRR NO_ICP NO_RANGE_OPTIMIZATION ORDER_INDEX NO_ORDER_INDEX QB_NAME
+    SEMIJOIN NO_SEMIJOIN SKIP_SCAN NO_SKIP_SCAN SUBQUERY
+""")
+#: Hints beyond this offset in their comment are reported as a syntax error, which bounds the work on the event loop.
+_MAX_COMMENT_CHARS = 4096
+_HINT = re.compile(r"""\s*+(\w++)\s*+\(((?:'[^']*+'|"[^"]*+"|`[^`]*+`|[^()'"`])*+)\)""")
+_ASSIGNMENT = re.compile(
+    r"""`?(?P<name>\w++)`?\s*+=\s*+(?:(?P<integer>\d{1,20})(?P<unit>[KMG])?|(?P<decimal>\d*+\.\d++)|(?P<word>\w++)"""
+    r"""|'(?P<single>[^']*+)'|"(?P<double>[^"]*+)")""",
+    re.IGNORECASE,
+)
+_MILLISECONDS = re.compile(r"[0-9]{1,10}")
+_QUERIES = ("SELECT", "WITH", "(")
+
+
+@dataclass(slots=True)
+class Hints:
+    """The hints of a statement. `time_limit_ms` is None without a hint, and `warnings` are (number, message)."""
+
+    assignments: dict[str, Value] = field(default_factory=dict)
+    time_limit_ms: int | None = None
+    warnings: list[tuple[int, str]] = field(default_factory=list)
+
+    @property
+    def changes_session(self) -> bool:
+        """True if the statement must run within :func:`applying_hints`."""
+        return bool(self.assignments or self.warnings)
+
+
+def read_hints(statement: Statement) -> Hints:
+    """Parse the hints of a statement. Those in the definition of a view or program are for later executions."""
+    hints = Hints()
+    creates_table = statement.type == "CREATE" and "TABLE" in [token.upper() for token in statement.tokens[1:3]]
+    if statement.type in PARAMETERIZED_STATEMENTS or statement.type == "EXPLAIN" or creates_table:
+        for index, comment in statement.hints:
+            _read_comment(hints, comment, statement, index)
+    limit_ms = hints.assignments.get("max_execution_time")
+    if hints.time_limit_ms is None and isinstance(limit_ms, int):
+        hints.time_limit_ms = limit_ms
+    return hints
+
+
+def _read_comment(hints: Hints, comment: str, statement: Statement, index: int) -> None:
+    position = 0
+    while match := _HINT.match(comment, position, _MAX_COMMENT_CHARS):
+        name, argument = match[1].upper(), match[2].strip()
+        if name == "SET_VAR" and (assignment := _ASSIGNMENT.fullmatch(argument)):
+            _add_assignment(hints, assignment)
+        elif name == "MAX_EXECUTION_TIME" and _MILLISECONDS.fullmatch(argument):
+            if not _follows_main_select(statement, index):
+                hints.warnings.append((3125, "The MAX_EXECUTION_TIME hint applies only to a top-level SELECT"))
+            elif hints.time_limit_ms is None:
+                hints.time_limit_ms = int(argument) or None
+        elif name == "RESOURCE_GROUP":
+            hints.warnings.append((3651, f"Resource Group '{argument}' does not exist."))
+        elif name not in PLAN_HINTS:
+            break
+        position = match.end()
+    if rest := comment[position : position + _MAX_COMMENT_CHARS].strip():
+        hints.warnings.append((1064, f"Optimizer hint syntax error near {rest[:80]!a}"))
+
+
+def _follows_main_select(statement: Statement, index: int) -> bool:
+    """Return True if the token before `index` is the first SELECT of the statement's outermost query."""
+    if statement.type not in _QUERIES or statement.tokens[index - 1].upper() != "SELECT":
+        return False
+    before = statement.tokens[: index - 1]
+    return before.count("(") == (before.count(")") if statement.type == "WITH" else len(before))
+
+
+def _add_assignment(hints: Hints, match: re.Match[str]) -> None:
+    name = match["name"].lower()
+    if name not in VARIABLES:
+        hints.warnings.append((3128, f"Unresolved name '{name}' for SET_VAR hint"))
+    elif name not in HINTABLE:
+        hints.warnings.append((3637, f"Variable '{name}' cannot be set using SET_VAR hint."))
+    elif name in hints.assignments:
+        hints.warnings.append((3126, f"Hint SET_VAR({name}) is ignored as conflicting/duplicated"))
+    elif match["integer"]:
+        hints.assignments[name] = int(match["integer"]) * 1024 ** " KMG".index((match["unit"] or " ").upper())
+    elif match["decimal"]:
+        hints.assignments[name] = Decimal(match["decimal"])
+    else:
+        hints.assignments[name] = match["word"] or match["single"] or match["double"] or ""
+
+
+@contextmanager
+def applying_hints(statement: Statement, variables: SystemVariables, ctx: SessionContext) -> Iterator[None]:
+    """Give the session the values of the statement's SET_VAR hints, and restore its own values afterwards."""
+    hints, before = read_hints(statement), ctx.variables
+    for number, message in hints.warnings:
+        ctx.warn("Warning", number, message)
+    try:
+        for name, value in hints.assignments.items():
+            try:
+                variables.set(name, value, ctx, "session")
+            except MySQLError as error:
+                ctx.warn("Warning", error.errno, error.message)
+        yield
+    finally:
+        if hints.assignments:
+            ctx.set_variables({name: before.get(name, VARIABLES[name].default) for name in hints.assignments})

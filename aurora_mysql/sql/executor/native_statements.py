@@ -1,0 +1,186 @@
+"""Compiles frequently repeated statements for the native core."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Hashable, Sequence
+from typing import Any, Protocol
+
+from aurora_mysql.core import _native
+from aurora_mysql.core.types import Template
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.access.privileges import check_required
+from aurora_mysql.sql.context.fallback_reasons import NATIVE_TYPES, NotNativeError, PythonReason, require
+from aurora_mysql.sql.context.prepared_statement import Prepared
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
+from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
+from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, KnownStatements
+from aurora_mysql.sql.executor.commands import build_command
+from aurora_mysql.sql.executor.planning import Planning
+from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
+from aurora_mysql.sql.parse.column_names import format_literals, list_used_params, name_columns
+from aurora_mysql.sql.result import ResultColumn, Value
+from aurora_mysql.sql.transactions.statements import classify_native
+
+log = logging.getLogger(__name__)
+
+_PLAN_BYTES_PER_CHAR = 40
+#: The memory of a prepared statement's description, apart from its text.
+_PREPARED_BYTES = 6000
+#: Stands for a value that each command supplies.
+_GIVEN: Any = object()
+
+
+class ResultFormat(Protocol):
+    """Describes the results that a kind of session receives. Equal formats have the same hash."""
+
+    @property
+    def charset(self) -> str: ...
+
+    def encode_header(self, columns: Sequence[ResultColumn]) -> tuple[bytes, int]: ...
+
+    def __hash__(self) -> int: ...
+
+
+class NativeStatements:
+    """The compiled statements of equivalent sessions, by their keys in the text cache."""
+
+    def __init__(
+        self,
+        services: InstanceServices,
+        planning: Planning,
+        text_cache: KnownStatements,
+        environment: Hashable,
+        results: ResultFormat,
+    ) -> None:
+        self._planning, self._text_cache, self._environment, self._results = planning, text_cache, environment, results
+        self._services, self._catalog, self._version = services, services.engine.catalog, services.variables.version
+        self.cache = _native.StatementCache()
+        #: A reason marks a statement that the core can't run.
+        self.compiled: dict[Key, _native.Statement | PythonReason] = {}
+        #: The session layer's descriptions of the statements that such sessions have prepared, by their texts.
+        self.prepared_texts: dict[str, Any] = {}
+        self._prepared: dict[tuple[str, str], _native.PreparedText] = {}
+        #: The texts whose COM_STMT_PREPARE the core answers.
+        self.preparations: set[str] = set()
+        #: The text cache entry of each compiled statement, and its text unless it is prepared.
+        self._sources: dict[Key, tuple[KnownStatement, str | None]] = {}
+
+    @property
+    def is_current(self) -> bool:
+        """True if neither the catalog nor a global variable has changed since this cache was made."""
+        return self._services.engine.catalog is self._catalog and self.has_current_variables
+
+    @property
+    def has_current_variables(self) -> bool:
+        return self._services.variables.version == self._version
+
+    def add_prepared_text(self, sql: str, text: object) -> None:
+        self._planning.memory.add(_PREPARED_BYTES + len(sql))
+        self.prepared_texts[sql] = text
+
+    def clear(self) -> None:
+        self.cache.clear()
+        self.compiled.clear()
+        self.prepared_texts.clear()
+        self._sources.clear()
+        self._prepared.clear()
+        self.preparations.clear()
+        self._services.statements.flush()  # uncollected totals keep native plans alive
+
+    def inherit(self, ctx: SessionContext, older: NativeStatements) -> None:
+        """Take over an older catalog's statements whose plans are still cached, and that the session may still run."""
+        for key, (known, sql) in older._sources.items():
+            if self._text_cache.get(key, self._environment) is known and self._is_allowed(ctx, known):
+                self._keep(key, known, sql, older.compiled[key])
+
+    def _is_allowed(self, ctx: SessionContext, known: KnownStatement) -> bool:
+        try:
+            check_required(self._planning.catalog, ctx, () if known.found is None else known.found.needs)
+        except MySQLError:
+            return False  # the general path reports the error
+        return True
+
+    def _keep(
+        self, key: Key, known: KnownStatement, sql: str | None, statement: _native.Statement | PythonReason
+    ) -> None:
+        self.compiled[key] = statement
+        if isinstance(statement, _native.Statement):
+            self._sources[key] = known, sql
+            if sql is not None:
+                self.cache.add(sql, statement)
+            else:
+                self.get_prepared(key).add(statement)
+
+    def get_prepared(self, key: Key) -> _native.PreparedText:
+        """Return the variants of the prepared statement that has this key for some kinds of values."""
+        sql, (sql_mode, _) = key[:2]
+        if (text := self._prepared.get((sql, sql_mode))) is None:
+            text = self._prepared[sql, sql_mode] = _native.PreparedText()
+        return text
+
+    def refine(self, key: Key, values: Sequence[Value]) -> Key:
+        """Return the key of the variant for these literals or bound values."""
+        return key if key in self.compiled else self._text_cache.refine(key, self._environment, values)
+
+    def find_known(self, key: Key) -> KnownStatement | None:
+        """Return the text cache entry of a statement, which can be compiled once it has one."""
+        return self._text_cache.get(key, self._environment)
+
+    def compile(
+        self, ctx: SessionContext, key: Key, known: KnownStatement, source: str | Prepared, values: Sequence[Value]
+    ) -> _native.Statement | PythonReason:
+        """Compile a text with the literals `values`, or a prepared statement with these parameters."""
+        warning_count = len(ctx.warnings)
+        statement: _native.Statement | PythonReason
+        try:
+            statement = self._build(ctx, known, source, values)
+        except NotNativeError as error:
+            statement = error.reason
+        except MySQLError:
+            statement = PythonReason.ERROR_OR_WARNING  # the general path reports the error
+        except Exception:
+            log.exception("a statement can't be compiled for the native core, and keeps running in Python")
+            statement = PythonReason.ERROR_OR_WARNING
+        del ctx.warnings[warning_count:]
+        if isinstance(statement, _native.Statement):
+            self._planning.memory.add(_PLAN_BYTES_PER_CHAR * len(source if isinstance(source, str) else source.sql))
+        else:
+            self._planning.memory.add(ENTRY_BYTES)
+        self._keep(key, known, source if isinstance(source, str) else None, statement)
+        return statement
+
+    def _build(
+        self, ctx: SessionContext, known: KnownStatement, source: str | Prepared, values: Sequence[Value]
+    ) -> _native.Statement:
+        sql, cached = source if isinstance(source, str) else source.sql, known.found
+        tag, template = StatementTag(known.facts, known.counter, sql, known.warnings), Template()
+        if isinstance(source, str):
+            statement, params = self._planning.split(ctx, source)[0], known.params(values)
+            slots = known.params([_GIVEN] * len(values))
+        else:
+            statement, params = bind(source.statement, values), known.bind(source.values(values))
+            slots = known.bind(source.values([None if value is None else _GIVEN for value in values]))
+            kinds, numeric = list_value_kinds(values) or (), list(source.numeric_placeholders)
+            template = Template(kinds=kinds, numeric=numeric, has_cells=known.has_cells)
+        params = tuple([bytes(value) if isinstance(value, bytes) else value for value in params])
+        template = template._replace(params=params, given=[at for at, slot in enumerate(slots) if slot is _GIVEN])
+        if cached is None or known.verb == "SET":
+            if (name := classify_native(statement)) is None:
+                raise NotNativeError(PythonReason.STATEMENT_TYPE)
+            return _native.Statement(name, tag, template, None, 0)
+        require(known.verb in NATIVE_TYPES or cached.plan.columns is not None, PythonReason.STATEMENT_TYPE)
+        require(not statement.hints, PythonReason.CLAUSE)
+        self._planning.check_privileges(ctx, cached)
+        charset, is_binary = self._results.charset, not isinstance(source, str)
+        plan, pinned, sized = build_command(cached.plan, ctx, params, charset, len(known.warnings), is_binary=is_binary)
+        pinned, sized = pinned | cached.pinned_params, sized | cached.sized_params
+        columns, names_columns = known.columns or cached.plan.columns, False
+        if columns is not None and known.columns is None and cached.headings:
+            pinned, names_columns = pinned.union(list_used_params(cached.headings, columns)), True
+            columns = name_columns(columns, cached.headings, params, format_literals(params))
+        template = template._replace(pinned=list(pinned), sized=list(sized), names_columns=names_columns)
+        header = None if columns is None else self._results.encode_header(columns)
+        return _native.Statement(plan, tag, template, header, len(known.warnings))

@@ -1,0 +1,284 @@
+"""Turn SQL text into a cached plan and check the user's privileges for it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Any
+
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.access import privileges
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.statement_record import uses_tables
+from aurora_mysql.sql.dispatch.statements import PARAMETERIZED_STATEMENTS, plan_parameterized, plan_text
+from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget, CachedPlan, detach_and_measure
+from aurora_mysql.sql.executor.caches.invalidation import list_affected_names
+from aurora_mysql.sql.executor.caches.plan_cache import PlanCache
+from aurora_mysql.sql.executor.list_padding import ListPadding
+from aurora_mysql.sql.executor.long_views import find_long_views
+from aurora_mysql.sql.executor.planning_threads import PlanningThreads
+from aurora_mysql.sql.parse.bound_values import bind, try_bind_as_numbers
+from aurora_mysql.sql.parse.column_names import add_sized_columns, list_used_params
+from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
+from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
+from aurora_mysql.sql.parse.rewrites.nested_calls import may_be_foldable, try_fold
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.transactions import statements
+
+#: Longer SQL text is tokenized and planned off the event loop (see :mod:`planning_threads`).
+LONG_SQL_THRESHOLD = 8_192
+#: A statement with more tokens is planned off the event loop. Each token takes about 50 us to parse and plan.
+TOKEN_THRESHOLD = 400
+#: The length of a view definition with about that many tokens.
+_LONG_VIEW_THRESHOLD = 4_096
+#: The plan of a statement with more tokens is not cached, because it would evict hundreds of others.
+_MAX_CACHED_TOKENS = 50_000
+#: Maximum attempts when concurrent changes invalidate a plan while it is being built.
+MAX_REPLANS = 20
+
+
+#: Maximum number of successful privilege checks cached per plan.
+MAX_CACHED_CHECKS = 256
+
+
+_STRING_TYPES = (str, bytes)
+
+
+def should_bind_in_thread(values: Sequence[Value]) -> bool:
+    """Return True if the parameters are too many or too long to bind on the event loop."""
+    return len(values) > TOKEN_THRESHOLD or any(
+        [isinstance(value, _STRING_TYPES) and len(value) > LONG_SQL_THRESHOLD for value in values]
+    )
+
+
+class Planning:
+    """Builds and caches the plans of one instance, and checks privileges for them."""
+
+    def __init__(self, services: InstanceServices) -> None:
+        self._services = services
+        self._engine = services.engine
+        self.memory = CacheBudget(services.engine.options.plan_cache_bytes)
+        self._plans = PlanCache(self.memory)
+        #: The catalog that cached plans belong to. `_version` is incremented when a change invalidates all of them.
+        self._catalog, self._version = services.engine.catalog, 0
+        self._padding = ListPadding()
+        self._threads = PlanningThreads()
+        #: The catalog's views at the last check, and the names of the long ones.
+        self._views: object = None
+        self._long_views = frozenset[str]()
+
+    @property
+    def catalog(self) -> Catalog:
+        return self._engine.catalog
+
+    def environment(self, ctx: SessionContext) -> tuple[Any, ...]:
+        """Return everything that a plan depends on apart from its SQL text."""
+        if self._engine.catalog is not self._catalog:
+            self._invalidate()
+        return (
+            ctx.database,
+            self._version,
+            self._engine.irregular_values.version,
+            self._engine.case_stats.generation,
+            ctx.settings,
+            bool(ctx.programs),
+            (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None,
+            statements.reads_lock(self._services, ctx),
+            ctx.locks_program_reads,
+        )
+
+    def _invalidate(self) -> None:
+        """Evict the plans that a catalog change may have invalidated."""
+        before, self._catalog = self._catalog, self._engine.catalog
+        words = list_affected_names(before, self._catalog)
+        self._version += words is None
+        self.memory.evict(words)
+
+    def split(self, ctx: SessionContext, sql: str) -> list[Statement]:
+        """Split SQL text into statements according to the session's sql_mode."""
+        return split_in_mode(sql, ctx.settings.sql_mode)
+
+    async def plan_any(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
+        """Plan a statement of any size, in a worker thread if it is expensive.
+
+        As in MySQL, a string for a placeholder in a numeric context counts as a number.
+        """
+        cached, params = await self._plan_any_form(ctx, statement)
+        if cached.numeric_placeholders:
+            statement.numeric_placeholders |= cached.numeric_placeholders
+            if (converted := try_bind_as_numbers(statement, cached.numeric_placeholders)) is not None:
+                return await self._plan_any_form(ctx, converted)
+        return cached, params
+
+    async def _plan_any_form(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
+        if may_be_foldable(statement):
+            fold, chars = partial(try_fold, statement), statement.length
+            short = await self._threads.run(ctx, chars, fold) if chars > LONG_SQL_THRESHOLD else fold()
+            if short is not None:
+                try:
+                    return await self._plan_any(ctx, short.statement, short.levels)
+                except MySQLError:
+                    if ctx.kill_query:
+                        raise  # for other errors, plan the original statement to get the right message
+        return await self._try_plan_padded(ctx, statement) or await self._plan_any(ctx, statement, ())
+
+    async def _try_plan_padded(
+        self, ctx: SessionContext, statement: Statement
+    ) -> tuple[CachedPlan, Sequence[Value]] | None:
+        """Return the plan for longer IN lists and its parameters, or None if the statement needs a plan of its own."""
+        padded = None if ctx.programs else self._padding.try_pad(statement)
+        if padded is None or statements.reads_lock(self._services, ctx):
+            return None
+        warning_count = len(ctx.warnings)
+        try:
+            cached, params = await self._plan_any(ctx, padded.statement, ())
+            if padded.last_params <= cached.repeatable_params:
+                return cached, params
+        except MySQLError:
+            if ctx.kill_query:
+                raise  # for other errors, plan the original statement to get the right message
+        del ctx.warnings[warning_count:]
+        return None
+
+    async def _plan_any(
+        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...]
+    ) -> tuple[CachedPlan, Sequence[Value]]:
+        if self._is_expensive(statement):
+            return await self.plan_in_thread(ctx, statement, levels)
+        return self.plan(ctx, statement, levels)
+
+    def plan(
+        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()
+    ) -> tuple[CachedPlan, Sequence[Value]]:
+        """Return a statement's plan and its literals in the plan's order. `levels` are its folded nesting levels.
+
+        Raises:
+            MySQLError: 1064, 1146 or any other planning error.
+        """
+        if statement.type not in PARAMETERIZED_STATEMENTS:
+            plan_ctx = self.context(ctx, statement.text, ())
+            return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx), None), plan_ctx.params
+        shape = parameterize(statement)
+        key = (shape.key, shape.rewrites_literals, levels, *self.environment(ctx))
+        cached = self._plans.get(key, shape.params, statement)
+        if cached is None:
+            plan_ctx = self.context(ctx, statement.text, shape.params)
+            cached = self._cache_plan(plan_ctx, _build_plan(shape, statement, plan_ctx), key)
+        return cached, shape.params
+
+    async def split_in_thread(self, ctx: SessionContext, sql: str, mode: SqlMode | None = None) -> list[Statement]:
+        """Split long SQL text according to `mode`, which defaults to the session's sql_mode."""
+        mode = ctx.settings.sql_mode if mode is None else mode
+        return await self._threads.run(ctx, len(sql), partial(split_in_mode, sql, mode))
+
+    async def bind_in_thread(self, ctx: SessionContext, statement: Statement, values: Sequence[Value]) -> Statement:
+        chars = sum([len(value) for value in values if isinstance(value, _STRING_TYPES)])
+        return await self._threads.run(ctx, chars, partial(bind, statement, values))
+
+    def _is_expensive(self, statement: Statement) -> bool:
+        """Return True if planning the statement would block the event loop for too long."""
+        if len(statement.tokens) > TOKEN_THRESHOLD or max(len(statement.text), statement.length) > LONG_SQL_THRESHOLD:
+            return True
+        views = self._engine.catalog.views
+        if views is not self._views:
+            self._views, self._long_views = views, find_long_views(views.values(), _LONG_VIEW_THRESHOLD)
+        names = self._long_views
+        return bool(names) and any([token.strip("`").lower() in names for token in statement.tokens])
+
+    async def plan_in_thread(
+        self, ctx: SessionContext, statement: Statement, levels: tuple[int, ...] = ()
+    ) -> tuple[CachedPlan, Sequence[Value]]:
+        """Plan an expensive statement in a worker thread, retrying if its environment changes meanwhile."""
+        chars = statement.length
+        shape = key = None
+        if statement.type in PARAMETERIZED_STATEMENTS:
+            shape = await self._threads.run(ctx, chars, partial(_parameterize_and_hash, statement))
+        for _ in range(MAX_REPLANS):
+            environment, catalog = self.environment(ctx), self._engine.catalog
+            if shape is not None:
+                key = (shape.key, shape.rewrites_literals, levels, *environment)
+                cached = self._plans.get(key, shape.params, statement)
+                if cached is not None:
+                    return cached, shape.params
+            # Any change to engine state that the thread reads also changes the environment.
+            plan_ctx = self.context(ctx, statement.text, () if shape is None else shape.params)
+            plan = await self._threads.run(ctx, chars, partial(_build_plan, shape, statement, plan_ctx))
+            if self.environment(ctx) == environment and self._engine.catalog is catalog:
+                return self._cache_plan(plan_ctx, plan, key), plan_ctx.params
+        raise mysql_error(1412)
+
+    def _cache_plan(self, plan_ctx: PlanContext, plan: Plan, key: tuple[Any, ...] | None) -> CachedPlan:
+        """Wrap `plan` in a CachedPlan, and store it under `key` if it is cacheable."""
+        if key is None or plan_ctx.single_use:
+            return CachedPlan(plan, plan_ctx.needs.collect(), follows_text=not plan_ctx.single_use)
+        headings = add_sized_columns(plan_ctx.headings, plan.columns or ())
+        if headings and any(isinstance(value, tuple) for value in plan_ctx.params):
+            # Adapting the columns to each execution would take time for every item of a long list.
+            plan_ctx.pinned_params.update(list_used_params(headings, plan.columns or ()))
+            headings = {}
+        plan_ctx.pinned_params |= plan_ctx.inlined_params or set()
+        cached = CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.rewrites_literals, headings=headings)
+        cached.pinned_params, cached.sized_params = frozenset(plan_ctx.pinned_params), frozenset(plan_ctx.sized_params)
+        cached.numeric_placeholders = frozenset(plan_ctx.numeric_placeholders)
+        cached.repeatable_params = frozenset(plan_ctx.repeatable_params)
+        cached.spelling = None if plan.columns is None or plan_ctx.stores_values else plan_ctx.spelling
+        if plan.cacheable:
+            cached.size_bytes = plan_ctx.plan_bytes + (0 if cached.spelling is None else cached.spelling.size_bytes)
+            self._plans.put(key, plan_ctx.params, plan_ctx.pinned_params, cached, plan_ctx.sized_params)
+        return cached
+
+    def context(self, ctx: SessionContext, text: str, params: Sequence[Value]) -> PlanContext:
+        """Return a planning context for the statement `text`."""
+        catalog = ctx.overlay_temporary_tables(self._engine.catalog)
+        return PlanContext(
+            catalog, ctx.database, ctx, self._engine, self._services, text, params, needs=RequiredPrivileges()
+        )
+
+    def check_privileges(self, ctx: SessionContext, cached: CachedPlan) -> None:
+        """Raise 1142 or a similar error if the session's user or a view's definer lacks a required privilege.
+
+        The privileges also go into the statement's record, where they identify the tables that it uses. An XA
+        transaction that is no longer active may use none (1399).
+        """
+        if not cached.needs:
+            return
+        if ctx.xa is not None and any(uses_tables(required.privileges) for required in cached.needs):
+            statements.check_xa_active(ctx.xa)
+        if ctx.running is not None:
+            for required in cached.needs:
+                ctx.running.privileges |= required.privileges
+        check_key = (ctx.user.user, ctx.user.host, ctx.roles, self._engine.catalog.version)
+        if check_key in cached.allowed_for:
+            return
+        privileges.check_required(self._engine.catalog, ctx, cached.needs)
+        if len(cached.allowed_for) >= MAX_CACHED_CHECKS:
+            cached.allowed_for.clear()  # most entries are for older catalog versions
+        cached.allowed_for.add(check_key)
+
+
+def _parameterize_and_hash(statement: Statement) -> Fingerprint:
+    shape = parameterize(statement)
+    hash(shape.key)  # the string caches its hash, which saves the event loop the work
+    return shape
+
+
+def _build_plan(shape: Fingerprint | None, statement: Statement, plan_ctx: PlanContext) -> Plan:
+    """Build a plan. `shape` is the parameterized statement, or None if it has a hand-written parser."""
+    with privileges.mask_planning_errors(plan_ctx.engine.catalog, plan_ctx.ctx, plan_ctx.needs):
+        if shape is None:
+            return plan_text(statement, plan_ctx)
+        plan_ctx.single_use = len(shape.tokens) > _MAX_CACHED_TOKENS
+        plan_ctx.inlined_params = None if plan_ctx.single_use else set()
+        with plan_ctx.planning():
+            plan = plan_parameterized(shape, statement, plan_ctx)
+    if plan.cacheable and not plan_ctx.single_use:
+        plan_ctx.plan_bytes = detach_and_measure(
+            plan, plan_ctx.pinned_params | (plan_ctx.inlined_params or set()), plan_ctx.services
+        )
+    return plan

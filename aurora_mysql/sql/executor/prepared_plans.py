@@ -1,0 +1,116 @@
+"""Plan prepared statements in the database and with the syntax that they had when they were prepared."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource, can_be_prepared
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.statement_record import StatementShape
+from aurora_mysql.sql.context.statistics.statement_stats import counter_of
+from aurora_mysql.sql.executor.caches.text_cache import KnownStatement, nulls_of
+from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, Planning, should_bind_in_thread
+from aurora_mysql.sql.parse.bound_values import bind
+from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
+from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
+from aurora_mysql.sql.parse.portability.scan import find_form_warnings
+from aurora_mysql.sql.parse.text_patterns import same_values
+from aurora_mysql.sql.parse.tokens.lexer import syntax_error
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.transactions.statements import is_transaction_control
+
+
+@contextmanager
+def use_database_of(source: StatementSource, engine: Engine, ctx: SessionContext) -> Iterator[None]:
+    """Make the statement's database the current one for the block."""
+    current = ctx.database
+    if source.database == current:
+        yield
+        return
+    existed, ctx.database = current in engine.catalog.databases, source.database
+    try:
+        yield
+    finally:
+        ctx.database = "" if existed and current not in engine.catalog.databases else current
+
+
+def record_source(ctx: SessionContext, source: StatementSource) -> None:
+    """Have the logs and digests read the running statement in the database and sql_mode of `source`."""
+    running = ctx.running
+    if running is not None and (source.database, source.sql_mode) != (ctx.database, ctx.settings.sql_mode_text):
+        shape = _make_shape("", source)
+        running.database = source.database
+        running.backslash_escapes, running.ansi_quotes = shape.backslash_escapes, shape.ansi_quotes
+
+
+async def prepare(planning: Planning, ctx: SessionContext, source: StatementSource) -> Prepared:
+    """Validate a statement and determine its result columns, using dummy values for the parameters."""
+    sql, mode = source.sql, parse_sql_mode(source.sql_mode)
+    is_long = len(sql) > LONG_SQL_THRESHOLD
+    statements = await planning.split_in_thread(ctx, sql, mode) if is_long else split_in_mode(sql, mode)
+    if len(statements) != 1:
+        raise mysql_error(1065) if not statements else syntax_error(statements[1].text, 0)
+    statement = statements[0]
+    if statement.type in ("PREPARE", "EXECUTE", "DEALLOCATE", "USE", "LOAD", "LOCK", "RESIGNAL", "GET"):
+        raise mysql_error(1295)
+    if not can_be_prepared(statement.type):
+        raise syntax_error(statement.text, 0)
+    prepared = Prepared(source, statement, statement.param_count)
+    if statement.type in PARAMETERIZED_STATEMENTS or statement.type in ("SHOW", "DESCRIBE", "DESC", "EXPLAIN"):
+        probe = statement
+        if statement.param_count:
+            probe = await bind_any(planning, ctx, statement, [1] * statement.param_count)
+        try:
+            cached, values = await planning.plan_any(ctx, probe)
+        except MySQLError as error:
+            if error.errno == 1064 and probe.text != statement.text:
+                await planning.plan_any(ctx, statement)  # fails too, but quotes no dummy value
+            raise
+        planning.check_privileges(ctx, cached)
+        prepared.columns = cached.plan.columns
+        if cached.headings and prepared.columns is not None:
+            prepared.columns = name_columns(prepared.columns, cached.headings, values, literal_texts(probe))
+        prepared.shared = cached.plan.cacheable
+    return prepared
+
+
+async def bind_any(planning: Planning, ctx: SessionContext, statement: Statement, params: Sequence[Value]) -> Statement:
+    """Bind parameters of any size, in a worker thread if that is expensive."""
+    if should_bind_in_thread(params):
+        return await planning.bind_in_thread(ctx, statement, params)
+    return bind(statement, params)
+
+
+async def try_make_entry(
+    planning: Planning, ctx: SessionContext, prepared: Prepared, bound: Statement, params: Sequence[Value]
+) -> KnownStatement | None:
+    """Return the text cache entry that serves all parameters of the same kinds, or None if there can't be one."""
+    counter, shape = counter_of(bound.type), _make_shape(bound.type, prepared.source)
+    if is_transaction_control(bound):
+        return KnownStatement(None, bound.type, counter, bound, shape=shape)
+    if bound.type not in PARAMETERIZED_STATEMENTS:
+        return None
+    cached, extracted = await planning.plan_any(ctx, bound)
+    if not (cached.plan.cacheable and cached.follows_text):
+        return None
+    columns = None
+    if cached.headings and cached.plan.columns is not None:
+        columns = name_columns(cached.plan.columns, cached.headings, extracted, literal_texts(bound))
+    has_cells = bound.type in ("INSERT", "REPLACE") and parameterize(bound).row_params > 0
+    entry = KnownStatement(
+        cached, bound.type, counter, None, nulls_of(extracted), columns, warnings=find_form_warnings(bound),
+        shape=shape,
+        has_cells=has_cells,
+    )  # fmt: skip
+    return entry if same_values(entry.bind(prepared.values(params)), extracted) else None
+
+
+def _make_shape(keyword: str, source: StatementSource) -> StatementShape:
+    mode = parse_sql_mode(source.sql_mode)
+    return StatementShape(keyword, SqlMode.NO_BACKSLASH_ESCAPES not in mode, SqlMode.ANSI_QUOTES in mode)

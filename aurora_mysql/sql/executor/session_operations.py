@@ -1,0 +1,104 @@
+"""The operations that the session layer needs from the SQL layer, apart from running statements."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.catalog.account_controls import read_controls
+from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.passwords import NATIVE
+from aurora_mysql.sql.access import privileges
+from aurora_mysql.sql.access.accounts import find_account
+from aurora_mysql.sql.access.server_modes import ServerModes, check_online
+from aurora_mysql.sql.admin.roles import activate_default_roles
+from aurora_mysql.sql.admin.server_statements import use_database
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.executor.planning import Planning
+from aurora_mysql.sql.parse.tokens.statement import split
+from aurora_mysql.sql.result import ResultColumn, Value
+from aurora_mysql.sql.transactions import statements as verbs
+from aurora_mysql.sql.transactions import table_locks, xa
+
+
+class SessionOperations:
+    """The part of the executor that starts, resets and ends sessions and describes them to the session layer."""
+
+    def __init__(self, services: InstanceServices) -> None:
+        self.services = services
+        self.engine = services.engine
+        self.planning = Planning(services)
+        #: Cached (catalog version, result) of :meth:`native_share`.
+        self._native_share = -1, 0.0
+        ServerModes(services).start()
+
+    async def change_database(self, ctx: SessionContext, name: str) -> None:
+        use_database(self.engine.catalog, ctx, name)
+
+    async def field_list(self, ctx: SessionContext, table: str, wildcard: str) -> Sequence[ResultColumn]:
+        quoted = table.replace("`", "``")
+        cached, _ = self.planning.plan(ctx, split(f"SELECT * FROM `{quoted}` LIMIT 0")[0])
+        self.planning.check_privileges(ctx, cached)
+        return cached.plan.columns or []
+
+    def begin_session(self, ctx: SessionContext) -> None:
+        """Give a client's new session its variables and roles. Raises 3032 in offline mode."""
+        self._apply_defaults(ctx)
+        check_online(self.services, ctx)
+
+    def _apply_defaults(self, ctx: SessionContext) -> None:
+        self.services.variables.begin_session(ctx)
+        if limit := read_controls(ctx.user).max_user_connections:
+            ctx.set_variables({"max_user_connections": limit})
+        activate_default_roles(ctx, self.services)
+
+    async def close_session(self, ctx: SessionContext) -> None:
+        try:
+            await xa.leave(self.engine, ctx)
+        finally:
+            table_locks.end_session(self.engine, ctx)
+            ctx.temporary.clear()
+            # These refer back to the session. Break the cycles so that it is freed immediately.
+            ctx.diagnostics = ctx.lock_owner = None
+            ctx.on_kill.clear()
+
+    async def reset_session(self, ctx: SessionContext) -> None:
+        await xa.leave(self.engine, ctx)
+        table_locks.end_session(self.engine, ctx)
+        ctx.temporary.clear()
+        ctx.replace_variables({})
+        ctx.user_variables.clear()
+        ctx.prepared_sql.clear()
+        ctx.warnings.clear()
+        ctx.autocommit = True
+        self._apply_defaults(ctx)
+        ctx.last_insert_id = ctx.found_rows = 0
+        ctx.next_isolation = ctx.next_read_only = None
+
+    def status_flags(self, ctx: SessionContext) -> int:
+        flags = verbs.settings_flags(ctx)
+        if ctx.transaction is not None:
+            flags |= verbs.transaction_flags(ctx.transaction)
+        return flags
+
+    def find_account(self, user: str, host: str) -> User | None:
+        return find_account(self.engine.catalog, user, host)
+
+    def native_share(self) -> float:
+        """Return the fraction of accounts with a password that use mysql_native_password."""
+        catalog = self.engine.catalog
+        if self._native_share[0] != catalog.version:
+            plugins = [user.plugin for user in catalog.users.values() if user.auth_string]
+            self._native_share = catalog.version, plugins.count(NATIVE) / max(len(plugins), 1)
+        return self._native_share[1]
+
+    def session_variable(self, ctx: SessionContext, name: str) -> Value:
+        return self.services.variables.get(name, ctx)
+
+    def get_max_connections(self) -> int:
+        return self.services.variables.max_connections
+
+    def is_administrator(self, user: User) -> bool:
+        return privileges.has_privilege(
+            self.engine.catalog, frozenset(((user.user, user.host),)), "CONNECTION_ADMIN", "", ""
+        )

@@ -1,1 +1,0 @@
-"""Typed DuckDB SQL for expressions: types, coercion, operators, casts and scopes."""

@@ -1,0 +1,64 @@
+"""A compiled query of the row executor."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.core import _native
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.sql.bound_tree.tree import PythonFunction
+from aurora_mysql.sql.plan.searches import Search
+
+
+class NeedsDuckDB(Exception):
+    """The row executor can't run a query, or shouldn't."""
+
+    def __init__(self, reason: DuckDbReason = DuckDbReason.QUERY_FORM) -> None:
+        super().__init__(reason)
+        self.reason = reason
+
+
+@dataclass(frozen=True, slots=True)
+class TableUse:
+    """How a program reads a table.
+
+    Attributes:
+        is_scanned: some loop reads all of its rows, which suits only a small table.
+        is_fetched: all loops give one whole primary key, so they also work without the row store.
+    """
+
+    table: Table
+    is_scanned: bool = False
+    is_fetched: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class SuppliedSearch:
+    """A locking search whose rows Python finds if the row store lacks its table. The program reads `width` columns."""
+
+    search: Search
+    width: int
+    is_key_lookup: bool
+
+
+#: What a request refers to. For a table, the row with a primary key is wanted.
+Requested = PythonFunction | Table | SuppliedSearch
+
+
+@dataclass(frozen=True, slots=True)
+class RowProgram:
+    """A program with what its requests refer to.
+
+    Attributes:
+        needs_python: every execution makes a request, so the core's threads can't run the program.
+    """
+
+    native: _native.Program
+    tables: tuple[TableUse, ...]
+    calls: tuple[Requested, ...]
+    needs_python: bool
+    size_bytes: int
+
+    def __sizeof__(self) -> int:
+        return self.size_bytes

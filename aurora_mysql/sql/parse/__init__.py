@@ -1,0 +1,1 @@
+"""The first stage: turns text into tokens, fingerprints and syntax trees."""

@@ -1,0 +1,144 @@
+"""Bind values to the ``?`` placeholders of a statement. `core/native/src/session/template.rs` converts them alike."""
+
+from __future__ import annotations
+
+import datetime as dt
+import re
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from decimal import Decimal
+
+from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, find_decimal_kind, to_literal
+from aurora_mysql.sql.result import Value
+
+_NUMBER = re.compile(r"(?!-[0.]*$)-?(?:0|[1-9][0-9]{0,34})(\.[0-9]{1,30})?")
+#: Longer strings are never numbers, and are not worth a copy for the mark.
+_MAX_MARKED_CHARS = 256
+#: Longer bytes don't go through the text cache, which would convert them on the event loop.
+_MAX_CACHED_BYTES = 4096
+
+
+class BoundText(str):
+    """The token of a string that has replaced the placeholder with this `number`."""
+
+    number: int
+
+    @classmethod
+    def mark(cls, token: str, number: int) -> str:
+        if len(token) > _MAX_MARKED_CHARS:
+            return token
+        marked = cls(token)
+        marked.number = number
+        return marked
+
+
+def list_value_kinds(values: Sequence[Value]) -> tuple[str, ...] | None:
+    """Return what the form of a statement with these values depends on, or None if that is a value itself."""
+    kinds = tuple(["i" if value.__class__ is int and 0 <= value < 2**63 else _classify(value) for value in values])
+    return kinds if all(kinds) else None
+
+
+def _classify(value: Value) -> str:
+    if isinstance(value, str) or value is None:
+        return "n" if value is None else "s"
+    if isinstance(value, int):
+        return "-i" if -(2**63) < value < 0 else ""
+    if isinstance(value, float | Decimal):
+        return "-" * (value < 0) + ("f" if isinstance(value, float) else find_decimal_kind(f"{value.copy_abs():f}"))
+    if isinstance(value, dt.datetime):
+        return "T" if value.microsecond else "t"
+    if isinstance(value, bytes):
+        return "x" if len(value) <= _MAX_CACHED_BYTES else ""
+    return "a" if isinstance(value, dt.date) else "m" if isinstance(value, dt.timedelta) else ""
+
+
+def to_literals(values: Sequence[Value], *, has_cells: bool) -> list[Value]:
+    """Return the literals that a fingerprint makes of `values`, apart from NULL.
+
+    The cells of an INSERT keep their signs and bytes. Elsewhere a sign is a token, and bytes are hexadecimal digits.
+    """
+    return [_to_literal(value, has_cells) for value in values if value is not None]
+
+
+def _to_literal(value: Value, has_cells: bool) -> Value:
+    if isinstance(value, bytes):
+        return BytesLiteral(value) if has_cells else value.hex()
+    if isinstance(value, dt.date | dt.timedelta):
+        return to_literal(value)[1]
+    if has_cells or not isinstance(value, int | float | Decimal) or value >= 0:
+        return value
+    return value.copy_abs() if isinstance(value, Decimal) else -value
+
+
+def convert_numbers(values: Sequence[Value], numbers: Collection[int]) -> Sequence[Value]:
+    """Convert the strings at these positions to numbers, if they spell one in the standard way."""
+    return [_to_number(value) if at in numbers else value for at, value in enumerate(values)] if numbers else values
+
+
+def _to_number(value: Value) -> Value:
+    if not isinstance(value, str) or (match := _NUMBER.fullmatch(value)) is None:
+        return value
+    return Decimal(value) if match[1] else int(value)
+
+
+def try_bind_as_numbers(statement: Statement, numbers: frozenset[int]) -> Statement | None:
+    """Return `statement` with numbers for the strings at these placeholders, or None if none of them spells one."""
+    tokens, literals = list(statement.tokens), dict(statement.literals)
+    for index, token in enumerate(tokens):
+        if isinstance(token, BoundText) and token.number in numbers:
+            kind, value, text = to_literal(_to_number(literals[index][1]))
+            if kind != "s":
+                tokens[index], literals[index] = text, (kind, value)
+    literals = {index: literal for index, literal in literals.items() if literal[0]}
+    return None if tokens == statement.tokens else replace(statement, tokens=tokens, literals=literals)
+
+
+def bind(statement: Statement, values: Sequence[Value]) -> Statement:
+    """Return `statement` with each ``?`` replaced by a value. Raises 1210 if the number of values is wrong."""
+    if len(values) != statement.param_count:
+        raise mysql_error(1210, "EXECUTE")
+    remaining = enumerate(values)
+    tokens, literals = list(statement.tokens), {}
+    numeric = set()
+    for index, (kind, value) in statement.literals.items():
+        if kind != "p":
+            literals[index] = (kind, value)
+            continue
+        number, value = next(remaining)
+        if isinstance(value, str | float) and _is_limit_argument(tokens, index):
+            numeric.add(number)
+            value = _row_count(value)
+        elif isinstance(value, dt.date) and tokens[index - 2][:20].upper() == "UNIX_TIMESTAMP":
+            value = f"{value:%Y-%m-%d %H:%M:%S.%f}"  # MySQL types this parameter as DATETIME(6).
+        bound_kind, bound_value, tokens[index] = to_literal(value)
+        if bound_kind == "s":
+            tokens[index] = BoundText.mark(tokens[index], number)
+        if bound_kind:
+            literals[index] = (bound_kind, bound_value)
+    # The hand-written parsers read the text, so it must contain the values.
+    text = (
+        statement.text if statement.type in PARAMETERIZED_STATEMENTS or not statement.param_count else " ".join(tokens)
+    )
+    positions = frozenset(index for index, (kind, _) in statement.literals.items() if kind == "p")
+    bound = Statement(text, tokens, literals, statement.type, bound_positions=positions, hints=statement.hints)
+    bound.numeric_placeholders = frozenset(numeric)
+    return bound
+
+
+def _is_limit_argument(tokens: Sequence[str], index: int) -> bool:
+    """Return True if the token at `index` is an argument of LIMIT or OFFSET."""
+    before = index - 3 if tokens[index - 1] == "," else index - 1
+    return tokens[before].upper() in ("LIMIT", "OFFSET")
+
+
+def _row_count(value: str | float) -> Value:
+    """Convert a LIMIT argument that was bound as a DOUBLE or string. Raises 1210 unless it is an integer >= 0."""
+    try:
+        number = int(value)
+    except (ValueError, OverflowError):
+        raise mysql_error(1210, "EXECUTE") from None
+    if number < 0 or number != float(value):
+        raise mysql_error(1210, "EXECUTE")
+    return number

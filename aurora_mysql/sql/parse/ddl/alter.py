@@ -1,0 +1,225 @@
+"""Parse ALTER TABLE into a list of actions."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.parse.ddl.columns import parse_charset_name, parse_column, parse_default_literal
+from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, ColumnSpec, ForeignKeySpec, KeySpec
+from aurora_mysql.sql.parse.ddl.partitions import PartitionAction, parse_partition_action
+from aurora_mysql.sql.parse.ddl.tables import parse_key_or_constraint, parse_table_options
+from aurora_mysql.sql.parse.grammar.statements import parse_enclosed_expression
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+
+#: NOCOPY is a MariaDB extension.
+_ALGORITHM_AND_LOCK_VALUES = {
+    "ALGORITHM": ("INSTANT", "INPLACE", "COPY", "NOCOPY"),
+    "LOCK": ("NONE", "SHARED", "EXCLUSIVE"),
+}
+
+
+@dataclass
+class AlterAction:
+    """One action of an ALTER TABLE. `kind` determines which other fields are used."""
+
+    kind: str
+    name: str = ""
+    new_name: str = ""
+    column: ColumnSpec | None = None
+    key: KeySpec | None = None
+    foreign_key: ForeignKeySpec | None = None
+    check: CheckSpec | None = None
+    target: tuple[str, str] = ("", "")
+    default: str = ""
+    default_kind: str = ""
+    flag: bool = True
+    charset: str | None = None
+    collation: str | None = None
+
+
+@dataclass
+class AlterSpec:
+    database: str
+    name: str
+    actions: list[AlterAction] = field(default_factory=list)
+    options: dict[str, str] = field(default_factory=dict)
+    keys_switched: bool = False
+    #: Rebuild the table even if no action requires it (FORCE).
+    force_rebuild: bool = False
+    partitions: PartitionAction | None = None
+    #: The ALGORITHM and LOCK clauses that ask not to copy the table or not to block writes.
+    online_clauses: list[str] = field(default_factory=list)
+    has_order: bool = False
+
+    @property
+    def columns(self) -> list[ColumnSpec]:
+        """The definitions of the columns that the statement adds or changes."""
+        return [action.column for action in self.actions if action.column is not None]
+
+    def add(
+        self,
+        kind: str,
+        *,
+        name: str = "",
+        new_name: str = "",
+        column: ColumnSpec | None = None,
+        key: KeySpec | None = None,
+    ) -> AlterAction:
+        action = AlterAction(kind, name, new_name, column, key)
+        self.actions.append(action)
+        return action
+
+
+def parse_alter_table(cur: TokenCursor) -> AlterSpec:
+    """Parse ALTER TABLE, with the cursor after those keywords."""
+    spec = AlterSpec(*cur.expect_name())
+    while not cur.at_end and not cur.peek_op(";"):
+        _parse_action(cur, spec)
+        if not cur.accept_op(",") and not cur.at_end and not cur.peek_op(";"):
+            raise cur.syntax_error()
+    cur.expect_end()
+    return spec
+
+
+def _parse_action(cur: TokenCursor, spec: AlterSpec) -> None:
+    partitions = parse_partition_action(cur)
+    if partitions is not None:
+        spec.partitions = partitions
+    elif cur.accept_word("ADD"):
+        _parse_add(cur, spec)
+    elif cur.accept_word("DROP"):
+        _parse_drop(cur, spec)
+    elif cur.accept_word("MODIFY"):
+        cur.accept_word("COLUMN")
+        name = cur.expect_ident()
+        spec.add("change column", name=name, column=parse_column(cur, name))
+    elif cur.accept_word("CHANGE"):
+        cur.accept_word("COLUMN")
+        name = cur.expect_ident()
+        spec.add("change column", name=name, column=parse_column(cur, cur.expect_ident()))
+    elif cur.accept_word("RENAME"):
+        _parse_rename(cur, spec)
+    elif cur.accept_word("ALTER"):
+        _parse_alter(cur, spec)
+    elif cur.accept_word("CONVERT", "TO"):
+        action = spec.add("convert")
+        if not (cur.accept_word("CHARACTER", "SET") or cur.accept_word("CHARSET")):
+            raise cur.syntax_error()
+        action.charset = parse_charset_name(cur)
+        if cur.accept_word("COLLATE"):
+            cur.accept_op("=")
+            action.collation = parse_charset_name(cur)
+    elif cur.accept_word("ORDER", "BY"):
+        cur.parse_list(lambda: (cur.expect_name(), cur.accept_any("ASC", "DESC")))
+        spec.has_order = True
+    elif cur.accept_any("ENABLE", "DISABLE"):
+        cur.expect_word("KEYS")
+        spec.keys_switched = True
+    elif cur.accept_word("FORCE"):
+        spec.force_rebuild = True
+    elif cur.peek_any("ALGORITHM", "LOCK"):
+        parse_algorithm_or_lock(cur, spec)
+    elif cur.accept_any("WITH", "WITHOUT"):
+        cur.expect_word("VALIDATION")
+    elif cur.peek_any("DISCARD", "IMPORT", "SECONDARY_LOAD", "SECONDARY_UNLOAD"):
+        raise unsupported(f"ALTER TABLE ... {cur.next().upper}")
+    elif not parse_table_options(cur, spec.options):
+        raise cur.syntax_error()
+
+
+def _parse_add(cur: TokenCursor, spec: AlterSpec) -> None:
+    keys: list[KeySpec] = []
+    foreign_keys: list[ForeignKeySpec] = []
+    checks: list[CheckSpec] = []
+    if not cur.peek_word("COLUMN") and parse_key_or_constraint(cur, keys, foreign_keys, checks):
+        for key in keys:
+            spec.add("add key", key=key)
+        for foreign_key in foreign_keys:
+            spec.add("add foreign key").foreign_key = foreign_key
+        for check in checks:
+            spec.add("add check").check = check
+        return
+    cur.accept_word("COLUMN")
+    if cur.accept_op("("):
+        while True:
+            spec.add("add column", column=parse_column(cur, cur.expect_ident(), allow_position=False))
+            if not cur.accept_op(","):
+                break
+        cur.expect_op(")")
+        return
+    spec.add("add column", column=parse_column(cur, cur.expect_ident()))
+
+
+def _parse_drop(cur: TokenCursor, spec: AlterSpec) -> None:
+    if cur.accept_word("PRIMARY", "KEY"):
+        spec.add("drop key", name="PRIMARY")
+    elif cur.accept_any("INDEX", "KEY"):
+        spec.add("drop key", name=cur.expect_ident())
+    elif cur.accept_word("FOREIGN", "KEY"):
+        spec.add("drop foreign key", name=cur.expect_ident())
+    elif cur.accept_word("CHECK"):
+        spec.add("drop check", name=cur.expect_ident())
+    elif cur.accept_word("CONSTRAINT"):
+        spec.add("drop constraint", name=cur.expect_ident())
+    else:
+        cur.accept_word("COLUMN")
+        spec.add("drop column", name=cur.expect_ident())
+        cur.accept_any("RESTRICT", "CASCADE")
+
+
+def _parse_rename(cur: TokenCursor, spec: AlterSpec) -> None:
+    if cur.accept_word("COLUMN"):
+        name = cur.expect_ident()
+        cur.expect_word("TO")
+        spec.add("rename column", name=name, new_name=cur.expect_ident())
+    elif cur.accept_any("INDEX", "KEY"):
+        name = cur.expect_ident()
+        cur.expect_word("TO")
+        spec.add("rename key", name=name, new_name=cur.expect_ident())
+    else:
+        cur.accept_any("TO", "AS")
+        cur.accept_op("=")
+        spec.add("rename table").target = cur.expect_name()
+
+
+def _parse_alter(cur: TokenCursor, spec: AlterSpec) -> None:
+    if cur.accept_word("INDEX"):
+        action = spec.add("key visibility", name=cur.expect_ident())
+        action.flag = cur.accept_any("VISIBLE", "INVISIBLE") == "VISIBLE"
+        return
+    if cur.accept_any("CHECK", "CONSTRAINT"):
+        action = spec.add("check enforcement", name=cur.expect_ident())
+        action.flag = not cur.accept_word("NOT")
+        cur.expect_word("ENFORCED")
+        return
+    cur.accept_word("COLUMN")
+    action = spec.add("column default", name=cur.expect_ident())
+    if cur.accept_word("DROP", "DEFAULT"):
+        return
+    cur.expect_word("SET")
+    if cur.accept_word("VISIBLE"):
+        action.kind = "column visibility"
+    elif cur.accept_word("INVISIBLE"):
+        action.kind, action.flag = "column visibility", False
+    else:
+        cur.expect_word("DEFAULT")
+        if cur.accept_word("NULL"):
+            action.default_kind = "null"
+        elif cur.peek_op("("):
+            action.default, action.default_kind = parse_enclosed_expression(cur), "expression"
+        else:
+            action.default, action.default_kind = parse_default_literal(cur), "literal"
+
+
+def parse_algorithm_or_lock(cur: TokenCursor, spec: AlterSpec) -> None:
+    """Parse an ALGORITHM or LOCK clause into `spec`. Raises 1800 or 1801 for an unknown value."""
+    word = cur.expect_any(*_ALGORITHM_AND_LOCK_VALUES)
+    cur.accept_op("=")
+    if cur.accept_word("DEFAULT"):
+        return
+    name = cur.expect_ident()
+    if name.upper() not in _ALGORITHM_AND_LOCK_VALUES[word]:
+        raise mysql_error(1801, name) if word == "LOCK" else mysql_error(1800, name)
+    if name.upper() in ("INSTANT", "INPLACE", "NOCOPY", "NONE"):
+        spec.online_clauses.append(f"{word}={name.upper()}")

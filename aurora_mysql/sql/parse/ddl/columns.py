@@ -1,0 +1,386 @@
+"""Parse column types and column attributes."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from aurora_mysql.catalog.collations.charsets import get_charset
+from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.catalog.type_names import CHARACTER_TYPES, GEOMETRY_TYPES
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.spatial.reference_systems import MAX_SRID, get_system
+from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, ColumnSpec
+from aurora_mysql.sql.parse.grammar.statements import check_expression, parse_enclosed_expression
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+
+_SYNONYMS = {
+    "INTEGER": "int", "INT1": "tinyint", "INT2": "smallint", "INT3": "mediumint", "INT4": "int", "INT8": "bigint",
+    "MIDDLEINT": "mediumint", "DEC": "decimal", "NUMERIC": "decimal", "FIXED": "decimal", "REAL": "double",
+    "FLOAT4": "float", "FLOAT8": "double", "CHARACTER": "char", "NCHAR": "char", "NVARCHAR": "varchar",
+    "VARCHARACTER": "varchar",
+}  # fmt: skip
+_BASE_TYPES = {
+    "TINYINT", "SMALLINT", "MEDIUMINT", "INT", "BIGINT", "DECIMAL", "FLOAT", "DOUBLE", "BIT", "CHAR", "VARCHAR",
+    "BINARY", "VARBINARY", "TINYTEXT", "TEXT", "MEDIUMTEXT", "LONGTEXT", "TINYBLOB", "BLOB", "MEDIUMBLOB", "LONGBLOB",
+    "ENUM", "SET", "JSON", "DATE", "DATETIME", "TIMESTAMP", "TIME", "YEAR",
+}  # fmt: skip
+_INTEGERS = {"tinyint", "smallint", "mediumint", "int", "bigint"}
+_SIZE_PREFIXES = ("tiny", "", "medium", "long")
+_TEMPORAL = {"datetime", "timestamp", "time"}
+_NOW = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
+
+
+def parse_column(cur: TokenCursor, name: str, *, allow_position: bool = True) -> ColumnSpec:
+    """Parse a column definition, with the cursor after its name. `allow_position` permits FIRST and AFTER."""
+    spec = _parse_type_spec(cur, name)
+    _parse_attributes(cur, spec)
+    if allow_position and cur.accept_word("FIRST"):
+        spec.first = True
+    elif allow_position and cur.accept_word("AFTER"):
+        spec.after = cur.expect_ident()
+    return spec
+
+
+def parse_type(cur: TokenCursor) -> ColumnType:
+    """Parse the type of a variable or parameter, including its character set."""
+    spec = _parse_type_spec(cur, "")
+    charset = spec.charset
+    if cur.accept_word("CHARACTER", "SET") or cur.accept_any("CHARSET"):
+        charset = parse_charset_name(cur)
+    collation = parse_charset_name(cur) if cur.accept_word("COLLATE") else None
+    if spec.type.name not in CHARACTER_TYPES:
+        return spec.type
+    resolved = get_charset(charset or "utf8mb4")
+    return replace(spec.type, charset=resolved.name, collation=collation or resolved.default_collation)
+
+
+def _parse_type_spec(cur: TokenCursor, name: str) -> ColumnSpec:
+    token = cur.next()
+    if token.kind != "word":
+        cur.position -= 1
+        raise cur.syntax_error()
+    word = token.upper
+    unsigned = False
+    if word.lower() in GEOMETRY_TYPES or word == "GEOMETRYCOLLECTION":
+        return ColumnSpec(name, ColumnType(word.lower().replace("geometrycollection", "geomcollection")))
+    if word == "SERIAL":
+        spec = ColumnSpec(name, ColumnType("bigint", unsigned=True), nullable=False, auto_increment=True)
+        spec.unique = True
+        return spec
+    if word in ("BOOL", "BOOLEAN"):
+        return ColumnSpec(name, ColumnType("tinyint", 1))
+    national = False
+    if word == "NATIONAL":
+        national = True
+        word = cur.next().upper
+    national = national or word in ("NCHAR", "NVARCHAR")
+    if word == "LONG":
+        if not (cur.accept_word("CHAR", "VARYING") or cur.accept_word("CHARACTER", "VARYING")):
+            cur.accept_any("VARCHAR", "VARCHARACTER")
+        base = "mediumblob" if cur.accept_any("VARBINARY", "BYTE") else "mediumtext"
+    else:
+        base = _SYNONYMS.get(word, word.lower() if word in _BASE_TYPES else "")
+        if not base:
+            cur.position -= 1
+            raise cur.syntax_error()
+    if base == "double":
+        cur.accept_word("PRECISION")
+    if base == "char" and not national and cur.accept_word("BYTE"):
+        base = "binary"
+    if base == "char" and cur.accept_any("VARYING"):
+        base = "varchar"
+    length, scale = None, None
+    values: tuple[str, ...] = ()
+    if base in ("enum", "set"):
+        values = _parse_members(cur)
+    elif cur.accept_op("("):
+        length = cur.expect_integer()
+        if base in ("decimal", "float", "double") and cur.accept_op(","):
+            scale = cur.expect_integer()
+        cur.expect_op(")")
+    zerofill = False
+    if base in _INTEGERS or base in ("decimal", "float", "double"):
+        while modifier := cur.accept_any("UNSIGNED", "SIGNED", "ZEROFILL"):
+            zerofill = zerofill or modifier == "ZEROFILL"
+            unsigned = unsigned or modifier != "SIGNED"
+    spec = ColumnSpec(name, ColumnType(base))
+    if national:
+        spec.charset = "utf8mb3"
+    spec.type = _build_type(base, length, scale, unsigned, zerofill, values, name)
+    spec.text_chars = length if base == "text" else None
+    if spec.charset == "binary":
+        spec.charset = None
+    return spec
+
+
+def _parse_members(cur: TokenCursor) -> tuple[str, ...]:
+    cur.expect_op("(")
+    values = cur.parse_list(lambda: _parse_member(cur).rstrip(" "))
+    cur.expect_op(")")
+    return tuple(values)
+
+
+def _parse_member(cur: TokenCursor) -> str:
+    """Parse a string, or a hexadecimal literal of UTF-8 text."""
+    token = cur.peek()
+    if token is None or token.kind != "hex":
+        return cur.expect_string()
+    try:
+        member: str = token.value.decode()
+    except UnicodeDecodeError:
+        raise cur.syntax_error() from None
+    cur.next()
+    return member
+
+
+def _build_type(
+    base: str,
+    length: int | None,
+    scale: int | None,
+    unsigned: bool,
+    zerofill: bool,
+    values: tuple[str, ...],
+    name: str,
+) -> ColumnType:
+    if base in _INTEGERS:
+        if length is not None and length > 255:
+            raise mysql_error(1439, name, 255)
+        # MySQL 8.0 keeps the width of TINYINT(1) and of ZEROFILL columns only.
+        widths = {"tinyint": 3, "smallint": 5, "mediumint": 8, "int": 10, "bigint": 20}
+        display_width = (length if length is not None else widths[base]) if zerofill else None
+        if base == "tinyint" and length == 1 and not unsigned:
+            display_width = 1
+        return ColumnType(base, display_width, unsigned=unsigned, zerofill=zerofill)
+    if base == "decimal":
+        precision, digits = (10 if length in (None, 0) else length), scale or 0
+        assert precision is not None
+        if digits > 30:
+            raise mysql_error(1425, digits, name, 30)
+        if precision > 65:
+            raise mysql_error(1426, precision, name, 65)
+        if digits > precision:
+            raise mysql_error(1427, name)
+        return ColumnType(base, precision, digits, unsigned=unsigned, zerofill=zerofill)
+    if base in ("float", "double"):
+        if base == "float" and length is not None and scale is None:
+            if length > 53:
+                raise mysql_error(1063, name)
+            return ColumnType("double" if length > 24 else "float", unsigned=unsigned, zerofill=zerofill)
+        if length is not None and scale is not None and scale > length:
+            raise mysql_error(1427, name)
+        return ColumnType(base, length, scale, unsigned=unsigned, zerofill=zerofill)
+    if base == "bit":
+        width = length if length is not None else 1
+        if width > 64 or width == 0:
+            raise mysql_error(1439, name, 64)
+        return ColumnType("bit", width)
+    if base in _TEMPORAL:
+        if length is not None and length > 6:
+            raise mysql_error(1426, length, name, 6)
+        return ColumnType(base, scale=length or None)
+    if base in ("char", "binary"):
+        size = 1 if length is None else length
+        if size > 255:
+            raise mysql_error(1074, name, 255)
+        return ColumnType(base, size)
+    if base in ("text", "blob") and length is not None:
+        limits = (255, 65535, 16777215, 4294967295)
+        step = 4 if base == "text" else 1
+        for prefix, limit in zip(_SIZE_PREFIXES, limits, strict=True):
+            if length * step <= limit or (prefix == "long" and length <= limit):
+                return ColumnType(prefix + base)
+        raise mysql_error(1439, name, 4294967295)
+    if base in ("varchar", "varbinary"):
+        return ColumnType(base, length)
+    if base == "set" and len(values) > 64:
+        raise mysql_error(1097, name)
+    return ColumnType(base, values=values)
+
+
+def _charset_clause(cur: TokenCursor) -> str | None:
+    if cur.accept_word("CHARACTER", "SET") or cur.accept_word("CHARSET"):
+        cur.accept_op("=")
+        return parse_charset_name(cur)
+    return None
+
+
+def parse_charset_name(cur: TokenCursor) -> str:
+    """Parse the name of a character set or collation, quoted or not."""
+    return cur.accept_string() or cur.expect_ident_or_keyword()
+
+
+def _parse_attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
+    while True:
+        charset = _charset_clause(cur)
+        if charset is not None:
+            spec.charset = get_charset(charset).name
+        elif cur.accept_word("COLLATE"):
+            spec.collation, spec.binary_collation = parse_charset_name(cur), False
+        elif spec.type.name in CHARACTER_TYPES and cur.accept_word("BINARY"):
+            spec.collation, spec.binary_collation = f"{spec.charset or 'utf8mb4'}_bin", True
+        elif cur.accept_word("ASCII"):
+            spec.charset = "latin1"
+        elif cur.accept_word("UNICODE"):
+            spec.charset = "ucs2"
+        elif cur.accept_word("NOT", "NULL"):
+            spec.nullable = False
+        elif cur.accept_word("NULL"):
+            spec.nullable = True
+        elif cur.accept_word("DEFAULT"):
+            _parse_default(cur, spec)
+        elif cur.accept_word("ON", "UPDATE"):
+            spec.on_update = _parse_current_timestamp(cur, spec, 1294)
+        elif cur.accept_word("AUTO_INCREMENT"):
+            spec.auto_increment = True
+        elif cur.accept_word("SERIAL", "DEFAULT", "VALUE"):
+            spec.auto_increment, spec.nullable, spec.unique = True, False, True
+        elif cur.accept_word("UNIQUE"):
+            cur.accept_word("KEY")
+            spec.unique = True
+        elif cur.accept_word("PRIMARY"):
+            cur.expect_word("KEY")
+            spec.primary = True
+        elif cur.accept_word("KEY"):
+            spec.primary = True
+        elif cur.accept_word("COMMENT"):
+            spec.comment = cur.expect_string()
+        elif cur.accept_any("COLUMN_FORMAT", "STORAGE"):
+            cur.expect_any("FIXED", "DYNAMIC", "DISK", "MEMORY", "DEFAULT")
+        elif cur.accept_word("SRID"):
+            spec.type = replace(spec.type, srid=_parse_srid(cur, spec))
+        elif cur.accept_word("VISIBLE"):
+            spec.invisible = False
+        elif cur.accept_word("INVISIBLE"):
+            spec.invisible = True
+        elif cur.accept_word("REFERENCES"):
+            _ignore_references(cur)
+        elif cur.peek_word("CONSTRAINT") or cur.peek_word("CHECK"):
+            name = ""
+            if cur.accept_word("CONSTRAINT") and not cur.peek_word("CHECK"):
+                name = cur.expect_ident()
+            spec.checks.append(replace(parse_check(cur, name), column=spec.name))
+        elif cur.peek_word("GENERATED") or cur.peek_word("AS"):
+            cur.accept_word("GENERATED", "ALWAYS")
+            cur.expect_word("AS")
+            spec.generated = parse_enclosed_expression(cur)
+            spec.generated_stored = cur.accept_any("VIRTUAL", "STORED", "PERSISTENT") in ("STORED", "PERSISTENT")
+        else:
+            return
+
+
+def _parse_srid(cur: TokenCursor, spec: ColumnSpec) -> int:
+    srid = cur.expect_integer()
+    if spec.type.name not in GEOMETRY_TYPES:
+        raise mysql_error(1221, "SRID", "non-geometry column")
+    if srid > MAX_SRID:
+        raise mysql_error(1690, "SRID", "SRID")
+    return get_system(srid).srid
+
+
+def parse_check(cur: TokenCursor, name: str) -> CheckSpec:
+    """Parse ``CHECK (expr) [[NOT] ENFORCED]``."""
+    cur.expect_word("CHECK")
+    check = CheckSpec(name, parse_enclosed_expression(cur))
+    if cur.accept_word("NOT", "ENFORCED"):
+        check.enforced = False
+    else:
+        cur.accept_word("ENFORCED")
+    return check
+
+
+def _ignore_references(cur: TokenCursor) -> None:
+    """Parse an inline REFERENCES clause, which has no effect, as in MySQL 8.0."""
+    cur.expect_name()
+    if cur.peek_op("("):
+        cur.skip_parentheses()
+    while cur.accept_any("MATCH", "ON"):
+        if cur.accept_any("DELETE", "UPDATE"):
+            parse_reference_action(cur)
+        else:
+            cur.expect_any("FULL", "PARTIAL", "SIMPLE")
+
+
+def parse_reference_action(cur: TokenCursor) -> str:
+    if cur.accept_word("SET", "NULL"):
+        return "SET NULL"
+    if cur.accept_word("SET", "DEFAULT"):
+        return "SET DEFAULT"
+    if cur.accept_word("NO", "ACTION"):
+        return "NO ACTION"
+    action = cur.accept_any("CASCADE", "RESTRICT")
+    if action is None:
+        raise cur.syntax_error()
+    return action
+
+
+def _parse_default(cur: TokenCursor, spec: ColumnSpec) -> None:
+    if cur.accept_word("NULL"):
+        spec.default, spec.default_kind = "", "null"
+        return
+    if cur.peek_any(*_NOW):
+        spec.default, spec.default_kind = _parse_current_timestamp(cur, spec, 1067), "now"
+        return
+    if cur.peek_op("("):
+        spec.default, spec.default_kind = parse_enclosed_expression(cur), "expression"
+        return
+    call = _parse_default_call(cur)
+    if call:
+        spec.default, spec.default_kind = call, "expression"
+        return
+    spec.default, spec.default_kind = parse_default_literal(cur), "literal"
+
+
+def _parse_default_call(cur: TokenCursor) -> str:
+    """Parse a default that is an unparenthesized function call, as in MariaDB's dumps. Return '' if there is none."""
+    name, following = cur.peek(), cur.peek(1)
+    if name is None or name.kind != "word" or following is None or following.text != "(":
+        return ""
+    start = cur.position
+    cur.next()
+    cur.skip_parentheses()
+    call = cur.text_between(start, cur.position)
+    check_expression(call)
+    return call
+
+
+def parse_default_literal(cur: TokenCursor) -> str:
+    """Parse a literal and return its SQL text, such as ``-1.5``, ``'a'`` or ``x'41'``. ``TRUE`` becomes ``1``."""
+    sign = cur.accept_op("-", "+") or ""
+    token = cur.next()
+    if token.kind == "number":
+        return ("-" if sign == "-" else "") + token.text
+    if sign:
+        cur.position -= 1
+        raise cur.syntax_error()
+    if token.kind == "word" and token.upper in ("TRUE", "FALSE"):
+        return "1" if token.upper == "TRUE" else "0"
+    if token.kind == "word" and token.upper in ("DATE", "TIME", "TIMESTAMP") and cur.peek() is not None:
+        token = cur.next()
+    if token.kind == "string" and isinstance(token.value, str):
+        return quote_string(token.value)
+    if token.kind in ("bit", "hex", "string"):
+        return token.text
+    cur.position -= 1
+    raise cur.syntax_error()
+
+
+def quote_string(value: str) -> str:
+    """Return `value` as a MySQL string literal, escaped as in SHOW CREATE TABLE."""
+    escaped = value.replace("\\", "\\\\").replace("'", "''").replace("\0", "\\0")
+    return "'" + escaped.replace("\n", "\\n").replace("\r", "\\r") + "'"
+
+
+def _parse_current_timestamp(cur: TokenCursor, spec: ColumnSpec, errno: int) -> str:
+    word = cur.accept_any(*_NOW)
+    if word is None:
+        raise cur.syntax_error()
+    digits = 0
+    if cur.accept_op("("):
+        if not cur.peek_op(")"):
+            digits = cur.expect_integer()
+        cur.expect_op(")")
+    elif word == "NOW":
+        raise cur.syntax_error()
+    if spec.type.name not in ("datetime", "timestamp") or digits != (spec.type.scale or 0):
+        raise mysql_error(errno, spec.name)
+    return "CURRENT_TIMESTAMP" + (f"({digits})" if digits else "")

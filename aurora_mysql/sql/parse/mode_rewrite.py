@@ -1,0 +1,134 @@
+"""Apply the sql_mode flags that change syntax, so that later stages see a single dialect.
+
+With ANSI_QUOTES, ``SELECT "a"`` becomes ``SELECT `a` `` in the SQL text. With PIPES_AS_CONCAT and HIGH_NOT_PRECEDENCE,
+the tokens ``||`` and NOT are replaced by other operators. With NO_BACKSLASH_ESCAPES, the backslashes in strings are
+doubled in statements whose text is parsed again or stored. A stored program keeps its text and its sql_mode instead.
+"""
+
+from __future__ import annotations
+
+import re
+
+from aurora_mysql.sql.parse.ddl.pipes import pipes_to_concat
+from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, names_program, split
+
+#: The stand-in for ``||`` as concatenation. The tokenizer never produces this token from client text.
+CONCATENATION = "&>"
+
+_QUOTED = re.compile(
+    r"""'(?:[^'\\]|\\.|'')*'|`(?:[^`]|``)*`|--(?=\s)[^\n]*|\#[^\n]*|/\*(?![!+]).*?\*/|"(?P<name>(?:[^"]|"")*)\"""",
+    re.DOTALL,
+)
+_QUOTED_WITHOUT_ESCAPES = re.compile(
+    r"""'[^']*+'|`[^`]*+`|--(?=\s)[^\n]*|\#[^\n]*|/\*(?![!+]).*?\*/|"(?P<name>(?:[^"]|"")*+)\"""", re.DOTALL
+)
+#: After these tokens, or at the start of a statement, NOT is a prefix operator.
+_BEFORE_OPERAND = frozenset(
+    ("SELECT", "WHERE", "AND", "OR", "XOR", "ON", "HAVING", "WHEN", "THEN", "ELSE", "NOT", "DISTINCT", "BETWEEN", "IF",
+     "BY", "SET", "RETURN", "CASE", "IN", "LIKE", "DIV", "MOD", "BINARY",
+     "(", ",", "=", "<", ">", "<=", ">=", "<>", "!=", "<=>", ":=", "+", "-", "*", "/", "%", "!", "&&", "||", "&", "|",
+     CONCATENATION)
+)  # fmt: skip
+_PLAIN_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_$]*")
+_SYNTAX_BITS = (
+    SqlMode.ANSI_QUOTES | SqlMode.NO_BACKSLASH_ESCAPES | SqlMode.PIPES_AS_CONCAT | SqlMode.REAL_AS_FLOAT
+    | SqlMode.HIGH_NOT_PRECEDENCE
+).value  # fmt: skip
+
+
+def split_in_mode(sql: str, mode: SqlMode) -> list[Statement]:
+    """Split SQL text into statements according to the sql_mode `mode`.
+
+    Raises:
+        MySQLError: 1064.
+    """
+    if not mode.value & _SYNTAX_BITS:
+        return split(sql)
+    if SqlMode.ANSI_QUOTES in mode and '"' in sql:
+        sql = ansi_to_backticks(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
+    statements = split(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
+    if SqlMode.NO_BACKSLASH_ESCAPES in mode and "\\" in sql:
+        statements = [
+            statement if is_parsed_in_mode(statement) else split(escape_backslashes(statement.text, mode))[0]
+            for statement in statements
+        ]
+    if SqlMode.PIPES_AS_CONCAT in mode and "||" in sql:
+        statements = [_rewrite_pipes(statement, mode) for statement in statements]
+    if SqlMode.REAL_AS_FLOAT in mode:
+        for statement in statements:
+            statement.tokens[:] = ["FLOAT" if p.upper() == "REAL" else p for p in statement.tokens]
+    if SqlMode.HIGH_NOT_PRECEDENCE in mode:
+        for statement in statements:
+            _rewrite_not(statement)
+    return statements
+
+
+def is_parsed_in_mode(statement: Statement) -> bool:
+    """Return True if the statement's planner uses its tokens, or reads its text according to the sql_mode."""
+    is_program = statement.type in ("CREATE", "ALTER") and names_program(statement.tokens)
+    return statement.type in PARAMETERIZED_STATEMENTS or statement.type == "LOAD" or is_program
+
+
+def escape_backslashes(sql: str, mode: SqlMode) -> str:
+    """Rewrite text that was written for `mode` so that its strings keep their values if a backslash is an escape."""
+    if SqlMode.NO_BACKSLASH_ESCAPES not in mode:
+        return sql
+    quotes = "'" if SqlMode.ANSI_QUOTES in mode else "'\""
+    return _QUOTED_WITHOUT_ESCAPES.sub(lambda m: m[0].replace("\\", "\\\\") if m[0][0] in quotes else m[0], sql)
+
+
+def ansi_to_backticks(sql: str, *, backslash: bool = True) -> str:
+    """Replace the double quotes around identifiers (ANSI_QUOTES) with backticks."""
+
+    def to_backticks(match: re.Match[str]) -> str:
+        name = match.group("name")
+        if name is None:
+            return match.group()
+        return "`" + name.replace('""', '"').replace("`", "``") + "`"
+
+    return (_QUOTED if backslash else _QUOTED_WITHOUT_ESCAPES).sub(to_backticks, sql)
+
+
+def quote_for_mode(text: str, mode: SqlMode, *, quotes_all: bool = True) -> str:
+    """Quote the identifiers in SHOW CREATE's output for the sql_mode `mode`: ANSI_QUOTES uses double quotes.
+
+    Without `quotes_all` (sql_quote_show_create), only keywords and names with special characters keep their quotes.
+    """
+    if SqlMode.ANSI_QUOTES not in mode and quotes_all:
+        return text
+
+    def requote(match: re.Match[str]) -> str:
+        quoted, name = match.group(), match.group()[1:-1]
+        if quoted[0] != "`":
+            return quoted
+        if not quotes_all and _PLAIN_NAME.fullmatch(name) and name.upper() not in KEYWORDS:
+            return name
+        return '"' + name.replace("``", "`").replace('"', '""') + '"' if SqlMode.ANSI_QUOTES in mode else quoted
+
+    return _QUOTED.sub(requote, text)
+
+
+def _rewrite_pipes(statement: Statement, mode: SqlMode) -> Statement:
+    tokens = statement.tokens
+    if "||" not in tokens:
+        return statement
+    if statement.type not in PARAMETERIZED_STATEMENTS:  # its parser reads the text, not the tokens
+        backslash = SqlMode.NO_BACKSLASH_ESCAPES not in mode or not is_parsed_in_mode(statement)
+        return split(pipes_to_concat(statement.text, backslash_escapes=backslash), backslash=backslash)[0]
+    statement.tokens[:] = [
+        CONCATENATION if token == "||" and index not in statement.literals else token
+        for index, token in enumerate(tokens)
+    ]
+    return statement
+
+
+def _rewrite_not(statement: Statement) -> None:
+    tokens = statement.tokens
+    for index, token in enumerate(tokens):
+        if token.upper() != "NOT" or index in statement.literals:
+            continue
+        before = tokens[index - 1].upper() if index else ""
+        if index == 0 or (before in _BEFORE_OPERAND and index - 1 not in statement.literals):
+            tokens[index] = "!"

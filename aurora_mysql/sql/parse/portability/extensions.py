@@ -1,0 +1,122 @@
+"""The forms that this server accepts and MySQL 8.0 rejects, by their first token.
+
+Each warning has the number of MySQL's error. docs/mysql.md lists the forms.
+"""
+
+from __future__ import annotations
+
+from aurora_mysql.sql.parse.portability.window import FormWarning, Rule, TokenWindow
+from aurora_mysql.sql.parse.tokens.keywords import RESERVED_BY_MYSQL
+
+_CURRENT_TIME = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
+_JSON_READERS = ("JSON_LENGTH", "JSON_DEPTH", "JSON_TYPE", "JSON_KEYS", "JSON_EXTRACT", "JSON_CONTAINS")
+_BEFORE_TARGET = ("INTO", "IGNORE", "LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED")
+#: The tokens that can follow a table that has no alias.
+_AFTER_TABLE = (")", ",", "WHERE", "ORDER", "GROUP", "LIMIT", "JOIN", "LEFT", "INNER", "ON")
+
+
+def extension(errno: int, form: str) -> FormWarning:
+    """Return the warning for a form that MySQL rejects with `errno`."""
+    return errno, f"{form} is an extension that MySQL 8.0 rejects."
+
+
+def _is_cast_target(tokens: TokenWindow) -> bool:
+    return (tokens.call, tokens[-1]) in (("CAST", "AS"), ("CONVERT", ","))
+
+
+def _cast_type(tokens: TokenWindow) -> FormWarning | None:
+    return extension(1064, f"A cast to {tokens[0]}") if _is_cast_target(tokens) else None
+
+
+def _cast_digits(tokens: TokenWindow) -> FormWarning | None:
+    return extension(1064, "A cast to DOUBLE(M,D)") if _is_cast_target(tokens) and tokens[1] == "(" else None
+
+
+def _distinct(tokens: TokenWindow) -> FormWarning | None:
+    if tokens[-1] != "(":
+        return None
+    if tokens.call == "JSON_ARRAYAGG":
+        return extension(1064, "DISTINCT in JSON_ARRAYAGG")
+    is_window = tokens.call in ("COUNT", "SUM", "AVG") and tokens[tokens.after_parentheses(-1)] == "OVER"
+    return extension(1235, "DISTINCT in a window function") if is_window else None
+
+
+def _window_position(tokens: TokenWindow) -> FormWarning | None:
+    is_position = tokens.call == "OVER" and tokens[1].isdigit() and tokens[2] in (")", ",", "ASC", "DESC", "ORDER")
+    return extension(3592, "A number in a window's ORDER BY or PARTITION BY") if is_position else None
+
+
+def _is_count(tokens: TokenWindow, offset: int) -> bool:
+    """Return True if the argument at `offset` is a literal or a variable, as MySQL requires of a number of rows."""
+    return (tokens[offset].isdigit() or tokens[offset].startswith("@")) and tokens[offset + 1] in (",", ")")
+
+
+def _ntile(tokens: TokenWindow) -> FormWarning | None:
+    return extension(1064, "An expression in NTILE") if tokens[1] == "(" and not _is_count(tokens, 2) else None
+
+
+def _lag(tokens: TokenWindow) -> FormWarning | None:
+    depth = 0
+    for offset in range(1, tokens.after_parentheses(1)):
+        depth += (tokens[offset] == "(") - (tokens[offset] == ")")
+        if depth == 1 and tokens[offset] == ",":
+            return None if _is_count(tokens, offset + 1) else extension(1064, f"An expression as {tokens[0]}'s offset")
+    return None
+
+
+def _arrow(tokens: TokenWindow) -> FormWarning | None:
+    return extension(1064, f"{tokens[0]} after an expression") if tokens[-1][:1] in "'\")@" else None
+
+
+def _json_number(tokens: TokenWindow) -> FormWarning | None:
+    is_number = tokens[1] == "(" and tokens[2][:1].isdigit() and tokens[3] in (",", ")")
+    return extension(3146, f"A number as the document of {tokens[0]}") if is_number else None
+
+
+def _alias(tokens: TokenWindow) -> FormWarning | None:
+    is_reserved = tokens[1] in RESERVED_BY_MYSQL and tokens[2] in (",", "FROM", "")
+    return extension(1064, f"The name {tokens[1]} without quotes") if is_reserved else None
+
+
+def _reads_target(tokens: TokenWindow) -> FormWarning | None:
+    """Recognize a subquery in an INSERT's values that reads the target table under its own name."""
+    if tokens.type not in ("INSERT", "REPLACE") or not tokens.in_values or {"FROM", "JOIN"} & set(tokens.calls[-8:]):
+        return None
+    target = next(word for word in tokens.words[1:] if word not in _BEFORE_TARGET)
+    is_target = tokens[1].strip("`") == target.strip("`") and tokens[2] in _AFTER_TABLE
+    return extension(1093, "A subquery on the target of an INSERT") if is_target else None
+
+
+def _default(tokens: TokenWindow) -> FormWarning | None:
+    is_call = tokens.defines_table and tokens[1].isidentifier() and tokens[2] == "("
+    is_standard = tokens[1] in _CURRENT_TIME
+    return extension(1064, "A default expression without parentheses") if is_call and not is_standard else None
+
+
+def _persistent(tokens: TokenWindow) -> FormWarning | None:
+    return extension(1064, "PERSISTENT for STORED") if tokens.defines_table and tokens[-1] == ")" else None
+
+
+def _table_type(tokens: TokenWindow) -> FormWarning | None:
+    is_option = tokens.defines_table and not tokens.calls and tokens[1] == "="
+    return extension(1064, "TYPE for ENGINE") if is_option else None
+
+
+RULES: dict[str, Rule] = {
+    **dict.fromkeys(("INT", "INTEGER", "VARCHAR"), _cast_type),
+    "DOUBLE": _cast_digits,
+    "DISTINCT": _distinct,
+    "BY": _window_position,
+    "NTILE": _ntile,
+    "LAG": _lag,
+    "LEAD": _lag,
+    "->": _arrow,
+    "->>": _arrow,
+    **dict.fromkeys(_JSON_READERS, _json_number),
+    "AS": _alias,
+    "FROM": _reads_target,
+    "JOIN": _reads_target,
+    "DEFAULT": _default,
+    "PERSISTENT": _persistent,
+    "TYPE": _table_type,
+}

@@ -1,0 +1,49 @@
+"""Collect a statement's warnings about deprecated forms and extensions in one pass over its tokens."""
+
+from __future__ import annotations
+
+from aurora_mysql.sql.parse.portability import deprecations, extensions
+from aurora_mysql.sql.parse.portability.window import FormWarning, TokenWindow
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, names_program
+
+_SCANNED_TYPES = PARAMETERIZED_STATEMENTS | {"SET", "DO", "CREATE", "ALTER"}
+#: The scan runs on the event loop, so it covers only this many tokens at each end of a long statement.
+_MAX_END_TOKENS = 2000
+_MAX_WORD_CHARS = 70
+_MAX_WARNINGS = 256
+_NOTABLE = frozenset((*deprecations.RULES, *extensions.RULES, "(", ")", "SELECT", "DUPLICATE", "SET", "VALUE"))
+
+
+def find_form_warnings(statement: Statement) -> tuple[FormWarning, ...]:
+    """Return the warnings that the text of a client's statement calls for. Stored programs are not examined."""
+    tokens, is_ddl = statement.tokens, statement.type in ("CREATE", "ALTER")
+    if statement.type not in _SCANNED_TYPES or (is_ddl and names_program(tokens)):
+        return ()
+    if len(tokens) > 2 * _MAX_END_TOKENS:
+        tokens = tokens[:_MAX_END_TOKENS] + tokens[-_MAX_END_TOKENS:]
+    words = [token[:_MAX_WORD_CHARS].upper() for token in tokens]
+    window = TokenWindow(words, statement.type, is_ddl and "TABLE" in words[1:3], [])
+    warnings: list[FormWarning] = []
+    for index in [index for index, word in enumerate(words) if word in _NOTABLE]:
+        word, window.index = words[index], index
+        _track_clause(window, word)
+        # HIGH_NOT_PRECEDENCE has replaced NOT with this token.
+        if word in "()" or window[-1] == "." or (word == "!" and "!" not in statement.text):
+            continue
+        for rules in (deprecations.RULES, extensions.RULES):
+            if word in rules and (warning := rules[word](window)) is not None:
+                warnings.append(warning)
+    return tuple(warnings[:_MAX_WARNINGS])
+
+
+def _track_clause(window: TokenWindow, word: str) -> None:
+    if word == "(":
+        window.calls.append(window[-1])
+    elif word == ")":
+        del window.calls[-1:]
+    elif word == "SELECT":
+        window.defines_table = False
+    elif word == "DUPLICATE" and window[1] == "KEY":
+        window.follows_upsert = window.in_values = True
+    elif word in ("VALUES", "VALUE", "SET") and not window.calls:
+        window.in_values = True

@@ -1,0 +1,1 @@
+"""Shortens huge lists and deep nesting before a statement is parsed."""

@@ -1,0 +1,56 @@
+"""Turn the values that are not literal tokens into literals, so that statements with other such values share a plan.
+
+A bound negative number becomes a minus sign and a literal. ``x'4A'`` becomes ``UNHEX('4A')``, until the planner finds
+that it may be compared with a number, and restores it.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from aurora_mysql.sql.parse.rewrites.list_rewrite import TokenRewriter
+from aurora_mysql.sql.parse.tokens.statement import Statement, parse_number_token
+from aurora_mysql.sql.result import Value
+
+#: The kinds of a lifted hexadecimal literal without and with _binary, until the fingerprint is made.
+HEX_KINDS = ("x", "X")
+_HEX = re.compile(r"[xX]'([0-9A-Fa-f]*)'|0x([0-9A-Fa-f]+)")
+#: Longer literals are left to the code that avoids copying them.
+_MAX_HEX_CHARS = 8195
+
+
+def read_negative(token: str) -> tuple[str, Value] | None:
+    """Return the kind and the absolute value of a token that is a bound negative number."""
+    return parse_number_token(token[1:]) if token[0] == "-" and token[1:2].isdigit() else None
+
+
+def lift_values(statement: Statement) -> Statement:
+    """Lift the values after the select list, whose names refer to literals by their number in the original text."""
+    tokens = statement.tokens
+    candidates = [at for at, token in enumerate(tokens) if token[0] in "-0xX" and at not in statement.literals]
+    if not candidates:
+        return statement
+    start = 0 if statement.type in ("INSERT", "UPDATE", "DELETE") else find_outer_clause(tokens, "FROM")
+    rewriter = TokenRewriter(tokens, statement.literals)
+    for at in (at for at in candidates if at > start and len(tokens[at]) <= _MAX_HEX_CHARS):
+        if (negative := read_negative(tokens[at])) is not None:
+            rewriter.replace(at, at + 1, ("-", negative))
+        elif match := _HEX.fullmatch(tokens[at]):
+            first = at - (tokens[at - 1][:8].lower() == "_binary")
+            if tokens[first - 1][-1] in "=<>(,":
+                literal = (HEX_KINDS[first < at], match[1] or match[2] or "")
+                rewriter.replace(first, at + 1, ("UNHEX", "(", literal, ")"))
+    lifted, literals = rewriter.finish()
+    return replace(statement, tokens=lifted, literals=literals)
+
+
+def find_outer_clause(tokens: list[str], keyword: str) -> int:
+    """Return the position of the first `keyword` outside parentheses, or the end."""
+    depth = 0
+    for position, token in enumerate(tokens):
+        depth += (token == "(") - (token == ")")
+        is_keyword = not depth and len(token) == len(keyword) and token.upper() == keyword
+        if is_keyword and "." not in tokens[position - 1 : position + 2]:
+            return position
+    return len(tokens)

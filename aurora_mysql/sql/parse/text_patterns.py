@@ -1,0 +1,45 @@
+"""Splits a statement into a cache key and its literals, and decides whether that key is safe to cache."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from aurora_mysql.core._native import split_literals
+from aurora_mysql.sql.parse.fingerprint import literal_key
+from aurora_mysql.sql.result import Value
+
+#: Longer texts are not cached.
+LONGEST_CHARS = 4096
+
+
+class Cut(NamedTuple):
+    """A text without its literals, as `core/native/src/literals.rs` finds them.
+
+    Attributes:
+        key: the parts of the text, with the kind of a literal between each two. Comments at its ends are missing.
+        has_unusual_spelling: some literal is not written as `format_literals` would, which a column's name may show.
+    """
+
+    key: tuple[str, ...]
+    literals: list[Value]
+    has_unusual_spelling: bool
+
+
+def cut_any_length(sql: str) -> Cut | None:
+    """Return None if the text must be tokenized. Backslashes are taken for escapes."""
+    found = split_literals(sql)
+    return None if found is None else Cut._make(found)
+
+
+def same_values(some: Sequence[Value], others: Sequence[Value]) -> bool:
+    """Return True if the values are pairwise identical, including their types, signs and scales."""
+    return len(some) == len(others) and all(literal_key(a) == literal_key(b) for a, b in zip(some, others, strict=True))
+
+
+def has_same_literals(found: Cut, lifted: Sequence[Value]) -> bool:
+    """Return True if the tokenizer has found the same literals, apart from NULLs, which stay in the key.
+
+    The caller must know from the tokens that `lifted` are unchanged literals in their order.
+    """
+    return same_values(found.literals, [value for value in lifted if value is not None])

@@ -1,0 +1,396 @@
+"""Split SQL text into tokenized statements, and bind values to their ``?`` placeholders.
+
+A single pass over the tokens parses literals, drops comments, expands version comments and finds the statement
+boundaries.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import math
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from decimal import Decimal
+
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.parse.tokens.lexer import parse_double, parse_integer, syntax_error, unescape
+from aurora_mysql.sql.parse.tokens.literal_lists import try_read_list
+from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS, make_matcher
+from aurora_mysql.sql.result import Value
+
+#: The contents of version comments up to this server version are executed.
+SERVER_VERSION = 80_099
+
+#: An ASCII word, quoted name or punctuation mark that needs no further handling. A word before a quote may be a prefix.
+_PLAIN_TOKEN = re.compile(r"`[^`]*+`(?!`)|[,()=]|\.(?!\d)|[A-Za-z_][A-Za-z0-9_]*+(?![$']|[^\x00-\x7f])")
+_PLAIN_RUN = re.compile(rf"(?:(?:{_PLAIN_TOKEN.pattern})\s*+){{1,500}}")
+
+_ODBC_ESCAPE = re.compile(r"\{\s*([A-Za-z]+)\b")
+#: The replacements for the start and end of ODBC escapes like ``{d '2024-01-31'}``. Other escapes become parentheses.
+_ODBC_REPLACEMENTS = {"d": ("DATE", ""), "t": ("TIME", ""), "ts": ("TIMESTAMP", ""), "oj": ("", "")}
+
+#: A decimal of kind d has at most this many digits on each side of the point.
+SHORT_DECIMAL_DIGITS = 10
+#: The limit for a statement that is parsed, which takes about `_BYTES_PER_TOKEN` of memory per token. A list parameter
+#: counts as one token, and uniform INSERT rows count as one row.
+MAX_TOKENS = 3_000_000
+_BYTES_PER_TOKEN = 1000
+_MAX_HINT_COMMENTS = 16
+
+
+def too_many_tokens() -> MySQLError:
+    return mysql_error(3170, MAX_TOKENS * _BYTES_PER_TOKEN, "parser_max_mem_size", "Parser bailed out for this query.")
+
+
+@dataclass(slots=True)
+class Statement:
+    """One tokenized statement.
+
+    Attributes:
+        text: the SQL text, for result column names, error messages and the hand-written parsers.
+        tokens: the source text of each token.
+        literals: token index -> (kind, value). Kinds: s string, i integer that fits a BIGINT, I longer integer,
+            d decimal, D long decimal, f double, p unbound ``?``, ``*i`` and ``*s`` a whole IN list.
+        type: the first word in upper case, such as SELECT.
+        bound_positions: the indexes of the tokens that replaced a ``?``.
+        numeric_placeholders: the numbers of the placeholders whose context makes a string count as a number.
+        is_first_row: `tokens` has only the first row of a multi-row INSERT.
+        row_values: the values of all rows of such an INSERT, if they are known.
+        hints: the text of each optimizer hint comment, with the index of the token that follows it.
+    """
+
+    text: str
+    tokens: list[str] = field(default_factory=list)
+    literals: dict[int, tuple[str, Value]] = field(default_factory=dict)
+    type: str = ""
+    param_count: int = 0
+    flags: list[str] = field(default_factory=list)
+    row_alias: str = ""
+    row_columns: list[str] = field(default_factory=list)
+    bound_positions: frozenset[int] = frozenset()
+    is_first_row: bool = False
+    row_values: list[Value] | None = None
+    hints: tuple[tuple[int, str], ...] = ()
+    numeric_placeholders: frozenset[int] = frozenset()
+
+    @property
+    def length(self) -> int:
+        """The statement's length in characters, including bound values."""
+        return sum(map(len, self.tokens)) if self.bound_positions else len(self.text)
+
+
+def split(
+    sql: str, *, ansi_quotes: bool = False, backslash: bool = True, starts: list[int] | None = None
+) -> list[Statement]:
+    """Return the non-empty statements in `sql`. `starts` receives the token offsets of the first statement.
+
+    Raises:
+        MySQLError: 1064 for an unterminated string, identifier or comment.
+    """
+    statements: list[Statement] = []
+    current = Statement("")
+    begin = 0
+    depth = 0
+    offset, length = 0, len(sql)
+    token_end = 0  # The end offset of the last token.
+    escapes: list[str] = []  # The closing tokens of the open ODBC escapes.
+    match = make_matcher(sql, backslash=backslash, ansi_quotes=ansi_quotes)
+    has_invalid = has_invalid_bytes(sql)
+
+    reads_runs = starts is None and not has_invalid and length <= SLICE_CHARS
+
+    #: Edits to the statement's text, such as for version comment markers and invalid bytes.
+    edits: list[tuple[int, int, str]] = []
+
+    def finish(end: int) -> None:
+        nonlocal current, begin
+        if escapes:
+            raise syntax_error(sql, end)
+        if current.tokens:
+            current.text = (_apply_edits(sql, begin, end, edits) if edits else sql[begin:end]).strip()
+            statements.append(current)
+        edits.clear()
+        current, begin = Statement(""), end + 1
+
+    while offset < length:
+        if (text := sql[offset]) in "(,)" and starts is None and 0 < len(current.tokens) <= MAX_TOKENS:
+            # Half of all tokens are these, so consume them and one following space without the regex.
+            current.tokens.append(text)
+            offset = token_end = offset + 1 + (sql[offset + 1 : offset + 2] == " ")
+            continue
+        if reads_runs and text >= "A" and current.tokens and (plain := _PLAIN_RUN.match(sql, offset)):
+            current.tokens += _PLAIN_TOKEN.findall(plain.group())
+            offset = token_end = plain.end()
+            continue
+        m = match(sql, offset)
+        kind, text = m.lastgroup, m.group()
+        start, offset = offset, m.end()
+        if kind == "space" or kind == "comment":
+            if kind == "comment" and text[2] == "+" and _accepts_hints(current):
+                current.hints += ((len(current.tokens), text[3:-2]),)
+            # Later stages scan the text without slicing, so shrink a huge or invalid gap to one space.
+            if offset - token_end > SLICE_CHARS or (has_invalid and has_invalid_bytes(text)):
+                joins = edits and edits[-1][1:] == (start, " ")
+                edits.append((edits.pop()[0] if joins else start, offset, " "))
+            continue
+        token_end = offset
+        if has_invalid and kind != "string" and has_invalid_bytes(text):
+            raise mysql_error(1300, "utf8mb4", _format_invalid_bytes(text))
+        tokens = current.tokens
+        if starts is not None and not statements:
+            starts[len(tokens) :] = [start]
+        if len(tokens) > MAX_TOKENS and current.type not in ("INSERT", "REPLACE"):
+            raise too_many_tokens()
+        if tokens and tokens[-1] == "(" and text[0] in "'0123456789" and not has_invalid and _opens_in_list(current):
+            run = try_read_list(sql, start)
+            if run is not None:
+                list_kind, values, offset = run
+                current.literals[len(tokens)] = (list_kind, values)
+                tokens.append(sql[start:offset])
+                continue
+        if kind == "word":
+            if text in ("N", "n") and sql.startswith("'", offset):
+                # N'...' is a utf8mb3 string, which needs no special handling.
+                continue
+            if not tokens:
+                current.type = text.partition(".")[0].upper()
+            # sqlglot would read an identifier like 1e as a number.
+            tokens.append(f"`{text}`" if text[0].isdigit() else text)
+        elif kind == "ident" and text[0] == '"':
+            tokens.append("`" + text[1:-1].replace('""', '"').replace("`", "``") + "`")
+        elif kind == "string":
+            value = unescape(text[1:-1], text[0], backslash=backslash)
+            raw = _raw_bytes(value) if has_invalid and has_invalid_bytes(value) else None
+            if raw is None:
+                current.literals[len(tokens)] = ("s", value)
+                tokens.append(text)
+                continue
+            if tokens and tokens[-1].lower() == "_binary":
+                tokens.pop()
+            tokens.append(_hexadecimal(raw))
+            edits.append((start, offset, tokens[-1]))
+        elif kind == "number":
+            current.literals[len(tokens)] = parse_number_token(text)
+            tokens.append(text)
+        elif kind == "param":
+            current.literals[len(tokens)] = ("p", None)
+            current.param_count += 1
+            tokens.append(text)
+        elif kind == "end":
+            if current.type == "CREATE" and _is_inside_program(tokens):
+                tokens.append(text)
+            else:
+                finish(start)
+        elif kind == "open":
+            version = m.group("version")
+            if version is not None and int(version) > SERVER_VERSION:
+                end = sql.find("*/", offset)
+                offset = length if end < 0 else end + 2
+            else:
+                depth += 1
+            edits.append((start, offset, " " * (offset - start)))
+        elif (escape := text == "{" and _ODBC_ESCAPE.match(sql, start)) or (text == "}" and escapes):
+            if escape:
+                offset, (replacement, closing) = escape.end(), _ODBC_REPLACEMENTS.get(escape[1].lower(), ("(", ")"))
+                escapes.append(closing)
+            else:
+                replacement = escapes.pop()
+            tokens += [replacement] if replacement else []
+            edits.append((start, offset, f"{replacement} "))
+        elif kind == "close" and depth:
+            depth -= 1
+            edits.append((start, offset, " " * (offset - start)))
+        else:
+            if text in "'\"`" or (text == "/" and sql.startswith("/*", start)):
+                raise syntax_error(sql, start)
+            if kind == "raw" and text[0] in "xX" and len(text) % 2 == 0:
+                # x'...' requires an even number of digits.
+                raise syntax_error(sql, start)
+            if text == "(" and not tokens:
+                current.type = "("
+            tokens.append(text)
+    finish(length)
+    return statements
+
+
+def _accepts_hints(statement: Statement) -> bool:
+    """Return True if a hint comment counts after the statement's last token."""
+    tokens = statement.tokens
+    has_room = bool(tokens) and len(statement.hints) < _MAX_HINT_COMMENTS
+    return has_room and tokens[-1][:8].upper() in ("SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE")
+
+
+def _opens_in_list(statement: Statement) -> bool:
+    """Return True if the parenthesis that ends `statement` opens an IN list that may become a list parameter."""
+    tokens = statement.tokens
+    return len(tokens) > 1 and tokens[-2].upper() == "IN" and statement.type in LIST_STATEMENTS
+
+
+#: Statement types that may use list parameters. An INSERT's literals are handled as rows instead.
+LIST_STATEMENTS = frozenset(("SELECT", "WITH", "(", "UPDATE", "DELETE"))
+_PROGRAMS = frozenset(("PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"))
+_OBJECTS = _PROGRAMS | {"TABLE", "VIEW", "USER", "DATABASE", "SCHEMA", "INDEX", "ROLE"}
+#: Tokens that can precede a statement in a stored program's body.
+_BEFORE_STATEMENT = frozenset(
+    (";", "BEGIN", "THEN", "ELSE", "DO", "LOOP", "REPEAT", ":", "ROW", ")", "SQL", "DETERMINISTIC", "DATA")
+) | {"INVOKER", "DEFINER"}
+
+
+def names_program(tokens: list[str]) -> bool:
+    """Return True if the object of a CREATE or ALTER statement is a stored program."""
+    return next((word for word in map(str.upper, tokens[1:14]) if word in _OBJECTS), "") in _PROGRAMS
+
+
+def _is_inside_program(tokens: list[str]) -> bool:
+    """Return True if a semicolon after `tokens` is inside the body of a stored program, and so does not end it."""
+    if not names_program(tokens):
+        return False
+    upper = [token.upper() for token in tokens]
+    depth, index = 0, 1
+    while index < len(upper):
+        word = upper[index]
+        before = upper[index - 1]
+        if before == "XA" and upper[index - 2] in _BEFORE_STATEMENT:
+            pass  # XA BEGIN and XA END don't delimit a block
+        elif word in ("BEGIN", "CASE") or (
+            word in ("IF", "LOOP", "WHILE", "REPEAT") and before in _BEFORE_STATEMENT and not _is_call(upper, index)
+        ):
+            depth += 1
+        elif word == "END":
+            depth -= 1
+            if upper[index + 1 : index + 2] and upper[index + 1] in ("IF", "CASE", "LOOP", "WHILE", "REPEAT"):
+                index += 1
+        index += 1
+    return depth > 0
+
+
+def _is_call(tokens: list[str], index: int) -> bool:
+    """Return True if the IF or REPEAT at `index` is a function call, which unlike a condition has several arguments."""
+    if tokens[index + 1 : index + 2] != ["("]:
+        return False
+    depth = 0
+    for token in tokens[index + 1 :]:
+        depth += (token == "(") - (token == ")")
+        if token == "," and depth == 1:
+            return True
+        if not depth:
+            break
+    return False
+
+
+def _apply_edits(sql: str, begin: int, end: int, spans: list[tuple[int, int, str]]) -> str:
+    """Return ``sql[begin:end]`` with each (start, end, replacement) of `spans` applied."""
+    parts = []
+    for first, last, replacement in spans:
+        parts += [sql[begin:first], replacement]
+        begin = last
+    return "".join((*parts, sql[begin:end]))
+
+
+def _slices(text: str) -> Iterator[str]:
+    return (text[offset : offset + SLICE_CHARS] for offset in range(0, len(text), SLICE_CHARS))
+
+
+def has_invalid_bytes(text: str) -> bool:
+    """Return True if `text` contains bytes that were invalid in the client's character set (lone surrogates)."""
+    if text.isascii():
+        return False
+    try:
+        for part in _slices(text):
+            part.encode()
+    except UnicodeEncodeError:
+        return True
+    return False
+
+
+def _raw_bytes(text: str) -> bytes:
+    """Encode `text` as UTF-8, restoring its invalid bytes."""
+    return b"".join([part.encode("utf-8", "surrogateescape") for part in _slices(text)])
+
+
+def _hexadecimal(raw: bytes | bytearray | memoryview) -> str:
+    """Format bytes as a hexadecimal literal."""
+    return "".join(
+        ("x'", *[raw[offset : offset + SLICE_CHARS].hex() for offset in range(0, len(raw), SLICE_CHARS)], "'")
+    )
+
+
+def _format_invalid_bytes(text: str) -> str:
+    """Return the first invalid bytes of `text` in hexadecimal, as MySQL's error messages show them."""
+    match = re.search("[\ud800-\udfff]{1,6}", text)
+    assert match is not None
+    return match.group().encode("utf-8", "surrogateescape").hex().upper()
+
+
+def parse_number_token(text: str) -> tuple[str, Value]:
+    if text.isdigit():
+        value = parse_integer(text)
+        return ("i" if len(text) < 20 and value < 2**63 else "I", value)
+    if "e" in text or "E" in text:
+        return ("f", parse_double(text))
+    return (find_decimal_kind(text), Decimal(text))
+
+
+def find_decimal_kind(text: str) -> str:
+    """Return the kind d or D. Decimals of the same kind can share a plan."""
+    integer, _, fraction = text.partition(".")
+    return "d" if len(integer) <= SHORT_DECIMAL_DIGITS and len(fraction) <= SHORT_DECIMAL_DIGITS else "D"
+
+
+def double_text(value: float) -> str:
+    """Format a DOUBLE literal. It always has an exponent, because it would otherwise be read as a DECIMAL."""
+    if math.isinf(value):
+        return "1e999" if value > 0 else "-1e999"
+    text = repr(value)
+    return text if "e" in text else text + "e0"
+
+
+def to_literal(value: Value) -> tuple[str, Value, str]:
+    """Return (kind, value, SQL text) for a bound value.
+
+    The kind is '' for a value that stays in the SQL text: NULL, bytes, and negative or very large numbers.
+    """
+    if value is None:
+        return ("", None, "NULL")
+    if isinstance(value, bool):
+        return ("i", int(value), str(int(value)))
+    if isinstance(value, int):
+        return ("i" if 0 <= value < 2**63 else "", value, str(value))
+    if isinstance(value, float):
+        return ("f" if value >= 0 else "", value, double_text(value))
+    if isinstance(value, Decimal):
+        text = f"{value:f}"
+        return (find_decimal_kind(text) if value >= 0 else "", value, text)
+    if isinstance(value, bytes | bytearray | memoryview):
+        return ("", value, _hexadecimal(value))
+    if isinstance(value, dt.datetime):
+        text = value.isoformat(" ")
+    elif isinstance(value, dt.timedelta):
+        text = _time_text(value)
+    else:
+        text = str(value)
+    return ("s", text, "'" + text.replace("\\", "\\\\").replace("'", "''") + "'")
+
+
+def _time_text(value: dt.timedelta) -> str:
+    micros = value // dt.timedelta(microseconds=1)
+    sign = "-" if micros < 0 else ""
+    seconds, fraction = divmod(abs(micros), 1_000_000)
+    text = f"{sign}{seconds // 3600:02d}:{seconds // 60 % 60:02d}:{seconds % 60:02d}"
+    return f"{text}.{fraction:06d}" if fraction else text
+
+
+#: The alias of a query's only column when its value goes into a variable, which keeps digits that clients do not see.
+STORED_VALUE = "`#stored`"
+
+
+def query_for_value(expression: str, *, ansi_quotes: bool) -> Statement:
+    """Return the SELECT that evaluates `expression` for assignment to a variable."""
+    return split(f"SELECT {expression}\nAS {STORED_VALUE}", ansi_quotes=ansi_quotes)[0]
+
+
+#: Statement types whose literals are extracted and whose plans are cached.
+PARAMETERIZED_STATEMENTS = frozenset(
+    ("SELECT", "WITH", "(", "VALUES", "TABLE", "INSERT", "REPLACE", "UPDATE", "DELETE")
+)

@@ -1,0 +1,49 @@
+"""Literals with a column type, for the values of stored program variables: ``_AS_<type>('2020-01-02')``.
+
+The type is encoded in the function name, so it is part of the statement's fingerprint while the value is not.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+
+from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.parse.ddl.columns import parse_type
+from aurora_mysql.sql.parse.ddl.printer import type_text
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+
+_PREFIX = "_AS_"
+#: Types whose values behave differently from the literals that represent them.
+_UNLIKE_LITERALS = frozenset(("enum", "set", "bit", "float", "date", "datetime", "timestamp", "time"))
+#: No variable can be declared larger, but a client could write the call directly.
+_MAX_LENGTH, _MAX_DECIMALS = 255, 30
+
+
+def needs_call(kind: ColumnType) -> bool:
+    """Return True if a bare literal would lose this type."""
+    return kind.name in _UNLIKE_LITERALS or kind.zerofill
+
+
+@lru_cache(maxsize=256)
+def call_for(kind: ColumnType) -> str:
+    """Return the name of the function that gives its argument this type."""
+
+    text = type_text(kind) + (f" COLLATE {kind.collation}" if kind.collation else "")
+    return _PREFIX + text.encode().hex().upper()
+
+
+def type_from_call_name(name: str) -> ColumnType | None:
+    """Return the type encoded in a name from `call_for`, or None for any other name."""
+    return _decode_type(name) if name.startswith(_PREFIX) else None
+
+
+@lru_cache(maxsize=256)
+def _decode_type(name: str) -> ColumnType | None:
+    try:
+        kind = parse_type(TokenCursor.from_sql(bytes.fromhex(name.removeprefix(_PREFIX)).decode()))
+    except (ValueError, MySQLError):
+        return None  # a user's stored function
+    return (
+        kind if needs_call(kind) and (kind.length or 0) <= _MAX_LENGTH and (kind.scale or 0) <= _MAX_DECIMALS else None
+    )

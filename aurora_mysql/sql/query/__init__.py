@@ -1,1 +1,0 @@
-"""Planning and execution of SELECT and related statements, on the row store or in DuckDB."""

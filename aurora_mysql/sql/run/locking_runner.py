@@ -1,0 +1,167 @@
+"""Takes the locks of a statement on the event loop. `core/native/src/exec/locking.rs` explains the passes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.client_session import note_duckdb_reason
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.engine.rowstore.lookup import TableView
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.locking import (
+    check_writer,
+    expand_other_writers,
+    get_last_lsn,
+    lock_whole_table,
+    try_lock_whole_table,
+    wait_for_lock,
+)
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.bound_tree.query_tree import Select
+from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run, TableSource
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower_rows.locks import LockPlan
+from aurora_mysql.sql.lower_rows.program import RowProgram, SuppliedSearch
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.run.row_runner import Attempt, Found, list_literals, open_for_program
+from aurora_mysql.sql.run.supplied_rows import supply_rows
+
+#: A statement fails with a lock wait timeout if what it reads changes this many times under it.
+_MAX_PASSES = 1000
+#: A program that only takes locks may do this much work, which is enough for about 200,000 rows.
+_MAX_LOCKING_WORK = 30_000_000
+#: The number of rows that DuckDB may supply for a search: to a statement's own program, and to one that only locks.
+_MAX_SUPPLIED_ROWS = 5_000, 200_000
+#: The errors of locks and of KILL. Other errors of a program that only locks are left to the statement.
+_WAIT_ERRORS = (1205, 1213, 1317, 3572)
+
+
+async def read_with_locks(
+    plan: LockPlan, services: InstanceServices, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
+) -> Found | None:
+    """Run a query with its locks. Return None if DuckDB must compute its result from the newest rows.
+
+    All that the query reads is then locked, except at READ COMMITTED and with SKIP LOCKED. In those cases the caller
+    locks the rows that DuckDB finds.
+
+    Raises:
+        MySQLError: 1205, 1213, 1317, 3572, 1792, 1836, and the errors of the query.
+    """
+    locks = {source: lock for source, lock in plan.locks.items() if lock.mode is not None}
+    for source, lock in locks.items():
+        if lock.mode is not None and (tx.engine.is_writer or lock.is_required):
+            check_writer(tx, source.table, lock.mode)
+    runner = _Runner(services, Run(ctx, tx, params), tx)
+    if (found := await runner.try_run(plan.program, only_locks=False)) is not None:
+        return found
+    if not tx.engine.is_writer or not locks or any(lock.on_conflict == "Skip" for lock in locks.values()):
+        return None
+    if not tx.locks_ranges:
+        if len(locks) > 1 and any(lock.at_read_committed for lock in locks.values()):
+            await runner.try_lock(plan.without_values)
+        return None
+    if runner.is_large and _may_escalate(plan, tx) and try_lock_whole_table(tx, next(iter(locks)).table):
+        return None
+    if not await runner.try_lock(plan.without_values):
+        program, others = plan.ranges
+        await _lock_tables(plan, tx, others)
+        if not await runner.try_lock(program, may_scan=True):
+            await _lock_tables(plan, tx, locks)
+    return None
+
+
+def _may_escalate(plan: LockPlan, tx: Transaction) -> bool:
+    """Return whether a write of many rows may take their table instead, because it commits at once."""
+    is_write = len(plan.locks) == 1 and all(lock.mode != "S" for lock in plan.locks.values())
+    return is_write and tx.autocommit and isinstance(plan.query, Select) and plan.query.limit is None
+
+
+async def _lock_tables(plan: LockPlan, tx: Transaction, sources: Iterable[TableSource]) -> None:
+    for source in sources:
+        if (lock := plan.locks[source]).mode is not None:
+            await lock_whole_table(tx, source.table, lock.mode, nowait=lock.on_conflict == "Fail")
+
+
+class _Runner:
+    """Runs the programs of one execution. `is_large` says that one of them has read too many rows."""
+
+    def __init__(self, services: InstanceServices, run: Run, tx: Transaction) -> None:
+        self._services, self._run, self._tx, self.is_large = services, run, tx, False
+
+    async def try_lock(self, program: RowProgram | None, *, may_scan: bool = False) -> bool:
+        """Run a program for its locks alone, and return whether it has taken all of them."""
+        warnings = self._run.ctx.warnings
+        warning_count = len(warnings)
+        try:
+            return await self.try_run(program, only_locks=True, may_scan=may_scan) is not None
+        except MySQLError as error:
+            if error.errno in _WAIT_ERRORS:
+                raise
+            return False
+        finally:
+            del warnings[warning_count:]
+
+    async def try_run(self, program: RowProgram | None, *, only_locks: bool, may_scan: bool = False) -> Found | None:
+        if program is None:
+            return None
+        ctx, tx, tables = self._run.ctx, self._tx, [use.table for use in program.tables]
+        if not only_locks and program.native.should_skip():
+            return self._give_up(DuckDbReason.MANY_ROWS)
+        warning_count, passes, follows_pass, uses_store = len(ctx.warnings), 0, False, True
+        while passes < _MAX_PASSES:
+            del ctx.warnings[warning_count:]
+            views: list[TableView | None] = []
+            for use in program.tables:
+                views.append(await open_for_program(tx, use, latest=True, may_scan=may_scan) if uses_store else None)
+                if views[-1] is None and use.is_scanned and not may_scan:
+                    return self._give_up(DuckDbReason.FULL_SCAN)
+            seen_lsns = [get_last_lsn(tx, table) for table in tables]
+            attempt = Attempt(program, self._run, list_literals(self._run.params), views, tx.engine.visible_lsn)
+            if only_locks:
+                attempt.execution.set_work_limit(_MAX_LOCKING_WORK)
+            try:
+                await self._finish(attempt, _MAX_SUPPLIED_ROWS[only_locks])
+            except RestartInDuckDB:
+                if attempt.reason is DuckDbReason.NOT_IN_ROW_STORE and uses_store:
+                    uses_store = False
+                elif not await self._try_remove_obstacle(attempt, tables):
+                    del ctx.warnings[warning_count:]
+                    return self._give_up(attempt.reason)
+                follows_pass = False
+                continue
+            is_stable = follows_pass and not attempt.execution.has_new_locks
+            if is_stable or seen_lsns == [get_last_lsn(tx, table) for table in tables]:
+                return attempt.found
+            passes, follows_pass = passes + 1, True
+        raise mysql_error(1205)
+
+    def _give_up(self, reason: DuckDbReason) -> Found | None:
+        note_duckdb_reason(self._run.ctx, reason)
+        self.is_large |= reason is DuckDbReason.MANY_ROWS
+        return None
+
+    async def _finish(self, attempt: Attempt, max_rows: int) -> None:
+        time_slice = TimeSlice(self._run.ctx)
+        while (request := attempt.step()) is not None:
+            target, arguments = request
+            if isinstance(target, SuppliedSearch):
+                await supply_rows(attempt, target, arguments, max_rows, self._services)
+            else:
+                assert isinstance(target, PythonFunction)
+                await attempt.call(target, arguments)
+            if time_slice.is_over():
+                await time_slice.yield_now()
+
+    async def _try_remove_obstacle(self, attempt: Attempt, tables: Sequence[Table]) -> bool:
+        """Wait for the lock or the rows that have ended a pass. Return False if something else has."""
+        if attempt.declined == "lock_wait":
+            if not attempt.execution.is_queued:
+                raise mysql_error(3572)
+            await wait_for_lock(self._tx)
+        elif attempt.declined == "bulk_rows":
+            for table in tables:
+                await expand_other_writers(self._tx, table)
+        return attempt.declined in ("lock_wait", "bulk_rows")

@@ -1,0 +1,53 @@
+"""The plan of a query that tries the row executor before DuckDB."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.sql.context.plan import Plan, ReadPlan
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower_rows.program import RowProgram
+from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
+from aurora_mysql.sql.run.row_runner import try_run
+
+
+@dataclass
+class RowQuery:
+    """See :class:`Plan`. `general` is the same query in DuckDB."""
+
+    program: RowProgram
+    general: ReadPlan
+    columns: list[ResultColumn] | None
+    cacheable: bool
+    writes: bool = False
+    is_ddl: bool = False
+    needs_transaction: bool = True
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        return await self._try_run(ctx, tx, params) or await self.general.run(ctx, tx, params)
+
+    async def run_packed(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        return await self._try_run(ctx, tx, params) or await self.general.run_packed(ctx, tx, params)
+
+    async def run_columns(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | ColumnRows:
+        """Run the query for a caller that accepts columnar results."""
+        run_general: Any = getattr(self.general, "run_columns", self.general.run)
+        result: Result | ColumnRows = await self._try_run(ctx, tx, params) or await run_general(ctx, tx, params)
+        return result
+
+    async def _try_run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> ResultSet | None:
+        assert tx is not None and self.columns is not None
+        found = await try_run(self.program, ctx, tx, params)
+        if found is None:
+            return None
+        ctx.found_rows = found.total
+        return ResultSet(self.columns, found.rows)
+
+
+def through_duckdb(plan: Plan) -> Plan:
+    """Return the plan that runs a query in DuckDB."""
+    return plan.general if isinstance(plan, RowQuery) else plan

@@ -1,0 +1,77 @@
+"""Run a query repeatedly until the results of all its stored function calls are known."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, TypeVar
+
+import duckdb
+
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.read_view import hold_view
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.sql.bind.output import SelectSql
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower_duckdb.parameters import bind_sources
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.udf.stored_calls import CallResults
+
+_R = TypeVar("_R")
+
+
+class StoredCallRunner:
+    """Executes a query that may call stored functions (see :mod:`aurora_mysql.sql.udf.stored_calls`).
+
+    The query is rerun until every call has a result; without calls it runs once. Results are cached in this object.
+    """
+
+    def __init__(self, select: SelectSql, ctx: SessionContext, tx: Transaction, services: InstanceServices) -> None:
+        self._select, self._ctx, self._tx, self._services = select, ctx, tx, services
+        self._results: CallResults | None = None
+        if select.stored_calls:
+            hold_view(tx)
+            per_row = [call.per_row for call in select.stored_calls]
+            self._results = CallResults(per_row, one_by_one=select.recursive)
+
+    def bind(self, params: Sequence[Value]) -> list[Value]:
+        """Return the query's parameter values for one run."""
+        outer, self._ctx.stored_calls = self._ctx.stored_calls, self._results
+        if self._results is not None:
+            self._results.begin_round()
+        try:
+            return bind_sources(self._select.sources, self._ctx, self._tx, params, later=True)
+        finally:
+            self._ctx.stored_calls = outer
+
+    async def run_until_resolved(self, params: Sequence[Value], run: Callable[[list[Value]], Awaitable[_R]]) -> _R:
+        """Call `run` with the bound values until no call result is missing, and return its last result.
+
+        Raises:
+            MySQLError: a function failed.
+            duckdb.Error: the last run failed.
+        """
+        results, ctx = self._results, self._ctx
+        if results is None:
+            return await run(self.bind(params))
+        busy_tables = [(t.database, t.name) for t in self._select.tables]
+        time_slice = TimeSlice(ctx)
+        while True:
+            warnings = list(ctx.warnings)
+            failure: duckdb.Error | None = None
+            try:
+                result: Any = await run(self.bind(params))
+            except duckdb.Error as error:
+                failure = error  # may be caused by missing call results
+            if not results.missed:
+                if failure is not None:
+                    raise failure
+                return result  # type: ignore[no-any-return]
+            ctx.warnings[:] = warnings
+            call_site, missing = results.pending()
+            call = self._select.stored_calls[call_site]
+            for key, arguments in missing:
+                if time_slice.is_over():
+                    await time_slice.yield_now()
+                value = await call.evaluate(arguments, self._services, ctx, self._tx, busy_tables)
+                results.answer(call_site, key, value)

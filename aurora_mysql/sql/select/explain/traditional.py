@@ -1,0 +1,181 @@
+"""The rows of traditional EXPLAIN output, read from the access planner's loops."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import count
+
+from aurora_mysql.catalog.duckdb_schema import duckdb_type
+from aurora_mysql.catalog.model import Column, Table
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, Recursion, Select, SetOperation
+from aurora_mysql.sql.plan.dependencies import resolve
+from aurora_mysql.sql.plan.joins import AccessPlanner, BlockPlan, Loop
+from aurora_mysql.sql.plan.restrictions import Restriction
+from aurora_mysql.sql.plan.searches import Search
+from aurora_mysql.sql.result_types import character_bytes
+
+_BYTES = {"tinyint": 1, "smallint": 2, "mediumint": 3, "int": 4, "bigint": 8, "date": 3, "datetime": 5, "year": 1}
+
+
+@dataclass(slots=True)
+class Step:
+    """One row of EXPLAIN output. Its row estimate is computed at run time.
+
+    `access` and `possible` are the columns type and possible_keys. `writes_only` marks the target of an INSERT.
+    """
+
+    number: int | None
+    select_type: str
+    name: str | None
+    table: Table | None = None
+    access: str | None = None
+    possible: str | None = None
+    key: str | None = None
+    key_length: str | None = None
+    ref: str | None = None
+    #: The position of the index's first column.
+    first_position: int = 0
+    extras: list[str] = field(default_factory=list)
+    writes_only: bool = False
+
+
+def classify_search(search: Search, plan: BlockPlan) -> str:
+    """Return MySQL's name for the kind of a search."""
+    searched = search.only_range
+    if len(search.scans) > 1:
+        return "index_merge"
+    if not search.is_restricted:
+        return "index" if search.is_ordered else "ALL"
+    if searched is None or len(search.fixed) < len(searched.restrictions):
+        return "range"
+    if not search.is_one_row:
+        return "ref"
+    return "const" if all(_name_reference(one, plan) == "const" for one in searched.prefix) else "eq_ref"
+
+
+def _name_reference(restriction: Restriction, plan: BlockPlan) -> str:
+    value = resolve(restriction.values[0], plan.merged)
+    while isinstance(value, tree.Cast):
+        value = resolve(value.operands[0], plan.merged)
+    if isinstance(value, tree.ColumnRef) and isinstance(value.source, tree.TableSource):
+        table = value.source.table
+        return f"{table.database}.{value.source.alias}.{table.columns[value.position].name}"
+    return "func" if _reads_columns(value) else "const"
+
+
+def _reads_columns(expr: tree.Expr) -> bool:
+    return isinstance(expr, tree.ColumnRef) or any(map(_reads_columns, expr.operands))
+
+
+def list_subqueries(plan: BlockPlan, select: Select) -> list[tree.Query]:
+    """Return the queries in the expressions of a block, in the form in which its loops run them."""
+    found: dict[tree.Query, None] = {}
+    derived = {source.query for source, _ in plan.loops.list_reads() if isinstance(source, DerivedSource)}
+    merged = (item for inner in plan.merged.values() for item in inner.items)
+    pending, seen = [*plan.loops.list_expressions(), *select.list_later_expressions(), *merged][::-1], set[object]()
+    while pending:
+        node = pending.pop()
+        if node in seen or node in derived:
+            continue
+        seen.add(node)
+        if isinstance(node, tree.Query):
+            found[node] = None
+        elif isinstance(node, tree.Subquery):
+            pending.append(node.query)
+        else:
+            pending += node.operands[1:] if isinstance(node, tree.InQuery) else reversed(node.operands)
+    return list(found)
+
+
+def find_wrapped(select: Select, plan: BlockPlan) -> tree.Query | None:
+    """Return the query that a block only converts, sorts or compares. No SELECT of the statement wrote such a block."""
+    source = select.sources
+    return (
+        source.query if isinstance(source, DerivedSource) and not source.alias and source not in plan.merged else None
+    )
+
+
+class StepLister:
+    """Lists the steps of one query. Without `uses_indexes`, DuckDB runs it, and scans every table."""
+
+    def __init__(self, planner: AccessPlanner, *, uses_indexes: bool) -> None:
+        self._planner, self._uses_indexes, self._numbers = planner, uses_indexes, count(1)
+
+    def list_steps(self, query: tree.Query) -> list[Step]:
+        steps = list(self._describe(query, "PRIMARY", next(self._numbers))) or [Step(1, "PRIMARY", None)]
+        if all(step.number == 1 for step in steps):
+            for step in steps:
+                step.select_type = "SIMPLE"
+        return steps
+
+    def _describe(self, query: tree.Query, kind: str, number: int) -> Iterator[Step]:
+        if isinstance(query, Select):
+            yield from self._describe_block(query, kind, number)
+        elif isinstance(query, SetOperation | Recursion):
+            first, *others = query.branches if isinstance(query, SetOperation) else (query.seed, *query.steps)
+            yield from self._describe(first, kind, number)
+            for branch in others:
+                operator = query.operator.upper() if isinstance(query, SetOperation) else "UNION"
+                yield from self._describe(branch, operator, next(self._numbers))
+
+    def _describe_block(self, select: Select, kind: str, number: int) -> Iterator[Step]:
+        plan = self._planner.plan(select)
+        if (wrapped := find_wrapped(select, plan)) is not None:
+            yield from self._describe(wrapped, kind, number)
+            return
+        if self._uses_indexes and self._planner.plan_extremes(select) is not None:
+            yield Step(number, kind, None, extras=["Select tables optimized away"])
+            return
+        steps, derived = [], []
+        for source, loop in plan.loops.list_reads():
+            steps.append(step := Step(number, kind, source.alias, access="ALL"))
+            if isinstance(source, DerivedSource) and not source.alias and not source.width:
+                steps.pop()  # it carries the condition of PARTITION
+            elif isinstance(source, DerivedSource):
+                derived.append((loop.query or source.query, inner := next(self._numbers)))
+                step.name = f"<derived{inner}>"
+            self._describe_read(step, loop, plan)
+            step.extras += ["Recursive"] if isinstance(source, CurrentRow) else []
+        if steps:
+            steps[0].extras += self._list_stages(select, plan)
+        yield from steps or [Step(number, kind, None, extras=["No tables used"])]
+        for query, inner in derived:
+            yield from self._describe(query, "DERIVED", inner)
+        for query in list_subqueries(plan, select):
+            kind = "DEPENDENT SUBQUERY" if self._planner.dependencies.find(query) else "SUBQUERY"
+            yield from self._describe(query, kind, next(self._numbers))
+
+    def _describe_read(self, step: Step, loop: Loop, plan: BlockPlan) -> None:
+        search = loop.search
+        if search is not None:
+            step.table, step.possible = search.table, ",".join(search.usable) or None
+        if search is not None and self._uses_indexes and (access := classify_search(search, plan)) != "ALL":
+            step.access, step.first_position = access, search.index.positions[0]
+            step.key = ",".join(index.name for index, _ in search.scans)
+            lengths = []
+            for index, ranges in search.scans:
+                used = max(len({one.position for one in each.restrictions}) for each in ranges) or index.declared
+                lengths.append(sum(_count_bytes(search.table.columns[at]) for at in index.positions[:used]))
+            step.key_length = ",".join(map(str, lengths))
+            if access in ("const", "eq_ref", "ref"):
+                step.ref = ",".join(_name_reference(one, plan) for one in search.ranges[0].prefix)
+            step.extras += ["Backward index scan"] if search.backwards and not search.is_one_row else []
+        if step.access == "ALL" and search is not None and search.is_restricted:
+            step.extras.append("Using where")
+        elif loop.filters and step.access != "const":
+            step.extras.insert(0, "Using where")
+
+    def _list_stages(self, select: Select, plan: BlockPlan) -> list[str]:
+        is_grouped = select.groups is not None or bool(select.windows)
+        is_sorted = self._uses_indexes and not is_grouped and plan.count_sorted(select.order) == len(select.order)
+        needs_table = select.distinct or select.windows or (select.groups is not None and select.groups.keys)
+        return ["Using temporary"] * bool(needs_table) + ["Using filesort"] * bool(select.order and not is_sorted)
+
+
+def _count_bytes(column: Column) -> int:
+    size = _BYTES.get(column.type.name, 8)
+    if duckdb_type(column.type) in ("VARCHAR", "BLOB"):
+        size = (column.type.length or 1) * character_bytes(column.type) + 2
+    return size + column.nullable

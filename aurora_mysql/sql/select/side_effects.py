@@ -1,0 +1,101 @@
+"""Find the side effects of a statement, and the expressions that depend on them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import Routine
+from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
+from aurora_mysql.sql.functions.builtins import find_function
+from aurora_mysql.sql.routines.function import is_pure, user_variables_of
+
+
+def pending_nodes(node: exp.Expression) -> Iterator[exp.Expression]:
+    """Yield the nodes that run with `node`, except the parts of column names and materialized subqueries."""
+    stack = [node]
+    while stack:
+        part = stack.pop()
+        if not (isinstance(part, exp.Select) and "filled" in part.meta):
+            yield part
+            if type(part) is not exp.Column:
+                stack += part.iter_expressions()
+
+
+def is_assignment(node: exp.Expression) -> bool:
+    return isinstance(node, exp.PropertyEQ) and isinstance(node.this, exp.Parameter)
+
+
+def assigned_names(node: exp.Expression) -> set[str]:
+    """Return the lower-case names of the variables that `node` assigns."""
+    return {part.this.name.lower() for part in pending_nodes(node) if is_assignment(part)}
+
+
+def called_function(node: exp.Expression, plan_ctx: PlanContext) -> Routine | None:
+    """Return the stored function if `node` is a call of one, with or without the name of its database."""
+    if isinstance(node, exp.Dot) and isinstance(node.expression, exp.Anonymous):
+        return plan_ctx.catalog.routine(node.this.name, "FUNCTION", node.expression.name)
+    if not isinstance(node, exp.Anonymous) or isinstance(node.parent, exp.Dot):
+        return None
+    routine = plan_ctx.catalog.routine(plan_ctx.database, "FUNCTION", node.name)
+    return None if routine is None or is_aggregate(node) or find_function(node) is not None else routine
+
+
+def impure_functions(nodes: Iterable[exp.Expression], plan_ctx: PlanContext) -> list[Routine]:
+    """Return the stored functions in `nodes` that have side effects or read the session's state."""
+    if not plan_ctx.catalog.routines:
+        return []
+    called = (called_function(part, plan_ctx) for node in nodes for part in pending_nodes(node))
+    return [routine for routine in called if routine is not None and not is_pure(routine, plan_ctx.catalog)]
+
+
+def _stores_insert_id(node: exp.Expression) -> bool:
+    """Return True for LAST_INSERT_ID() of a value that may differ between rows, of which the last one counts."""
+    return call_name(node) == "last_insert_id" and not all(isinstance(one, exp.Literal) for one in node.expressions)
+
+
+def has_effects(node: exp.Expression, plan_ctx: PlanContext) -> bool:
+    is_found = any(is_assignment(part) or _stores_insert_id(part) for part in pending_nodes(node))
+    return is_found or bool(impure_functions([node], plan_ctx))
+
+
+@dataclass(frozen=True, slots=True)
+class Effects:
+    """The state that can change from one row of a statement to the next."""
+
+    plan_ctx: PlanContext
+    variables: frozenset[str]
+    #: The statement's values call an impure function, which may change the result of any other stored function.
+    has_calls: bool
+
+    @staticmethod
+    def try_find(statement: exp.Expression, plan_ctx: PlanContext, *, has_rows: bool = True) -> Effects | None:
+        """Return the effects of a SELECT, UPDATE or DELETE, or None if DuckDB alone gives MySQL's result."""
+        variables = assigned_names(statement)
+        functions = impure_functions(statement.expressions, plan_ctx)
+        shared = {name for routine in functions for name in user_variables_of(routine, plan_ctx.catalog)}
+        items = statement.expressions if isinstance(statement, exp.Select) else []
+        stores_id = any(_stores_insert_id(part) for item in items for part in pending_nodes(item))
+        if not variables and not stores_id and not (functions and (has_rows or shared)):
+            return None
+        plan_ctx.assigned_variables |= variables | shared
+        return Effects(plan_ctx, frozenset(variables | shared), bool(functions))
+
+    def is_stateful(self, node: exp.Expression) -> bool:
+        """Return True if `node`, a value, must be evaluated row by row."""
+        return self.is_stateful_condition(node) or any(
+            _stores_insert_id(part) or (self.has_calls and called_function(part, self.plan_ctx))
+            for part in pending_nodes(node)
+        )
+
+    def is_stateful_condition(self, node: exp.Expression) -> bool:
+        """Return True if `node` depends on a variable that changes. DuckDB handles the calls of other conditions."""
+        return any(
+            (isinstance(part, exp.Parameter) and part.name.lower() in self.variables)
+            or (isinstance(part, exp.Column) and READS_NEW_VALUE in part.meta)
+            for part in pending_nodes(node)
+        )

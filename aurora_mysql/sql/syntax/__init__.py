@@ -1,1 +1,0 @@
-"""Tokenizers, fingerprints and parsers for MySQL statements."""

@@ -1,1 +1,0 @@
-"""Translation of queries to DuckDB SQL, clause by clause."""
