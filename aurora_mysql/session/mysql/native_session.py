@@ -35,7 +35,7 @@ from aurora_mysql.sql.executor.autocommit import rolls_back_on_timeout
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement
 from aurora_mysql.sql.executor.native_statements import NativeStatements
 from aurora_mysql.sql.parse.bound_values import convert_numbers, list_value_kinds
-from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut
+from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS, Cut
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.transactions import statements
 
@@ -121,7 +121,7 @@ class NativeSession:
         """Start a COM_STMT_EXECUTE in the core. Return False, having only noted the reason, if Python must run it."""
         if payload[5:6] != b"\0" or statement.long_data or statement.error or statement.cursor:
             return self.decline(PythonReason.PARAMETER)
-        if len(payload) > LONGEST_CHARS:
+        if len(payload) > MAX_CACHED_CHARS:
             return self.decline(PythonReason.TOO_LARGE)
         if (
             statement.prepared.source.database != self._handler.ctx.database
@@ -228,7 +228,7 @@ class NativeSession:
             ClientTag(identify_client(ctx), ctx.long_query_time_s),
             statements.settings_flags(ctx),
             self._handler.deprecate_eof,
-            max_command_bytes=min(LONGEST_CHARS, self._channel.max_packet_bytes),
+            max_command_bytes=min(MAX_CACHED_CHARS, self._channel.max_packet_bytes),
             record_above_s=-1.0 if self._services.native_statistics.wants_every_record else ctx.long_query_time_s,
             counts_found_rows=ctx.found_rows_flag,
             checks_foreign_keys=bool(ctx.variables.get("foreign_key_checks", True)),

@@ -11,8 +11,9 @@ from aurora_mysql.engine.duckdb_reason import DuckDbReason
 
 #: The first keywords of the statements that the core may run.
 NATIVE_TYPES = frozenset(
-    ("SELECT", "WITH", "(", "INSERT", "REPLACE", "UPDATE", "DELETE", "BEGIN", "START", "COMMIT", "ROLLBACK")
-)
+    ("SELECT", "WITH", "(", "INSERT", "REPLACE", "UPDATE", "DELETE", "BEGIN", "START", "COMMIT", "ROLLBACK",
+     "SAVEPOINT", "RELEASE")
+)  # fmt: skip
 #: The first keywords of queries.
 QUERY_TYPES = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE"))
 _WRITE_TYPES = frozenset(("INSERT", "REPLACE", "UPDATE", "DELETE"))

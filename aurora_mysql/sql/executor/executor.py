@@ -93,7 +93,7 @@ class Executor(SessionOperations):
                 return
         long = len(sql) > LONG_SQL_THRESHOLD
         row_list = None
-        if len(sql) > LONGEST_CHARS and ctx.settings.backslash_escapes:  # shorter statements use the text cache
+        if len(sql) > LONGEST_CHARS and ctx.settings.backslash_escapes and cut(sql) is None:
             row_list = await asyncio.to_thread(try_read_rows, sql) if long else try_read_rows(sql)
         if row_list is not None:
             (first,) = self.planning.split(ctx, row_list.first)
@@ -256,7 +256,7 @@ class Executor(SessionOperations):
             ctx.running.shape = entry.shape
         if entry.found is None:
             assert entry.statement is not None
-            return await verbs.run_transaction_control(self.services, ctx, entry.statement)
+            return await verbs.run_transaction_control(self.services, ctx, statement() if params else entry.statement)
         self.planning.check_privileges(ctx, entry.found)
         _warn_about_forms(ctx, entry.warnings)
         try:
@@ -382,7 +382,8 @@ class Executor(SessionOperations):
         if verbs.is_transaction_control(statement) or verbs.sets_transaction(statement):
             ok = await verbs.run_transaction_control(self.services, ctx, statement)
             if text is not None and not statement.literals:
-                self._cache_text(environment, text, statement, None, (), _new_shape(keyword, settings))
+                names = found.literals if keyword in verbs.SAVEPOINT_KEYWORDS and (found := cut(text)) else ()
+                self._cache_text(environment, text, statement, None, names, _new_shape(keyword, settings))
             return ok
         if keyword in ("PREPARE", "EXECUTE", "DEALLOCATE"):
             return await self._sql_prepared(ctx, statement)

@@ -21,8 +21,9 @@ from aurora_mysql.sql.executor.commands import build_command
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
 from aurora_mysql.sql.parse.column_names import format_literals, list_used_params, name_columns
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
 from aurora_mysql.sql.result import ResultColumn, Value
-from aurora_mysql.sql.transactions.statements import classify_native
+from aurora_mysql.sql.transactions.statements import SAVEPOINT_KEYWORDS, classify_native, parse_savepoint_name
 
 log = logging.getLogger(__name__)
 
@@ -146,7 +147,8 @@ class NativeStatements:
             statement = PythonReason.ERROR_OR_WARNING
         del ctx.warnings[warning_count:]
         if isinstance(statement, _native.Statement):
-            self._planning.memory.add(_PLAN_BYTES_PER_CHAR * len(source if isinstance(source, str) else source.sql))
+            length = len(source if isinstance(source, str) else source.sql)
+            self._planning.memory.add(_PLAN_BYTES_PER_CHAR * min(length, LONGEST_CHARS) + 3 * length)
         else:
             self._planning.memory.add(ENTRY_BYTES)
         self._keep(key, known, source if isinstance(source, str) else None, statement)
@@ -170,6 +172,8 @@ class NativeStatements:
         if cached is None or known.verb == "SET":
             if (name := classify_native(statement)) is None:
                 raise NotNativeError(PythonReason.STATEMENT_TYPE)
+            if name in SAVEPOINT_KEYWORDS:
+                template = template._replace(params=(parse_savepoint_name(statement),))
             return _native.Statement(name, tag, template, None, 0)
         require(known.verb in NATIVE_TYPES or cached.plan.columns is not None, PythonReason.STATEMENT_TYPE)
         require(not statement.hints, PythonReason.CLAUSE)

@@ -9,8 +9,9 @@ from aurora_mysql.core._native import split_literals
 from aurora_mysql.sql.parse.fingerprint import literal_key
 from aurora_mysql.sql.result import Value
 
-#: Longer texts are not cached.
+#: A longer text is cached only if a few long strings make up the rest, and it is at most `MAX_CACHED_CHARS` long.
 LONGEST_CHARS = 4096
+MAX_CACHED_CHARS = 32_768
 
 
 class Cut(NamedTuple):

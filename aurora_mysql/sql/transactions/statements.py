@@ -32,6 +32,7 @@ _THREAD_PARSE_THRESHOLD = 1000
 #: Shared result; must not be modified.
 _OK = Ok()
 
+SAVEPOINT_KEYWORDS = ("SAVEPOINT", "RELEASE")
 _SAVEPOINT_PREFIXES = frozenset(
     ("ROLLBACK TO", "ROLLBACK TO SAVEPOINT", "ROLLBACK WORK TO", "ROLLBACK WORK TO SAVEPOINT", "RELEASE SAVEPOINT")
 )
@@ -141,18 +142,18 @@ async def run_transaction_control(services: InstanceServices, ctx: SessionContex
     elif keyword == "COMMIT" or (keyword == "ROLLBACK" and "TO" not in words):
         await _end(services, ctx, statement, words)
     elif keyword == "SAVEPOINT" and len(words) == 2:
-        name = _savepoint_name(statement)
+        name = parse_savepoint_name(statement)
         if ctx.transaction is None and not ctx.autocommit:
             begin(services, ctx)
         if ctx.transaction is not None:
             ctx.transaction.savepoint(name)
     elif " ".join(words[:-1]) in _SAVEPOINT_PREFIXES:
         if ctx.transaction is None:
-            raise mysql_error(1305, "SAVEPOINT", _savepoint_name(statement))
+            raise mysql_error(1305, "SAVEPOINT", parse_savepoint_name(statement))
         if keyword == "ROLLBACK":
-            await _roll_back_to(services, ctx, ctx.transaction, _savepoint_name(statement))
+            await _roll_back_to(services, ctx, ctx.transaction, parse_savepoint_name(statement))
         else:
-            ctx.transaction.release_savepoint(_savepoint_name(statement))
+            ctx.transaction.release_savepoint(parse_savepoint_name(statement))
     elif keyword == "UNLOCK" and words[1:] in (["TABLES"], ["TABLE"]):
         if ctx.table_locks:
             await commit(ctx)
@@ -186,6 +187,8 @@ def classify_native(statement: Statement) -> str | None:
     if len(statement.tokens) > _MAX_NATIVE_TOKENS:
         return None
     words = " ".join("?" if at in statement.literals else token.upper() for at, token in enumerate(statement.tokens))
+    if words.rpartition(" ")[0] in ("SAVEPOINT", "RELEASE SAVEPOINT"):
+        return statement.type
     return classify_simple(statement) or _NATIVE_NAMES.get(_SESSION_SCOPE.sub("SET SESSION ", words))
 
 
@@ -269,7 +272,7 @@ async def _end(services: InstanceServices, ctx: SessionContext, statement: State
         ctx.killed = True
 
 
-def _savepoint_name(statement: Statement) -> str:
+def parse_savepoint_name(statement: Statement) -> str:
     """Return the savepoint name at the end of the statement. Raises 1064."""
     return TokenCursor.from_sql(statement.tokens[-1]).expect_ident().lower()
 

@@ -41,6 +41,11 @@ impl<'a> Query<'a> {
             rest = &rest[first_word + gap..];
             query.key.extend((!is_end(rest)).then_some(b' '));
         }
+        if let Some((start, name)) = find_savepoint_name(rest).filter(|_| query.key.is_empty()) {
+            query.key.extend_from_slice(&rest[..start]);
+            query.add(b'n', Literal::Plain(Value::Text(name)));
+            return Some(query);
+        }
         while let [first, ..] = rest {
             if matches!(first, b';' | b'/' | b'-' | b'#') && is_end(rest) {
                 query.key.truncate(query.key.trim_ascii_end().len());
@@ -163,6 +168,20 @@ impl<'a> Query<'a> {
         self.has_unusual_spelling = true;
         Some(length)
     }
+}
+
+/// Returns the position and the name of a numbered savepoint. ORMs never repeat one, so it counts as a literal.
+fn find_savepoint_name(sql: &[u8]) -> Option<(usize, &[u8])> {
+    let starts_with =
+        |text: &[u8], word: &str| text.get(..word.len()).is_some_and(|one| one.eq_ignore_ascii_case(word.as_bytes()));
+    let start = ["SAVEPOINT ", "RELEASE SAVEPOINT "].into_iter().find(|words| starts_with(sql, words))?.len();
+    let quoted = sql[start..].strip_prefix(b"`").and_then(|name| name.strip_suffix(b"`"));
+    let name = quoted.unwrap_or(&sql[start..]);
+    let is_word =
+        name.first()?.is_ascii_alphabetic() && name.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_');
+    // The only reserved words with a digit are INT1, FLOAT4 and the like.
+    let is_numbered = name.iter().any(u8::is_ascii_digit) && !starts_with(name, "int") && !starts_with(name, "float");
+    (is_word && is_numbered).then_some((start, name))
 }
 
 fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {

@@ -15,7 +15,7 @@ from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CacheBudg
 from aurora_mysql.sql.parse.bound_values import to_literals
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
 from aurora_mysql.sql.parse.portability.window import FormWarning
-from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut, cut_any_length
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_CACHED_CHARS, Cut, cut_any_length
 from aurora_mysql.sql.parse.tokens.statement import (
     PARAMETERIZED_STATEMENTS,
     Statement,
@@ -23,6 +23,8 @@ from aurora_mysql.sql.parse.tokens.statement import (
 from aurora_mysql.sql.result import ResultColumn, Value
 
 Key = tuple[Any, ...]
+#: The most literals of a long text that is cached. More of them are rows or lists, which have their own paths.
+_MAX_LONG_LITERALS = 100
 
 
 @dataclass(frozen=True)
@@ -84,7 +86,10 @@ class _Selector(NamedTuple):
 
 def cut(sql: str) -> Cut | None:
     """Return a text's key and literals, or None if the cache can't hold it."""
-    return None if len(sql) > LONGEST_CHARS else cut_any_length(sql)
+    found = None if len(sql) > MAX_CACHED_CHARS else cut_any_length(sql)
+    if found is None or len(sql) <= LONGEST_CHARS:
+        return found
+    return found if len(found.literals) <= _MAX_LONG_LITERALS and sum(map(len, found.key)) <= LONGEST_CHARS else None
 
 
 def nulls_of(lifted: Sequence[Value]) -> tuple[int, ...]:

@@ -113,6 +113,8 @@ def _digest_of(tokens: tuple[_Token, ...], is_cut_off: bool) -> Digest:
         normalizer.close_list()
     while parts and parts[-1] == ";":
         parts.pop()
+    if parts[:-1] in (["SAVEPOINT"], ["RELEASE", "SAVEPOINT"]):
+        parts[-1] = _VALUE  # ORMs never repeat a name, and all names share one compiled statement
     size_bytes = 0
     for index, part in enumerate(parts):
         size_bytes += len(part.lstrip("@")) + 2 + 2 * (part[0] == "@") if part[-1] == "`" else 2

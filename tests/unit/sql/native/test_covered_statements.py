@@ -196,3 +196,37 @@ def test_writes_lock_their_rows_and_parents(twins: Twins) -> None:
         for locked in ("p WHERE id = 2 FOR UPDATE", "p WHERE id = 3 FOR SHARE", "c WHERE a = 5 AND b = 5 FOR SHARE"):
             with pytest.raises(pymysql.OperationalError, match="3572"):
                 query(other, f"SELECT * FROM {locked} NOWAIT")
+
+
+def test_savepoints_with_new_names_need_no_python(twins: Twins) -> None:
+    twins.set_up(*_SCHEMA)
+    for number in range(_WARM_UP_RUNS + 2):
+        steps = ["BEGIN", f"SAVEPOINT a{number}", "UPDATE p SET k = k + 1 WHERE id = 1", f"SAVEPOINT B{number}"]
+        steps += [f"SAVEPOINT `c_{number}`", f"RELEASE SAVEPOINT b{number}"]
+        ran_natively = [twins.compare(sql) for sql in steps]
+        for sql in (
+            f"RELEASE SAVEPOINT c_{number}",
+            f"ROLLBACK TO A{number}",
+            "SELECT k FROM p WHERE id = 1",
+            "COMMIT",
+        ):
+            twins.compare(sql)
+    assert all(ran_natively)
+
+
+def test_long_string_needs_no_python(twins: Twins) -> None:
+    twins.set_up("CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, body TEXT)")
+    assert runs_natively(twins, "INSERT INTO t (body) VALUES (?)", "it's " * 2000)
+    assert runs_natively(twins, "UPDATE t SET body = ? WHERE id = ?", "é" * 9000, 1)
+    twins.compare("SELECT * FROM t")
+
+
+def test_cascades_and_generated_columns_need_no_python(twins: Twins) -> None:
+    twins.set_up(
+        "CREATE TABLE a (id INT PRIMARY KEY, n INT, twice INT AS (n * 2), CHECK (n >= 0))",
+        "CREATE TABLE b (id INT PRIMARY KEY, a INT,"
+        " FOREIGN KEY (a) REFERENCES a (id) ON DELETE CASCADE ON UPDATE CASCADE)",
+    )
+    steps = ("REPLACE INTO a (id, n) VALUES (1, 5)", "INSERT INTO b VALUES (1, 1)", "UPDATE a SET id = 2 WHERE n = 5")
+    steps += ("SELECT * FROM a JOIN b ON a = a.id", "DELETE FROM a WHERE id > 1", "SELECT * FROM b")
+    assert all([twins.compare(sql) for sql in steps * (_WARM_UP_RUNS + 2)][-len(steps) :])

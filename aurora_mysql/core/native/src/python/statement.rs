@@ -34,6 +34,8 @@ fn parse_action(action: &Bound<PyAny>) -> PyResult<Action> {
         "BEGIN" | "BEGIN READ ONLY" => Action::Begin(name != "BEGIN"),
         "COMMIT" => Action::Commit,
         "ROLLBACK" => Action::Rollback,
+        "SAVEPOINT" => Action::Savepoint,
+        "RELEASE" => Action::Release,
         "AUTOCOMMIT" => Action::Set(Setting::Autocommit(None)),
         "AUTOCOMMIT ON" | "AUTOCOMMIT OFF" => Action::Set(Setting::Autocommit(Some(name == "AUTOCOMMIT ON"))),
         "READ ONLY" | "READ WRITE" => Action::Set(Setting::ReadOnly(name == "READ ONLY")),

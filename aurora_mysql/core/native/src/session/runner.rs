@@ -195,6 +195,9 @@ impl Runner {
         let outcome = match &statement.action {
             Action::Run(plan) => self.execute(core, &statement, plan, &values, out, waker)?,
             &Action::Set(setting) => return self.set(core, &statement, setting, &values, command, out),
+            action @ (Action::Savepoint | Action::Release) => {
+                self.change_savepoints(core, action, &values).map(|()| Outcome::Written(Written::default()))?
+            }
             action => self.control_transaction(core, action).map(|()| Outcome::Written(Written::default()))?,
         };
         if let Some(handle) = &self.transaction {
@@ -230,6 +233,21 @@ impl Runner {
         self.end_transaction(core);
         if let Action::Begin(is_read_only) = *action {
             self.transaction = Some(self.begin(core, false, is_read_only));
+        }
+        Ok(())
+    }
+
+    /// Sets or releases a savepoint of the open transaction.
+    fn change_savepoints(&self, core: &Core, action: &Action, values: &[Value]) -> Attempt<()> {
+        let (Some(handle), [Value::Text(name)]) = (&self.transaction, values) else {
+            return Err(Declined::TransactionControl);
+        };
+        let (mut transaction, name) = (handle.lock().unwrap(), String::from_utf8_lossy(name).to_ascii_lowercase());
+        if let Action::Savepoint = action {
+            transaction.add_savepoint(&core.shared, name);
+        } else {
+            let position = transaction.savepoints.iter().rposition(|savepoint| savepoint.name == name);
+            transaction.savepoints.truncate(position.ok_or(Declined::TransactionControl)?);
         }
         Ok(())
     }

@@ -17,6 +17,9 @@ pub enum Action {
     Begin(bool),
     Commit,
     Rollback,
+    /// The statement's only literal is the name of the savepoint.
+    Savepoint,
+    Release,
     Set(Setting),
     Run(Arc<Command>),
 }
