@@ -386,11 +386,17 @@ class Collation:
 class Program:
     """Holds a program of the row executor. `native/src/exec/plan.rs` defines the JSON document.
 
-    `zone` is the file of the session's time zone, or its fixed offset in seconds.
+    `zone` is the file of the session's time zone, or its fixed offset in seconds. `functions` has the pure function of
+    each request, which the core may call on the event loop.
     """
 
     def __init__(
-        self, json: str, constants: tuple[Any, ...], collations: Sequence[Collation], zone: bytes | int
+        self,
+        json: str,
+        constants: tuple[Any, ...],
+        collations: Sequence[Collation],
+        zone: bytes | int,
+        functions: Sequence[Callable[..., Any] | None],
     ) -> None: ...
     def should_skip(self) -> bool:
         """Return True if the recent executions have read too many rows, so that this one would probably do so too."""

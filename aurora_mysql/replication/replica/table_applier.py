@@ -20,6 +20,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.replication.replica.messages import Images
 from aurora_mysql.replication.replica.row_search import RowSearch
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.write.foreign_keys import checks_parents
 from aurora_mysql.sql.write.plan import WritePlan
 from aurora_mysql.sql.write.requests import RowWriter
 from aurora_mysql.sql.write.table_writer import TableWriter
@@ -40,7 +41,8 @@ class TableApplier:
         types = [column.type.name for column in table.columns]
         self._has_json = "json" in types
         self._dates = [at for at, name in enumerate(types) if name in ("date", "datetime", "timestamp")]
-        self._row_writer: RowWriter | None = None
+        #: The writers of the current transaction, by the value of foreign_key_checks, which each event sets.
+        self._row_writers: dict[bool, RowWriter] = {}
         self._has_virtual = any(column.generated and not column.generated_stored for column in table.columns)
 
     @cached_property
@@ -78,7 +80,7 @@ class TableApplier:
     async def prepare(self, tx: Transaction, changes: Sequence[Images]) -> None:
         """Do the work that all of `changes` share."""
         await tx.use_table(self.table)
-        self._row_writer = RowWriter(self._plan, self._ctx, tx)
+        self._row_writers.clear()
         if not self._keys.has_hidden_key:
             return
         if not self._engine.auto_increment.is_checked(self.table):
@@ -103,8 +105,10 @@ class TableApplier:
         return self._searches[key]
 
     async def apply(self, tx: Transaction, before: Row | None, after: Row | None) -> None:
-        table, writer = self.table, self._row_writer
-        assert writer is not None and writer.tx is tx, "`prepare` comes first"
+        table, has_checks = self.table, checks_parents(self._ctx)
+        if (writer := self._row_writers.get(has_checks)) is None:
+            writer = self._row_writers[has_checks] = RowWriter(self._plan, self._ctx, tx)
+        assert writer.tx is tx, "`prepare` comes first"
         old = None if before is None else await self._lock_row(tx, before)
         if after is None:
             assert old is not None

@@ -43,6 +43,8 @@ class PythonFunction:
     is_slow: bool = False
     #: A call runs statements in the transaction.
     runs_query: bool = False
+    #: A call is quick and doesn't use its `Run`, so the core may make it.
+    is_pure: bool = False
 
 
 class RestartInDuckDB(Exception):

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import json
 import zoneinfo
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import tzinfo
-from functools import cache
+from functools import cache, partial
 from importlib import resources
 from itertools import count
 from pathlib import Path
@@ -16,6 +16,7 @@ from typing import Any
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
 from aurora_mysql.engine.ordering import load_collation
+from aurora_mysql.sql.bound_tree.tree import PythonFunction
 from aurora_mysql.sql.lower_rows.program import NeedsDuckDB, Requested, RowProgram, TableUse
 from aurora_mysql.sql.parse.fingerprint import literal_key
 from aurora_mysql.sql.result import Value
@@ -169,7 +170,11 @@ class Assembler:
         text, constants = json.dumps(code, check_circular=False), tuple(value for _, value in self._constants.values())
         try:
             native = _native.Program(
-                text, constants, list(map(load_collation, self._collations)), _describe(self._zone)
+                text,
+                constants,
+                list(map(load_collation, self._collations)),
+                _describe(self._zone),
+                list(map(_bind_if_pure, self._calls)),
             )
         except ValueError as error:
             if "\\ud" not in text:
@@ -194,3 +199,7 @@ def _read_zone_file(name: str) -> bytes:
         if path.is_file():
             return path.read_bytes()
     return resources.files("tzdata.zoneinfo").joinpath(name).read_bytes()
+
+
+def _bind_if_pure(target: Requested) -> Callable[..., Any] | None:
+    return partial(target.call, None) if isinstance(target, PythonFunction) and target.is_pure else None

@@ -154,7 +154,7 @@ class ExpressionCompiler(ABC):
         return self.code.compute("Call", expr.opcode, self.compile_all(expr.operands), fallback)
 
     def _compile_python_call(self, expr: tree.PythonCall) -> Register:
-        self.code.needs_python = True
+        self.code.needs_python |= not expr.function.is_pure
         return self.request(expr.function, self.compile_all(expr.operands))
 
     def request(self, function: PythonFunction, arguments: Sequence[Register] = ()) -> Register:

@@ -51,7 +51,7 @@ class RowProgram:
     """A program with what its requests refer to.
 
     Attributes:
-        needs_python: every execution makes a request, so the core's threads can't run the program.
+        needs_python: every execution requests more than a pure function, so the core can't run the program alone.
     """
 
     native: _native.Program

@@ -15,8 +15,11 @@ from tests.support.cluster import ROOT
 from tests.support.mysql_server import MySqlServer, temporary_mysql
 
 _WORKLOADS = ROOT / "scripts" / "bench" / "application_workloads"
-#: Each application's workload script and packages. Its name is also the name of its database.
+#: Each application's workload script and its packages from PyPI. Its name is also the name of its database.
 APPLICATIONS = {
+    "wordpress": ("wordpress_blog.py", ()),
+    "mediawiki": ("mediawiki_site.py", ()),
+    "django": ("django_admin.py", ("Django==5.2.*",)),
     "wagtail": ("wagtail_site.py", ("wagtail==8.1.1", "Django==5.2.*")),
     "keystone": ("keystone_service.py", ("keystone==30.0.0", "SQLAlchemy==2.1.*")),
     "optuna": ("optuna_study.py", ("optuna==5.1.0", "SQLAlchemy==2.1.*")),
@@ -68,10 +71,10 @@ def _record(name: str) -> Capture:
             cursor.execute("SET GLOBAL general_log = ON")
             _run([python, str(_WORKLOADS / script), "workload", str(server.port)], directory)
             cursor.execute(
-                "SELECT thread_id, command_type, CONVERT(argument USING utf8mb4) FROM mysql.general_log "
+                "SELECT thread_id, command_type, argument FROM mysql.general_log "
                 "WHERE thread_id > CONNECTION_ID() AND command_type IN ('Connect', 'Query', 'Quit')"
             )
-            return Capture(name, setup, [Event(*row) for row in cursor])
+            return Capture(name, setup, [Event(*row[:2], row[2].decode(errors="surrogateescape")) for row in cursor])
 
 
 def _run(command: list[str], directory: str) -> None:

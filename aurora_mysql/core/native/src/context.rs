@@ -89,6 +89,8 @@ pub struct SessionFlags {
     pub has_old_catalog: bool,
     /// The instance is a reader, whose writes change only temporary tables and lock nothing that they read.
     pub skips_locks: bool,
+    /// The event loop runs the statement for the core, and has the GIL.
+    pub may_call_python: bool,
     pub results: SessionResults,
 }
 

@@ -123,7 +123,7 @@ def _find_body(site: Site) -> PythonFunction | None:
             raise tree.RestartInDuckDB  # a zero date
         return result
 
-    return PythonFunction(call_body, is_slow=function.slow)
+    return PythonFunction(call_body, is_slow=function.slow, is_pure=not function.slow and ... not in more)
 
 
 def _read_constant(sql: str) -> Any:

@@ -75,7 +75,7 @@ def python(function: Callable[..., Any], *more: Any, warns: bool = False) -> Pyt
             return None
         return function(*arguments, *more, *([warning_token(run.ctx, None)] if warns else ()))
 
-    return PythonFunction(call_function)
+    return PythonFunction(call_function, is_pure=not warns)
 
 
 def failure(errno: int, *details: Any) -> PythonFunction:

@@ -230,3 +230,10 @@ def test_cascades_and_generated_columns_need_no_python(twins: Twins) -> None:
     steps = ("REPLACE INTO a (id, n) VALUES (1, 5)", "INSERT INTO b VALUES (1, 1)", "UPDATE a SET id = 2 WHERE n = 5")
     steps += ("SELECT * FROM a JOIN b ON a = a.id", "DELETE FROM a WHERE id > 1", "SELECT * FROM b")
     assert all([twins.compare(sql) for sql in steps * (_WARM_UP_RUNS + 2)][-len(steps) :])
+
+
+def test_core_calls_pure_python_functions(twins: Twins) -> None:
+    twins.set_up(*_SCHEMA)
+    assert runs_natively(twins, "SELECT MD5(u), CRC32(c), SOUNDEX(NULL) FROM p WHERE id = ?", 2)
+    assert runs_natively(twins, "UPDATE p SET k = CRC32(?) % 100 WHERE id = 2", "text")
+    assert not runs_natively(twins, "SELECT COT(k - k) FROM p WHERE id = 2"), "Python reports the error"

@@ -95,7 +95,7 @@ def test_query_enters_the_core_at_once(admin, session):
         ("SET @a = 1", "statement_type", None),
         ("INSERT IGNORE INTO t (id) SELECT 1 FROM t WHERE id = 0", "clause", None),
         ("SELECT n / 0 FROM t WHERE id = 1", "value", None),
-        ("SELECT CRC32(s) FROM t WHERE id = 1", "function", None),
+        ("SELECT CONNECTION_ID(), s FROM t WHERE id = 1", "function", None),
         ("SELECT COUNT(*) FROM t a JOIN t b USING (k) WHERE a.id < 900", "many_rows", "many_rows"),
         ("SELECT COUNT(*) FROM large", ..., "full_scan"),
         ("SELECT * FROM JSON_TABLE('[1]', '$[*]' COLUMNS (n FOR ORDINALITY)) j", ..., "query_form"),

@@ -22,7 +22,7 @@ use crate::error::Error;
 use crate::ids::TableId;
 use crate::key::{OrderedColumn, OrderedIndex};
 use crate::transaction::context::Context;
-use crate::value::{Value, Values};
+use crate::value::{Value, Values, encode_values};
 
 /// A program that has exceeded `MAX_WORK` this often in a row is tried ever more rarely, up to the second number.
 const MIN_BACKOFF: u32 = 4;
@@ -30,6 +30,13 @@ const MAX_BACKOFF: u32 = 256;
 /// Text outside ASCII takes about this many units of work per byte to weigh.
 const COLLATION_WORK_PER_BYTE: usize = 2;
 const CALL_WORK: usize = 3;
+/// The event loop's calls of Python functions are limited, because it serves no other session meanwhile.
+const MAX_PYTHON_CALLS: usize = 100;
+const MAX_PYTHON_ARGUMENT_BYTES: usize = 4096;
+const PYTHON_CALL_WORK: usize = 200;
+
+/// A Python function that depends only on its arguments. It takes and returns encoded values, or `None` if it fails.
+pub type PureFunction = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send + Sync>;
 
 pub struct Program {
     pub code: Code,
@@ -37,13 +44,21 @@ pub struct Program {
     constants: Vec<u8>,
     pub collations: Vec<Arc<Collation>>,
     pub zone: Zone,
+    /// For each number of a request, the function if it is pure.
+    functions: Vec<Option<PureFunction>>,
     /// The number of consecutive executions that exceeded `MAX_WORK`, or were skipped for that reason.
     overruns: AtomicU32,
 }
 
 impl Program {
-    pub fn new(code: Code, constants: Vec<u8>, collations: Vec<Arc<Collation>>, zone: Zone) -> Self {
-        Self { code, constants, collations, zone, overruns: 0.into() }
+    pub fn new(
+        code: Code,
+        constants: Vec<u8>,
+        collations: Vec<Arc<Collation>>,
+        zone: Zone,
+        functions: Vec<Option<PureFunction>>,
+    ) -> Self {
+        Self { code, constants, collations, zone, functions, overruns: 0.into() }
     }
 
     /// Returns the index that has the sort keys of these columns.
@@ -247,6 +262,22 @@ pub fn read_clock(flags: SessionFlags) -> Option<i64> {
 impl<'a> Execution<'a, '_> {
     /// Continues the program. Returns `None` when it has halted, or a request to `answer` before the next call.
     pub fn run(&mut self) -> Attempt<Option<Request<'a>>> {
+        let mut request = self.run_until_request()?;
+        for _ in 0..if self.flags.may_call_python { MAX_PYTHON_CALLS } else { 0 } {
+            let Some(Request { call: Some(call), arguments, destination }) = request else { break };
+            let (function, data) = (self.state.program.functions[call].as_ref(), encode_values(arguments));
+            let Some(result) = function.filter(|_| data.len() <= MAX_PYTHON_ARGUMENT_BYTES).and_then(|it| it(&data))
+            else {
+                break;
+            };
+            self.state.work += PYTHON_CALL_WORK;
+            self.state.answer(destination, &[result]);
+            request = self.run_until_request()?;
+        }
+        Ok(request)
+    }
+
+    fn run_until_request(&mut self) -> Attempt<Option<Request<'a>>> {
         use Instruction::*;
         let (program, arena) = (self.state.program, self.state.arena);
         let code = &program.code;

@@ -7,14 +7,23 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 
 use super::collation::Collation;
-use super::convert::encode_row;
+use super::convert::{encode_row, to_tuple};
 use super::writer::WritePlan;
 use crate::exec::functions::Zone;
 use crate::exec::machine;
 use crate::session::command::Command;
+use crate::value::Values;
 
 pub fn to_value_error(error: impl ToString) -> PyErr {
     PyValueError::new_err(error.to_string())
+}
+
+/// If the function raises an exception, the core declines the statement, and Python meets it again and reports it.
+fn wrap_function(function: Py<PyAny>) -> machine::PureFunction {
+    Box::new(move |arguments| {
+        Python::attach(|py| encode_row(&PyTuple::new(py, [function.call1(py, to_tuple(py, Values(arguments))?)?])?))
+            .ok()
+    })
 }
 
 #[pyclass(frozen)]
@@ -28,6 +37,7 @@ impl Program {
         constants: &Bound<PyTuple>,
         collations: Vec<Bound<Collation>>,
         zone: &Bound<PyAny>,
+        functions: Vec<Option<Py<PyAny>>>,
     ) -> PyResult<Self> {
         let zone = match zone.cast::<PyBytes>() {
             Ok(data) => Zone::Named(tz::TimeZone::from_tz_data(data.as_bytes()).map_err(to_value_error)?),
@@ -35,7 +45,8 @@ impl Program {
         };
         let code = serde_json::from_str(json).map_err(to_value_error)?;
         let collations = collations.iter().map(|collation| collation.get().0.clone()).collect();
-        Ok(Self(Arc::new(machine::Program::new(code, encode_row(constants)?, collations, zone))))
+        let functions = functions.into_iter().map(|function| function.map(wrap_function)).collect();
+        Ok(Self(Arc::new(machine::Program::new(code, encode_row(constants)?, collations, zone, functions))))
     }
 
     fn should_skip(&self) -> bool {

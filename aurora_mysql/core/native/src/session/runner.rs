@@ -347,6 +347,7 @@ impl Runner {
         waker: Waker,
     ) -> Attempt<Outcome> {
         let Settings { status, mut flags, deprecates_eof, lock_timeout, .. } = self.settings;
+        flags.may_call_python = waker == Waker::EventLoop;
         flags.results =
             SessionResults { found_rows: self.effects.found_rows, last_insert_id: self.effects.last_insert_id };
         let handle =
