@@ -68,13 +68,8 @@ def run_workload(_: str) -> None:
         for number in range(16):
             post = 10 + 7 * number
             assert "Post 199" in request("/")
-            for query in (
-                f"p={post}",
-                f"cat={2 + number % 5}",
-                f"tag=tag{number % 7}",
-                f"s=topic{number}",
-                "feed=rss2",
-            ):
+            archives = f"category_name=category-{number % 5}", f"tag=tag{number % 7}"
+            for query in (f"p={post}", *archives, f"s=topic{number}", "feed=rss2"):
                 request(f"/?{query}")
             request("/edit.php", id=post, text=f"New text {number}. " * 30)
 

@@ -28,6 +28,7 @@ class Measurement(NamedTuple):
 def restore(capture: Capture, connect: Connect) -> None:
     """Create the database as it was before the workload."""
     with connect() as connection, connection.cursor() as cursor:
+        cursor.execute("SET sql_mode = NO_AUTO_VALUE_ON_ZERO")  # as mysqldump does
         for sql in capture.setup:
             cursor.execute(sql)
         connection.commit()
@@ -36,6 +37,7 @@ def restore(capture: Capture, connect: Connect) -> None:
 def replay(capture: Capture, connect: Connect, pids: Sequence[int]) -> list[Measurement]:
     """Send the events one at a time, each on its own connection. Background work counts for the current event."""
     connections: dict[int, pymysql.Connection] = {}
+    encoded = {event.sql: event.sql.encode(errors="surrogateescape") for event in capture.events}
 
     def send(event: Event) -> str:
         if event.command == "Connect":
@@ -45,7 +47,7 @@ def replay(capture: Capture, connect: Connect, pids: Sequence[int]) -> list[Meas
             connections.pop(event.connection_id).close()
         else:
             try:
-                return f"{connections[event.connection_id].query(event.sql)} rows"
+                return f"{connections[event.connection_id].query(encoded[event.sql])} rows"
             except pymysql.DatabaseError as error:
                 return f"error {error.args[0]}"
         return ""
