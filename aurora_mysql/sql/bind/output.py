@@ -308,6 +308,8 @@ class SelectSql:
     #: Set instead of `program` if the query takes locks.
     locks: LockPlan | None = field(default=None, kw_only=True)
     optional_sort: OptionalSort | None = field(default=None, kw_only=True)
+    #: The programs that compute the arguments of `calls`, by their numbers.
+    argument_programs: dict[int, RowProgram | None] = field(default_factory=dict, kw_only=True)
 
     @property
     def optimistic(self) -> bool:

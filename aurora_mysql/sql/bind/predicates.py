@@ -190,7 +190,7 @@ def like(translator: ScalarTranslator, node: exp.Expression, scope: Scope) -> Ty
         # Only for a column's own characters and collation is it known whether DuckDB folds them correctly.
         is_known = sensitive or not (e.is_literal or operators.has_literals(e) or e.type.collation != collation)
         if fast is not None and e.type.kind == "string" and is_known and not is_irregular(e):
-            if pattern.param_index is not None and scope.clause == "where clause":
+            if pattern.param_index is not None and scope.clause in ("where clause", "order clause"):
                 translator.builder.plan_ctx.mark_inlined(pattern.param_index)
             elif pattern.param_index is not None:
                 translator.builder.plan_ctx.pinned_params.add(pattern.param_index)

@@ -64,7 +64,7 @@ from aurora_mysql.sql.context.required_privileges import STARRED
 from aurora_mysql.sql.functions import column_coercion
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window, is_aggregate
 from aurora_mysql.sql.lower_duckdb import operators
-from aurora_mysql.sql.lower_duckdb.builder import Builder, SystemTableUse
+from aurora_mysql.sql.lower_duckdb.builder import Builder, SessionCall, SystemTableUse
 from aurora_mysql.sql.lower_duckdb.comparison_keys import group_key, is_ci, needs_group_key
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql
 from aurora_mysql.sql.lower_duckdb.order_terms import split_term
@@ -650,6 +650,7 @@ def translate_select(
     """
     selects = new_translator(ast, plan_ctx, optimistic=optimistic)
     selects.builder.found_names, selects.translator.state = names, state
+    selects.builder.runs_calls_first = for_rows and locks is None and state is None
     selects.top = unwrap(ast)
     query = selects.query(ast, None)
     if selects.builder.narrowed and selects.builder.has_set_operation:
@@ -682,7 +683,8 @@ def describe_query(ast: exp.Expression, plan_ctx: PlanContext) -> list[OutputCol
 
 def _try_compile_rows(selects: SelectTranslator, query: Query, locks: LockPlan | None = None) -> RowProgram | None:
     builder, plan_ctx = selects.builder, selects.builder.plan_ctx
-    has_effects = builder.calls or builder.stored_calls or builder.sleeps or selects.translator.has_assignment
+    has_effects = builder.stored_calls or builder.sleeps or selects.translator.has_assignment
+    has_effects = has_effects or (bool(builder.calls) and not builder.runs_calls_first)
     if has_effects or not plan_ctx.uses_row_store or selects.translator.state or plan_ctx.single_use:
         return None
     assigned = None if locks is None else locks.locks
@@ -692,6 +694,12 @@ def _try_compile_rows(selects: SelectTranslator, query: Query, locks: LockPlan |
         )
     except NeedsDuckDB:
         return None
+
+
+def _try_compile_arguments(selects: SelectTranslator, call: SessionCall) -> RowProgram | None:
+    if call.bound is None or any(value.type.kind not in ("string", "int", "uint", "null") for value in call.bound):
+        return None
+    return _try_compile_rows(selects, Query("", [], bound=Select(items=call.bound)))
 
 
 def finish_translation(
@@ -710,5 +718,6 @@ def finish_translation(
         query.columns, builder.calls, builder.stored_calls, builder.recursive, irregular, builder.narrowed,
         frozenset(builder.assumed),
         program=_try_compile_rows(selects, query) if for_rows and locks is None else None,
+        argument_programs={call.number: _try_compile_arguments(selects, call) for call in builder.calls},
         locks=lock_plan, optional_sort=selects.optional_sort,
     )  # fmt: skip

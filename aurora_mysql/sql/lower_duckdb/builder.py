@@ -16,7 +16,7 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rows.case_stats import SingleCase
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.tree import TableSource
+from aurora_mysql.sql.bound_tree.tree import Expr, TableSource
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -67,12 +67,16 @@ class SessionCall:
     """A function call that may block, such as GET_LOCK(), and therefore runs before the query.
 
     `run(engine, ctx, arguments)` is awaited and its result is stored in the session's `call_results` under `number`.
-    Each argument is a separate query: (SQL text, parameter sources).
+    For DuckDB, each argument is a separate query: (SQL text, parameter sources). `bound` has their trees.
     """
 
     number: int
     run: Callable[[Engine, SessionContext, list[Any]], Awaitable[Any]]
     arguments: list[tuple[str, list[ParamSource]]]
+    bound: tuple[Expr, ...] | None = None
+
+    def read_result(self, ctx: SessionContext, _: object) -> Any:
+        return ctx.call_results.get(self.number)
 
 
 class RowCall(Protocol):
@@ -127,6 +131,8 @@ class Builder:
     optimistic: bool = False
     #: Only the bound tree is used, so no result column needs the value of a literal.
     is_for_rows_only: bool = False
+    #: The statement runs `calls` before any of its programs, which may therefore read the results.
+    runs_calls_first: bool = False
     #: Some decimal arithmetic uses fewer digits than its type and may overflow.
     narrowed: bool = False
     #: The statement has a set operation.

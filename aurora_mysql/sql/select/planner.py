@@ -24,7 +24,6 @@ from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.select.locking import LockClause, choose_lock_rules, lock_clause_of, reads_all_rows, rows_to_lock
 from aurora_mysql.sql.select.locking_query import LockingQuery
 from aurora_mysql.sql.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
-from aurora_mysql.sql.select.named_lock_call import try_plan_named_lock
 from aurora_mysql.sql.select.result_clauses import (
     check_into,
     counts_all_rows,
@@ -132,8 +131,10 @@ def _plan(
             state.hidden_items = hidden
         select, exact = translate_select(ast, plan_ctx, for_rows=True, state=state, locks=rules), None
     program, read_offset = select.program, read_count(ast.args.get("offset"))
-    if is_plain:
-        select.program = None  # `RowQuery` has tried it before
+    # `SelectPlan` runs the program if it must do more than that, and otherwise `RowQuery` has tried it before.
+    runs_alone = is_plain and not select.calls
+    if runs_alone:
+        select.program = None
     columns = select.columns[: len(select.columns) - hidden] if hidden else select.columns
     check_into(into, len(columns))
     plan = SelectPlan(
@@ -162,12 +163,10 @@ def _plan(
 
     if (locks := locks or select.locks) is not None:
         return LockingQuery(locks, plan)
-    if program is None:
-        return (is_plain and plan_ctx.uses_row_store and try_plan_named_lock(ast, plan_ctx, plan)) or plan
-    if not is_plain:
+    if program is None or not runs_alone:
         return plan
     general: ReadPlan = plan
-    if simple and plan_ctx.inlined_params and _has_short_literals(plan_ctx):
+    if plan_ctx.inlined_params and _has_short_literals(plan_ctx):
         general = _with_literal_variants(ast, plan_ctx, plan, frozenset(plan_ctx.inlined_params))
         plan_ctx.inlined_params.clear()
     return RowQuery(program, general, columns, plan.cacheable)
@@ -200,6 +199,9 @@ def _with_literal_variants(
         tree = substitute_literals(ast, params)  # a cached plan's tree has no literal values
         needs = RequiredPrivileges()
         context = PlanContext(catalog, database, ctx, services.engine, services, sql_text, params, needs=needs)
+        if first.offset_limit is not None:
+            counted = translate_select(tree, context)
+            return SelectPlan(services, counted, first.columns, offset_limit=first.offset_limit, count_all=True)
         select, exact = _translate_with_fallback(tree, context)
         other = None if exact is None else SelectPlan(services, exact, first.columns, read_offset=first.read_offset)
         return SelectPlan(services, select, first.columns, read_offset=first.read_offset, exact=other)

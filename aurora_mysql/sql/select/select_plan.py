@@ -28,13 +28,13 @@ from aurora_mysql.sql.bind.output import SelectSql
 from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.row_calls import sleep
-from aurora_mysql.sql.lower_duckdb.builder import SessionCall
 from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.lower_duckdb.parameters import bind_sources
 from aurora_mysql.sql.result import EncodedResult, EncodedRows, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.run.encoding.encoder import choose_encoder
 from aurora_mysql.sql.run.offload import can_offload, try_offload
 from aurora_mysql.sql.run.row_runner import try_run
+from aurora_mysql.sql.run.session_calls import run_session_calls
 from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
 from aurora_mysql.sql.select.locking import LockClause, lock_rows
@@ -227,8 +227,7 @@ class SelectPlan:
         try:
             if self.select.sleep_s and not await sleep(ctx, self.select.sleep_s, alone=self.only_sleeps):
                 return ResultSet(self.columns or [], [(1,)])
-            for call in self.select.calls:
-                await _call(call, ctx, tx, params, self.services)
+            await run_session_calls(self.select, self.services, ctx, tx, params)
             locking = self._effective_lock(tx)
             with self._track_slowness(tx):
                 if locking is not None or self.offset_limit is not None or self.into:
@@ -418,17 +417,6 @@ class SelectPlan:
             if is_locked:
                 locked_rows.append(row[:width])
         return locked_rows
-
-
-async def _call(
-    call: SessionCall, ctx: SessionContext, tx: Transaction, params: Sequence[Value], services: InstanceServices
-) -> None:
-    """Compute the arguments of a call such as GET_LOCK(), then run the function, which may wait."""
-    arguments = []
-    for sql, sources in call.arguments:
-        rows = (await run_query(tx, sql, bind_sources(sources, ctx, tx, params), tables=[])).rows
-        arguments.append(rows[0][0])
-    ctx.call_results[call.number] = await call.run(services.engine, ctx, arguments)
 
 
 async def _fetch_if_small(

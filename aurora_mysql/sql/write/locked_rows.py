@@ -32,6 +32,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.locking_runner import read_with_locks
+from aurora_mysql.sql.run.session_calls import run_session_calls
 from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
 
@@ -61,6 +62,7 @@ async def find_and_lock_rows(
     """
     if query.locks is not None and (found := await read_with_locks(query.locks, services, ctx, tx, params)) is not None:
         return found.rows
+    await run_session_calls(query, services, ctx, tx, params)
     calls = StoredCallRunner(query, ctx, tx, services)
     for _ in range(_MAX_ATTEMPTS):
         seen_lsns = [get_last_lsn(tx, target.table) for target in query.targets]

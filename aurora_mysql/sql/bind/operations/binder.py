@@ -78,9 +78,12 @@ def _apply_rule(site: Site) -> Expr:
     if is_aggregate_name(name):
         return aggregates.bind_aggregate(site)
     site.function = FUNCTIONS.get(node.name.lower()) if isinstance(node, exp.Column) else find_function(node)
-    if not site.operands and (match := _SESSION_VALUE.fullmatch(e.sql)):
-        source = site.translator.builder.sources[int(match[1])]
-        if callable(source) and not is_volatile(site):
+    if match := _SESSION_VALUE.fullmatch(e.sql):
+        source, calls = site.translator.builder.sources[int(match[1])], site.translator.builder.calls
+        is_call = site.translator.builder.runs_calls_first and bool(calls) and source == calls[-1].read_result
+        if is_call and calls[-1].bound is None:
+            calls[-1].bound = tuple(site.values)
+        if callable(source) and (is_call or not (site.operands or is_volatile(site))):
             read = PythonFunction(lambda run: source(run.ctx, run.tx))
             if name in ("found_rows", "last_insert_id"):
                 return tree.Call(e.type, opcode={"session": name}, fallback=read)

@@ -212,7 +212,7 @@ def _bind_cast_function(site: Site) -> Expr:
 
 RULES: dict[str, Callable[[Site], Expr]] = {
     **{name: partial(_extract, field=name) for name in (*_DATE_FIELDS, *_TIME_FIELDS)},
-    **dict.fromkeys(("now", "curdate", "curtime"), _bind_clock),
+    **dict.fromkeys(("now", "sysdate", "curdate", "curtime"), _bind_clock),
     **dict.fromkeys(("utc_timestamp", "utc_date", "utc_time"), lambda site: _bind_clock(site, is_utc=True)),
     **dict.fromkeys(("date", "time", "timestamp"), _bind_cast_function),
     "adddate": lambda site: _bind_date_add(site, 1),

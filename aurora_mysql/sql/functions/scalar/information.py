@@ -169,9 +169,10 @@ def translate_session_call(
     builder, arguments = translator.builder, [translator.expand_shared(arg.sql) for arg in args]
     if any(map(referenced_tables, arguments)):
         return session_row_call(builder, run, args)
-    index = len(builder.calls)
-    builder.calls.append(SessionCall(index, run, [builder.finish(f"SELECT {sql}") for sql in arguments]))
-    return f"CAST({builder.param(lambda ctx, tx: ctx.call_results.get(index))} AS BIGINT)"
+    builder.calls.append(
+        call := SessionCall(len(builder.calls), run, [builder.finish(f"SELECT {sql}") for sql in arguments])
+    )
+    return f"CAST({builder.param(call.read_result)} AS BIGINT)"
 
 
 def _lock_function(name: str, arity: int, call: Callable[..., Any]) -> None:
