@@ -309,6 +309,12 @@ def _binary_literal_at(statement: Statement, index: int) -> tuple[bytes, int] | 
 _COLLAPSE_ROWS_THRESHOLD = 16
 
 
+def find_values_keyword(tokens: Sequence[str]) -> int:
+    """Return the index of the keyword before the rows of a normalized INSERT, or 0. A table or column may be `value`."""
+    candidates = (at for at in range(3, len(tokens) - 1) if tokens[at + 1] == "(" and tokens[at - 1] != ".")
+    return next((at for at in candidates if tokens[at][:7].upper() in ("VALUES", "VALUE")), 0)
+
+
 def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Fingerprint | None:
     """Return one fingerprint for ``INSERT ... VALUES (..), (..)`` with any number of rows, or None if they differ.
 
@@ -316,8 +322,8 @@ def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Finge
     matters. `is_first` means that the statement holds only the first of many rows.
     """
     tokens, literals = statement.tokens, statement.literals
-    start = next((i for i, p in enumerate(tokens) if p.upper() in ("VALUES", "VALUE") and i > 1), 0)
-    if not start or start + 1 >= len(tokens) or tokens[start + 1] != "(" or any(i < start for i in literals):
+    start = find_values_keyword(tokens)
+    if not start or any(i < start for i in literals):
         return None
     first: list[str] | None = None
     params: list[Value] = []

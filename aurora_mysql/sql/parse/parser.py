@@ -21,7 +21,7 @@ from sqlglot.errors import ParseError, TokenError
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.parse.dialect import DEFAULT_OF  # Importing it configures sqlglot's parser.
 from aurora_mysql.sql.parse.direct.statements import try_parse
-from aurora_mysql.sql.parse.fingerprint import Fingerprint
+from aurora_mysql.sql.parse.fingerprint import Fingerprint, find_values_keyword
 from aurora_mysql.sql.parse.grammar.statements import check_tokens
 from aurora_mysql.sql.parse.rewrites.depth_check import check_depth
 from aurora_mysql.sql.parse.rewrites.list_rewrite import CASE_OF_LIST, EACH
@@ -228,7 +228,7 @@ def literal_text(value: Value) -> str:
 
 def _expand_rows(insert: Fingerprint) -> list[str]:
     """Return the tokens of a multi-row INSERT with all rows and literals. Its fingerprint keeps only the first row."""
-    begin = next(i for i, token in enumerate(insert.tokens) if i > 1 and token.upper() in ("VALUES", "VALUE")) + 1
+    begin = find_values_keyword(insert.tokens) + 1
     end, depth = begin, 0
     while end == begin or depth:
         depth += {"(": 1, ")": -1}.get(insert.tokens[end], 0)

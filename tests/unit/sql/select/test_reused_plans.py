@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from aurora_mysql.sql.executor import planning
+from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.tokens.statement import split
 from tests.support.query_session import bypass_row_store
 from tests.support.statement_scripts import run_script
 
@@ -45,3 +47,13 @@ def test_named_locks_are_taken_once_in_any_statement(tmp_path):
         ("SELECT RELEASE_ALL_LOCKS()", [(3,)]),
     ]
     run_script(tmp_path, [*TABLE, *script, ("UPDATE p SET title = 'x' WHERE IS_FREE_LOCK('a')", 2)])
+
+
+@pytest.mark.parametrize("table", ["cache", "value", "d.value"])
+def test_rows_share_a_plan_although_a_name_is_value(tmp_path, table):
+    first, second = (
+        f"REPLACE INTO {table} (id, value) VALUES {rows}" for rows in ("(1, x'ff')", "(2, x'fe'), (3, '')")
+    )
+    assert parameterize(split(first)[0]).key == parameterize(split(second)[0]).key
+    script = [(f"CREATE TABLE {table} (id INT PRIMARY KEY, value BLOB)", 0), (first, 1), (second, 2)]
+    run_script(tmp_path, [*script, (f"SELECT * FROM {table}", [(1, b"\xff"), (2, b"\xfe"), (3, b"")])])
