@@ -310,7 +310,7 @@ _COLLAPSE_ROWS_THRESHOLD = 16
 
 
 def find_values_keyword(tokens: Sequence[str]) -> int:
-    """Return the index of the keyword before the rows of a normalized INSERT, or 0. A table or column may be `value`."""
+    """Return the index of the keyword before the rows of a normalized INSERT, or 0. `value` is also a name."""
     candidates = (at for at in range(3, len(tokens) - 1) if tokens[at + 1] == "(" and tokens[at - 1] != ".")
     return next((at for at in candidates if tokens[at][:7].upper() in ("VALUES", "VALUE")), 0)
 
