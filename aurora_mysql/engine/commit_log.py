@@ -220,12 +220,12 @@ class CommitLog:
         return commit.lsn
 
     @property
-    def takes_at_once(self) -> bool:
+    def accepts_without_waiting(self) -> bool:
         """Whether :meth:`submit` may be called: there is a write quorum and room for rows, and no newer epoch."""
         return self._fenced is None and self._writable.is_set() and self._volume.may_grow
 
     def submit(self, commit: Commit, finish: Callable[[], None] | None, done: Done) -> None:
-        """As :meth:`commit`, for a commit that is not large while :attr:`takes_at_once`; it never waits.
+        """As :meth:`commit`, for a commit that is not large while :attr:`accepts_without_waiting`; it never waits.
 
         `done` is called on the loop, in a later turn. By then the commit is visible and `finish` was called
         (1180 apart: see :meth:`commit`), and so it is with all commits that became durable together.

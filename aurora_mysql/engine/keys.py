@@ -13,7 +13,6 @@ from aurora_mysql.redo.record import KeyValues, Row
 INTEGER_TYPES = frozenset(("tinyint", "smallint", "mediumint", "int", "bigint"))
 #: Types whose normalized values are integers, strings or bytes, which hash and sort in Python as in DuckDB.
 HASHED_TYPES = INTEGER_TYPES | {"char", "varchar", "binary", "varbinary"}
-_SCANNABLE_TYPES = HASHED_TYPES | {"enum", "date", "datetime", "timestamp"}
 
 #: A normalized key. Two keys are equal exactly when MySQL considers their values equal.
 Key = tuple[Any, ...]
@@ -61,11 +60,6 @@ class TableKeys:
             for index in table.unique_indexes
             if index is not table.key_index
         }
-
-
-def is_scannable(table: Table) -> bool:
-    """Return True if the row store may serve more than point lookups: it doesn't order keys of other types."""
-    return not table.temporary and all(table.columns[at].type.name in _SCANNABLE_TYPES for at in table.key_positions)
 
 
 def make_picker(positions: Sequence[int]) -> Callable[[Row], KeyValues]:

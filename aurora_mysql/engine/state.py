@@ -167,7 +167,7 @@ class EngineState:
     @property
     def can_commit_now(self) -> bool:
         """True if a small commit can go to the log without waiting."""
-        if self._log is None or not self._log.takes_at_once or self.write_guard is not None:
+        if self._log is None or not self._log.accepts_without_waiting or self.write_guard is not None:
             return False
         return self.apply_queue.has_capacity and not self.global_read_lock.is_requested
 

@@ -84,7 +84,7 @@ def collect_statements(status: Mapping[str, int], times: StatementTimes) -> Sequ
                "SelectThroughput, InsertThroughput, ...: statements by kind.", ("kind",),
                {(kind,): count for kind, count in counts.items()}),
         Family("aurora_mysql_statement_duration_seconds", "histogram",
-               "SelectLatency, InsertLatency, ...: statement execution time. Short statements are sampled.",
+               "SelectLatency, InsertLatency, ...: statement execution time.",
                ("kind",), durations={(kind,): durations for kind, durations in times.by_kind.items()}),
         counter("offloaded_reads", status["Aurora_offloaded_reads"], "Reads that this writer offloaded to readers."),
     )  # fmt: skip

@@ -7,7 +7,7 @@ import pytest
 from tests.support.cluster import ROOT
 
 
-@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "CONTRIBUTING.md"])
+@pytest.mark.parametrize("page", ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/code-map.md"])
 def test_every_path_exists(page):
     paths = set(re.findall(r"`(\w+/[\w/.]*|\w+\.py)`", (ROOT / page).read_text()))
     # The package tables name sub-packages without their parent.

@@ -10,7 +10,6 @@ from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.keys import HASHED_TYPES, Key, make_normalizer
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rowstore.layout import Positions
-from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.redo.record import Row
 
@@ -64,11 +63,6 @@ class IndexColumns:
 
     def having(self, values: Key) -> ValueLookup:
         return ValueLookup(self, () if None in values else (values,))
-
-    def surely_lack(self, stored: TableRows, values: Key) -> bool:
-        """Return True if the row store knows that no committed row has the normalized `values`."""
-        found = self.having(values).find(stored, NEWEST)
-        return found is not None and not found
 
 
 class TableView:

@@ -304,7 +304,7 @@ class Transaction:
         Nothing waits for this commit. If the log can't take it now, the table's next commit has the counters.
         """
         log = self.engine.log
-        if log is not None and log.takes_at_once and (counters := self._take_counters()):
+        if log is not None and log.accepts_without_waiting and (counters := self._take_counters()):
             log.submit(Commit(counters=counters), None, lambda _: None)
 
 

@@ -92,13 +92,6 @@ class Interpreter(Variables):
         async for result in self._run_node(body):
             yield result
 
-    async def run_assignments(self, steps: Sequence[Assign]) -> None:
-        """Run a body that consists only of assignments (:attr:`Program.assignments`): a fast path for triggers."""
-        for step in steps:
-            if self._ctx.kill_query:
-                raise mysql_error(1317)
-            await self._assign(step)
-
     # --- statements ------------------------------------------------------------------------------------------
 
     async def _run_node(self, node: Node) -> AsyncIterator[ResultSet]:

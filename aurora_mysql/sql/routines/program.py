@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from functools import cached_property, lru_cache
-from itertools import chain
+from functools import lru_cache
 
 from aurora_mysql.catalog.model import Catalog, Creation, Event, Routine, Trigger
 from aurora_mysql.errors import mysql_error
@@ -15,7 +14,7 @@ from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.mode_rewrite import escape_backslashes
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
-from aurora_mysql.sql.routines.nodes import Assign, Block, Node, Parameter
+from aurora_mysql.sql.routines.nodes import Node, Parameter
 from aurora_mysql.sql.routines.parser import BodyParser, parse_parameters
 
 #: Limits program nesting, because each level uses many Python stack frames.
@@ -29,21 +28,6 @@ class Program:
     body: Node
     parameters: tuple[Parameter, ...] = ()
     returns: Parameter | None = None
-
-    @cached_property
-    def assignments(self) -> tuple[Assign, ...] | None:
-        """The body's assignments if it contains nothing else (no declarations or handlers), otherwise None."""
-        return _assignments(self.body)
-
-
-def _assignments(node: Node) -> tuple[Assign, ...] | None:
-    if isinstance(node, Assign):
-        return (node,)
-    if not isinstance(node, Block) or node.variables or node.cursors or node.handlers:
-        return None
-    steps = [_assignments(child) for child in node.body]
-    simple_steps = [step for step in steps if step is not None]
-    return tuple(chain.from_iterable(simple_steps)) if len(simple_steps) == len(steps) else None
 
 
 @lru_cache(maxsize=1024)

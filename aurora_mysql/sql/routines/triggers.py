@@ -79,9 +79,6 @@ class TableTriggers:
             try:
                 with program_context(ctx, services.engine.catalog, key, trigger.creation):
                     check_privilege("TRIGGER")
-                    if program.assignments is not None:
-                        await interpreter.run_assignments(program.assignments)
-                        continue
                     async for _ in interpreter.run(program.body):
                         raise mysql_error(1415, "trigger")
             except MySQLError as error:
