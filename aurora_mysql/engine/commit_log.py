@@ -23,16 +23,16 @@ from aurora_mysql.util.histogram import DurationHistogram
 log = logging.getLogger(__name__)
 
 
-#: Rows of larger commits are encoded on another thread, so that the event loop goes on.
-ENCODE_ASIDE_ROWS = 10_000
-#: Commits that share a batch's cost well enough: no more are waited for.
-ENOUGH_FOR_A_BATCH = 16
+#: A commit with more rows is encoded on another thread, so that it doesn't block the event loop.
+MAX_INLINE_ENCODED_ROWS = 10_000
+#: A batch with this many commits is appended without waiting for more.
+FULL_BATCH_COMMITS = 16
 #: How often per commit timeout the quorum's progress is checked while commits wait.
 _CHECKS_PER_TIMEOUT = 10
 
 
 class WritableVolume(Protocol):
-    """What the engine needs of storage's Volume."""
+    """This is the part of `Volume` that the engine uses."""
 
     @property
     def epoch(self) -> int: ...
@@ -51,14 +51,17 @@ class WritableVolume(Protocol):
     def has_quorum_advanced(self) -> bool: ...
 
 
-#: Tells a commit's client how it went: None, or why it has failed or can't be waited for any more.
+#: A completion callback. It receives None, or the error of a commit that has failed or timed out.
 Done = Callable[[Exception | None], None]
 
 
 @dataclass(slots=True)
 class InFlight:
-    """A commit on its way: `parts` are its encoded records, the last of which has `commit.lsn`. `done` is None once
-    the client was told. `begun_s` is when it was asked for, by the clock of :func:`time.perf_counter`."""
+    """Holds a commit that is not durable yet.
+
+    `parts` are its encoded records, the last of which has `commit.lsn`. `done` is None once it has been called.
+    `begun_s` is the :func:`time.perf_counter` value at the request.
+    """
 
     commit: Commit
     parts: list[bytes]
@@ -68,8 +71,8 @@ class InFlight:
     #: The native core logs several transactions as one commit.
     transactions: int = 1
 
-    def tell(self, error: Exception | None) -> None:
-        """Tell the client, unless it was told before. What goes wrong with one must not keep it from the others."""
+    def notify(self, error: Exception | None) -> None:
+        """Call the completion callback once. Its failure must not prevent the other commits' callbacks."""
         done, self.done = self.done, None
         if done is not None:
             try:
@@ -96,11 +99,11 @@ class BinlogHooks(Protocol):
 
 
 class CommitLog:
-    """Commits in flight. Nothing becomes visible (`on_durable`) before the VDL has reached it, nor out of order.
+    """Makes commits visible (`on_durable`) in LSN order, when the VDL has reached them.
 
-    What sessions commit in successive turns of the loop goes to the volume together, once a turn brings no further
-    commit: a batch costs six copies a sync each, however many commits it holds. A lone session waits for nobody: its
-    commits go on at once, as long as each finds the one before durable.
+    A batch costs one sync on each copy, whatever its size. The commits of successive event loop iterations therefore
+    form one batch, which ends at the first iteration without a new commit. If the last batch had one commit and is
+    durable, the next commit is appended immediately, so that a single session doesn't wait.
 
     A commit times out when the write quorum has made no progress for `timeout_s` while it waited, however long it has
     waited in all. Commits for which the volume's queue has no room wait here in order, at most one per session.
@@ -158,11 +161,11 @@ class CommitLog:
             return
         try:
             self._release(vdl)
-        except Exception as error:  # the volume has more to do
+        except Exception as error:  # the volume must continue with its other callbacks
             self._loop.call_exception_handler({"message": f"commits up to {vdl} are not visible", "exception": error})
 
     def writable_changed(self, writable: bool, *, full: bool = False) -> None:
-        """The volume gained or lost its write quorum, lost it to full disks maybe (on the loop)."""
+        """Record, on the event loop, whether the volume has a write quorum, and whether `full` disks are the cause."""
         self._full = full
         if writable:
             self._writable.set()
@@ -170,7 +173,7 @@ class CommitLog:
             self._writable.clear()
 
     def fenced(self) -> None:
-        """A newer epoch exists: everything in flight is in doubt and belongs to the next writer (on the loop)."""
+        """Fail all pending commits, on the event loop, because a newer writer decides their outcome."""
         self._fenced = FencedError("a newer writer has taken over")
         items = [*self._in_flight, *self._blocked, *self._gathered]
         self._in_flight.clear()
@@ -187,7 +190,7 @@ class CommitLog:
 
         Raises:
             MySQLError: 1836 when fenced (not written), 1114 when disks are full, or rows are written to a volume that
-                is as large as it may be (not written), 1180 when the write quorum stood still for the commit timeout.
+                is as large as it may be (not written), 1180 when the write quorum stalled for the commit timeout.
                 In the last case either nothing was written or the outcome is decided when the copies return; the
                 message says which.
         """
@@ -197,7 +200,7 @@ class CommitLog:
                 if _adds_rows(commit, self.binlog):
                     raise mysql_error(1114, "volume")
                 if self.binlog is None:  # row events need the deleted rows
-                    _make_short(commit)
+                    _omit_old_rows(commit)
                 elif commit.schema is None and commit.changes:
                     spare_bytes = self._volume.spare_bytes
             changes = None
@@ -211,7 +214,7 @@ class CommitLog:
             if self._fenced is not None:
                 raise mysql_error(1836)
             future: asyncio.Future[None] = self._loop.create_future()
-            self.enqueue(InFlight(commit, [], finish, _resolving(future)), changes)
+            self.enqueue(InFlight(commit, [], finish, _make_resolver(future)), changes)
         except BaseException:
             if finish is not None:
                 finish()
@@ -227,8 +230,8 @@ class CommitLog:
     def submit(self, commit: Commit, finish: Callable[[], None] | None, done: Done) -> None:
         """As :meth:`commit`, for a commit that is not large while :attr:`accepts_without_waiting`; it never waits.
 
-        `done` is called on the loop, in a later turn. By then the commit is visible and `finish` was called
-        (1180 apart: see :meth:`commit`), and so it is with all commits that became durable together.
+        `done` is called in a later iteration of the event loop. Except after error 1180, all commits that became
+        durable with this one are then visible, and their `finish` callbacks have run.
 
         Raises:
             TypeError: a row has something that is not a storage value; neither is called then.
@@ -238,7 +241,7 @@ class CommitLog:
     def enqueue(self, item: InFlight, changes: bytes | None = None) -> None:
         """Encode a commit and queue it as :meth:`submit` does. `changes` are its encoded rows, if known."""
         commit = item.commit
-        # Times grow with LSNs, whatever the clock does: "everything until T" is a prefix of the log.
+        # Times increase with LSNs even if the clock goes back, so the commits before a time are a prefix of the log.
         commit.commit_time_us = self._last_time_us = max(time.time_ns() // 1000, self._last_time_us + 1)
         if self.binlog is not None:
             self.binlog.assign_gtids(commit)
@@ -250,19 +253,19 @@ class CommitLog:
             self._append_gathered()
             return
         self._seen = 0
-        self._loop.call_soon(self._turn_ended)
+        self._loop.call_soon(self._end_iteration)
 
-    def _turn_ended(self) -> None:
-        """Wait for more commits while every turn brings some, up to a number that shares a batch's cost well."""
+    def _end_iteration(self) -> None:
+        """Wait for another iteration if the last one has added a commit and the batch isn't full."""
         count = len(self._gathered)
-        if self._seen < count < ENOUGH_FOR_A_BATCH:
+        if self._seen < count < FULL_BATCH_COMMITS:
             self._seen = count
-            self._loop.call_soon(self._turn_ended)
+            self._loop.call_soon(self._end_iteration)
         else:
             self._append_gathered()
 
     def _append_gathered(self) -> None:
-        """Hand what was gathered to the volume."""
+        """Append the current batch to the volume."""
         items, self._gathered = self._gathered, []
         self._alone = len(items) == 1
         self._blocked.extend(items if self._blocked else self._append(items))
@@ -280,7 +283,7 @@ class CommitLog:
             except QuorumLostError:
                 break
             except Exception as error:
-                self._loop.call_soon(_fail, items, _refusal(error))  # later: see submit
+                self._loop.call_soon(_fail, items, _make_refusal(error))  # later: see submit
                 return []
             for item, lsn in zip(items, lsns, strict=False):
                 item.commit.lsn, item.commit.epoch = lsn, self._volume.epoch
@@ -308,19 +311,19 @@ class CommitLog:
         for item in self._in_flight:
             if item.done is not None and item.begun_s <= expired_s:
                 reason = "the volume has lost its write quorum; the transaction commits when copies return"
-                item.tell(mysql_error(1180, 5, reason))
+                item.notify(mysql_error(1180, 5, reason))
         unwritten = []
         while self._blocked and self._blocked[0].begun_s <= expired_s:
             unwritten.append(self._blocked.popleft())
         _fail(unwritten, lambda: mysql_error(1180, 5, "the volume has lost its write quorum; nothing was committed"))
 
     async def settled(self) -> None:
-        """Wait until what is in flight now is decided."""
+        """Wait until all commits that are pending now have completed or failed."""
         waiting: list[asyncio.Future[None]] = []
         for item in (*self._in_flight, *self._blocked, *self._gathered):
             if item.done is not None:
                 waiting.append(self._loop.create_future())
-                item.done = _also(item.done, waiting[-1])
+                item.done = _chain_resolver(item.done, waiting[-1])
         if waiting:
             await asyncio.wait(waiting)
 
@@ -355,7 +358,7 @@ class CommitLog:
             if item.finish is not None:
                 item.finish()
         for item in done:
-            item.tell(None)
+            item.notify(None)
             self._count_rows(item.commit)
 
     def _count_rows(self, commit: Commit) -> None:
@@ -376,24 +379,24 @@ def _adds_rows(commit: Commit, binlog: BinlogHooks | None) -> bool:
     return any(change.upserts and (binlog is None or change.table_id != binlog.table_id) for change in commit.changes)
 
 
-def _make_short(commit: Commit) -> None:
-    """Leave out what the deleted rows were: to delete must take no room. Who goes back in time finds them elsewhere."""
+def _omit_old_rows(commit: Commit) -> None:
+    """Omit the old rows, so that a deletion fits on a full disk. Backtrack then reads them from a checkpoint."""
     for change in commit.changes:
         change.before = None
 
 
 def is_large(commit: Commit) -> bool:
-    """Whether its rows take long to encode."""
+    """Return True if the commit's rows take long to encode."""
     rows = 0
     for change in commit.changes:
         if is_columnar(change):
             return True
         rows += len(change.upserts) + len(change.deletes)
-    return rows > ENCODE_ASIDE_ROWS
+    return rows > MAX_INLINE_ENCODED_ROWS
 
 
-def _refusal(error: Exception) -> Callable[[], Exception]:
-    """What clients are told when the volume took nothing because of `error`."""
+def _make_refusal(error: Exception) -> Callable[[], Exception]:
+    """Return a function that builds the error for a client whose commit the volume has refused."""
     if isinstance(error, FencedError):
         return lambda: mysql_error(1836)
     if isinstance(error, StorageError):
@@ -403,16 +406,16 @@ def _refusal(error: Exception) -> Callable[[], Exception]:
 
 
 def _fail(items: Sequence[InFlight], refusal: Callable[[], Exception]) -> None:
-    """`items` are not committed, or nobody here will learn whether they are."""
+    """Release the locks of commits that have failed or whose outcome is unknown, and notify their clients."""
     for item in items:
         if item.finish is not None:
             item.finish()
     for item in items:
-        item.tell(refusal())
+        item.notify(refusal())
 
 
-def _resolving(future: asyncio.Future[None]) -> Done:
-    """What tells a client that awaits `future`, if it still does."""
+def _make_resolver(future: asyncio.Future[None]) -> Done:
+    """Return a completion callback that resolves `future`, unless it was cancelled."""
 
     def done(error: Exception | None) -> None:
         if future.done():
@@ -425,8 +428,8 @@ def _resolving(future: asyncio.Future[None]) -> Done:
     return done
 
 
-def _also(done: Done, future: asyncio.Future[None]) -> Done:
-    """`done`, and `future` tells that it was called."""
+def _chain_resolver(done: Done, future: asyncio.Future[None]) -> Done:
+    """Return a completion callback that resolves `future` and then calls `done`."""
 
     def both(error: Exception | None) -> None:
         if not future.done():

@@ -89,13 +89,13 @@ async def check_counters(tx: Transaction, table: Table) -> None:
     if names:
         await tx.use_table(table)
         stored = await wait_for_bulk_changes(tx, table)
-        # Dirty rows are taken first: those that the applier reaches meanwhile are then in one of the two.
-        dirty = [row for row in stored.unapplied.index_rows().values() if row is not None]
+        # The unapplied rows are read first, so that a row that the applier reaches meanwhile is in one of the sets.
+        unapplied = [row for row in stored.unapplied.index_rows().values() if row is not None]
         sql = f"SELECT {', '.join(f'max({quote(name)})' for name in names)} FROM vol.main.{table.physical_name}"
         (applied,) = await with_cursor(tx, lambda cursor: cursor.execute(sql).fetchall())
         for name, value in zip(names, applied, strict=True):
             position = table.position[name.lower()]
-            highest[name] = max([value or 0, *(row[position] or 0 for row in dirty)])
+            highest[name] = max([value or 0, *(row[position] or 0 for row in unapplied)])
     numbering.raise_above_stored(table, highest)
 
 

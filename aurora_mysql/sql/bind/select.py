@@ -1,4 +1,4 @@
-"""Translate SELECT and VALUES from sqlglot nodes to DuckDB SQL.
+"""Binds SELECT and VALUES, writes their DuckDB SQL, and has their row program and locks compiled.
 
 For example, ``SELECT a FROM t`` becomes ``SELECT r1."a" AS c1 FROM t7 AS r1 ORDER BY <primary key>``.
 """

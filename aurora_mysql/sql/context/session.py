@@ -81,7 +81,7 @@ class SessionContext:
         named_locks: the GET_LOCK acquisition count of each name.
         lock_owner: the owner of the table locks and named locks; created on first use.
         statement_time: the start of the running statement, which is NOW() for all rows. None between statements.
-        running: collects the record of the statement that is running on the general path, or None.
+        running: collects the record of the statement that is running in Python, or None.
         lock_wait_s, used_duckdb: how long that statement has waited for locks, and whether it has called DuckDB.
         duckdb_reason: the first reason that the statement has found for not using the row store, or None.
         python_reason: why the running command is not in the native core. Only a MySQL connection changes it.

@@ -180,7 +180,7 @@ def _split_at_placeholders(sql: str, *, backslash_escapes: bool) -> list[str]:
 
 @dataclass(slots=True)
 class RunningStatement:
-    """Collects the fields of a record while a statement runs on the general path. `began_s` is a `perf_counter` value,
+    """Collects the fields of a record while a statement runs in Python. `began_s` is a `perf_counter` value,
     and `shape` is set if the statement is cached. `has_committed` is set for a query whose stored functions have
     written, from its commit until it has sent its rows."""
 

@@ -1,7 +1,7 @@
 """Apply the clauses of an ALTER TABLE to a table definition.
 
 As in MySQL, clauses refer to the old definition's columns and keys, so their order does not matter and only the result
-is checked (alter_result.py). As an extension, a clause may also refer to what an earlier one added or renamed.
+is checked (alter_validation.py). As an extension, a clause may also refer to what an earlier one added or renamed.
 """
 
 from __future__ import annotations

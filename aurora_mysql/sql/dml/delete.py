@@ -57,16 +57,18 @@ class DeletePlan:
             )
             for one in query.targets
         ]
+        #: The statement has a LIMIT, which doesn't count the rows that its own cascades delete.
+        self.repeats_search = False
 
     @property
     def program(self) -> RowProgram | None:
         """The program that finds and locks the rows, if the core can delete them without Python."""
-        return None if self.query.locks is None or self._stateful else self.query.locks.program
+        return None if self.query.locks is None or self._stateful or self.repeats_search else self.query.locks.program
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None
         writers, first = [RowWriter(target, ctx, tx) for target in self.targets], self.targets[0].writer
-        is_simple = self._stateful is None and len(writers) == 1 and not first.triggers
+        is_simple = self._stateful is None and len(writers) == 1 and not first.triggers and not self.repeats_search
         as_columns = is_simple and can_bulk_change(tx, first.table)
         rows = await find_and_lock_rows(self.query, self._services, ctx, tx, params, as_columns=as_columns)
         if isinstance(rows, ColumnRows):
@@ -78,8 +80,19 @@ class DeletePlan:
             rows = [row for row in rows if await row_filter.matches(row)]
         for writer in writers:
             await writer.run("delete", rows)
+        if self.repeats_search:
+            await self._delete_more(writers[0], len(rows), params)
         await clear_in_slices(rows)
         return Ok(sum([writer.counts.affected for writer in writers]))
+
+    async def _delete_more(self, writer: RowWriter, wanted: int, params: Sequence[Value]) -> None:
+        """Search again until `wanted` rows are deleted, or none is left."""
+        while (deleted := writer.counts.affected) < wanted:
+            rows = await find_and_lock_rows(self.query, self._services, writer.ctx, writer.tx, params)
+            assert isinstance(rows, list)
+            await writer.run("delete", rows[: wanted - deleted])
+            if writer.counts.affected == deleted:
+                return
 
     async def _try_delete_columns(
         self, table: Table, rows: ColumnRows, ctx: SessionContext, tx: Transaction
@@ -130,7 +143,16 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         inner, where, order, limit, [], plan_ctx, joins=joins, targets=names, with_=with_, state=state, locks=locks
     )
     stateful = None if state is None else StatefulWrite(state, query, 0, plan_ctx)
-    return DeletePlan(plan_ctx, query, stateful, ignore=bool(ast.meta.get("ignore")), is_joined=bool(joins))
+    plan = DeletePlan(plan_ctx, query, stateful, ignore=bool(ast.meta.get("ignore")), is_joined=bool(joins))
+    plan.repeats_search = (
+        limit is not None and state is None and not plan.ignore and _cascades_to_itself(query.targets[0].table)
+    )
+    return plan
+
+
+def _cascades_to_itself(table: Table) -> bool:
+    name = table.database, table.name
+    return any(key.on_delete == "CASCADE" and (key.ref_database, key.ref_table) == name for key in table.foreign_keys)
 
 
 def _to_distinct_rows(table: Table, result: ColumnRows) -> ColumnRows | None:

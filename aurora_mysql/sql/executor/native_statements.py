@@ -101,7 +101,7 @@ class NativeStatements:
         try:
             check_required(self._planning.catalog, ctx, () if known.found is None else known.found.needs)
         except MySQLError:
-            return False  # the general path reports the error
+            return False  # the executor reports the error
         return True
 
     def _keep(
@@ -141,7 +141,7 @@ class NativeStatements:
         except NotNativeError as error:
             statement = error.reason
         except MySQLError:
-            statement = PythonReason.ERROR_OR_WARNING  # the general path reports the error
+            statement = PythonReason.ERROR_OR_WARNING  # the executor reports the error
         except Exception:
             log.exception("a statement can't be compiled for the native core, and keeps running in Python")
             statement = PythonReason.ERROR_OR_WARNING

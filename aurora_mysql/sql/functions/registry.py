@@ -6,9 +6,10 @@ To add a function, write it in Python in the module for its theme in `scalar/`:
     def substring_index(value: str, delimiter: str, count: int) -> str: ...
 
 The translator then emits a call of the UDF `my_substring_index`, which is registered from the same Python function, and
-the row executor calls the function directly. Python defaults make arguments optional. A UDF costs microseconds per
-row, so common functions also have a native DuckDB form: an `sql` template, or a `@substring_index.duckdb` hook.
-A function that only DuckDB evaluates is declared with `@native`.
+the row executor calls the function directly. Python defaults make arguments optional. A call costs microseconds per
+row, so common functions also have a DuckDB form (an `sql` template, or a `@substring_index.duckdb` hook) and an opcode
+of the row executor (`sql/bind/operations/functions.py`).
+A function that only DuckDB evaluates is declared with `@in_duckdb`.
 
 Look entries up through `builtins`, which imports every theme.
 """
@@ -285,7 +286,7 @@ def _default_sql(value: str | bytes | int) -> str:
     return text_literal(value) if isinstance(value, str) else str(value)
 
 
-def native(*names: str, arity: int | tuple[int, int], **properties: Any) -> Callable[[DuckDbHook], Function]:
+def in_duckdb(*names: str, arity: int | tuple[int, int], **properties: Any) -> Callable[[DuckDbHook], Function]:
     """Register a function whose meaning depends on its argument types, defined by the decorated `DuckDbHook`.
 
     `arity` is the number of arguments, or their minimum and maximum.

@@ -30,7 +30,7 @@ _SEE_SELECT_LIST = ("group statement", "having clause")
 
 
 #: Takes positions of a query's output columns, and those of the columns known not to be NULL. Returns the positions
-#: that the former determine (see `functional_dependences`).
+#: that the former determine (see `functional_dependencies`).
 DeterminedOutputs = Callable[[frozenset[int], frozenset[int]], frozenset[int]]
 
 
@@ -145,7 +145,7 @@ class Grouping:
     values: list[TypedSql] = field(default_factory=list)
     #: The DuckDB grouping key for each of `nodes`.
     keys: list[str] = field(default_factory=list)
-    #: Returns further determined columns, by more expensive rules (see `functional_dependences`).
+    #: Returns further determined columns, by more expensive rules (see `functional_dependencies`).
     dependent_columns: Callable[[], set[str]] = set
 
     def has(self, column: RelationColumn) -> bool:

@@ -12,7 +12,7 @@ from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, r
 from aurora_mysql.sql.plan.merging import Flattener, Nest
 from aurora_mysql.sql.plan.pushdown import push_conditions
 from aurora_mysql.sql.plan.restrictions import RestrictionFinder
-from aurora_mysql.sql.plan.searches import Search, Wish, choose_search, rank_search
+from aurora_mysql.sql.plan.searches import Search, WantedOrder, choose_search, rank_search
 
 #: A query with more equalities gets no conclusions from them, which take quadratic time.
 _MAX_EQUALITIES = 64
@@ -169,26 +169,26 @@ def _reads_rows(expr: Expr, source: TableSource) -> bool:
     return not isinstance(expr, tree.Aggregate) and any(_reads_rows(operand, source) for operand in expr.operands)
 
 
-def _find_wanted_order(select: Select, merged: Merged) -> tuple[Sequence[OrderTerm], Wish]:
+def _find_wanted_order(select: Select, merged: Merged) -> tuple[Sequence[OrderTerm], WantedOrder]:
     """Return the order that an index should provide, and what the query needs it for."""
     if select.groups is not None:
-        return select.groups.keys, Wish(for_groups=True)
+        return select.groups.keys, WantedOrder(for_groups=True)
     if select.windows:
-        return (), Wish()
+        return (), WantedOrder()
     order, source = select.order, select.sources
     while not order and isinstance(source, DerivedSource) and source in merged:
         order, source = merged[source].order, merged[source].sources
     is_limited = select.limit is not None and not select.counts_all_rows
-    return order or select.distinct, Wish(is_limited=is_limited, for_groups=bool(select.distinct))
+    return order or select.distinct, WantedOrder(is_limited=is_limited, for_groups=bool(select.distinct))
 
 
 class _LoopOrderer:
     def __init__(
-        self, dependencies: Dependencies, flattener: Flattener, order: Sequence[OrderTerm], wish: Wish
+        self, dependencies: Dependencies, flattener: Flattener, order: Sequence[OrderTerm], wanted_order: WantedOrder
     ) -> None:
         self._dependencies, self._merged, self._follows = dependencies, flattener.merged, flattener.follows
         self._order = [(find_column(term.value, self._merged), term.descends) for term in order]
-        self._wish = wish
+        self._wanted_order = wanted_order
         self._owners: dict[Expr | Query, frozenset[object]] = {}
 
     def order(self, nest: Nest, pending: set[Source]) -> Loops:
@@ -252,10 +252,10 @@ class _LoopOrderer:
             if column is None or column[0] is not member:
                 break
             columns.append((column[1], descends))
-        wish = replace(self._wish, order=columns)
+        wanted_order = replace(self._wanted_order, order=columns)
         conditions = [one for one in searchable if member in self._find_owners(one)]
-        search = choose_search(member, *finder.list_alternatives(conditions), count, wish)
-        rank, is_narrow = rank_search(search, count, wish), all(one.is_narrow for one in search.ranges)
+        search = choose_search(member, *finder.list_alternatives(conditions), count, wanted_order)
+        rank, is_narrow = rank_search(search, count, wanted_order), all(one.is_narrow for one in search.ranges)
         # A table that no other table helps to search would be scanned again and again in an inner loop.
         is_always_scanned = not is_narrow and len(pending) > 1 and not self._can_search_last(member, conditions)
         return (
@@ -268,7 +268,7 @@ class _LoopOrderer:
 
     def _can_search_last(self, table: TableSource, conditions: Sequence[Expr]) -> bool:
         finder = RestrictionFinder(table, self._merged, lambda node: self._is_known(node, (table,)))
-        search = choose_search(table, *finder.list_alternatives(conditions), 0, Wish())
+        search = choose_search(table, *finder.list_alternatives(conditions), 0, WantedOrder())
         return all(one.is_narrow for one in search.ranges)
 
     def _list_implied(self, conditions: Sequence[Expr]) -> list[Expr]:

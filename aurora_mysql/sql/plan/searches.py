@@ -36,7 +36,7 @@ class Range:
 
 
 @dataclass(frozen=True, slots=True)
-class Wish:
+class WantedOrder:
     """The order in which a query wants a table's rows. `is_limited` means that it may stop after a few.
 
     Only to stop early or `for_groups` is a whole table read along a secondary index, as in MySQL.
@@ -54,7 +54,7 @@ class Search:
     table: Table
     scans: tuple[tuple[TableIndex, tuple[Range, ...]], ...]
     backwards: bool = False
-    #: The rows come in the wished order, at least by its first column.
+    #: The rows come in the wanted order, at least by its first column.
     is_ordered: bool = False
     #: The names of the indexes that the conditions could use.
     usable: tuple[str, ...] = ()
@@ -127,7 +127,11 @@ class Search:
 
 
 def choose_search(
-    source: TableSource, common: Alternative, alternatives: Sequence[Alternative], condition_count: int, wish: Wish
+    source: TableSource,
+    common: Alternative,
+    alternatives: Sequence[Alternative],
+    condition_count: int,
+    wanted_order: WantedOrder,
 ) -> Search:
     """Return the best search for restrictions that `RestrictionFinder` has found in `condition_count` conditions."""
     table, known = source.table, describe_indexes(source.table)
@@ -136,11 +140,11 @@ def choose_search(
     if alternatives:
         searches += _list_unions(table, indexes, [[*common, *more] for more in alternatives])
     usable = tuple(dict.fromkeys(index.name for one in searches if one.is_restricted for index, _ in one.scans))
-    searches = [_apply_wish(search, wish) for search in searches]
-    may_scan = wish.is_limited or wish.for_groups
+    searches = [_apply_order(search, wanted_order) for search in searches]
+    may_scan = wanted_order.is_limited or wanted_order.for_groups
     searches = [one for one in searches if one.is_restricted or (one.is_ordered and (may_scan or one.index.is_primary))]
     searches.append(Search(table, ((known.ordered[0], (Range(),)),)))
-    best = max(searches, key=lambda search: rank_search(search, condition_count, wish))
+    best = max(searches, key=lambda search: rank_search(search, condition_count, wanted_order))
     if not best.is_ordered:
         best = replace(best, backwards=bool(order := best.list_order()) and all(descends for _, descends in order))
     if known.key is not None and best.index.is_primary and len(best.scans) == 1 and best.has_unique_keys:
@@ -148,9 +152,9 @@ def choose_search(
     return replace(best, usable=usable)
 
 
-def rank_search(search: Search, condition_count: int, wish: Wish) -> tuple[float, ...]:
+def rank_search(search: Search, condition_count: int, wanted_order: WantedOrder) -> tuple[float, ...]:
     """Return a rank that is higher for a search that probably reads fewer rows."""
-    ranges, stops_early = search.ranges, search.is_ordered and wish.is_limited
+    ranges, stops_early = search.ranges, search.is_ordered and wanted_order.is_limited
     used = {one.condition for one in ranges[0].restrictions} - {None}
     return (
         search.is_one_row,
@@ -208,11 +212,11 @@ def _list_unions(table: Table, indexes: Sequence[TableIndex], alternatives: Sequ
         yield Search(table, tuple((index, tuple(ranges)) for index, ranges in chosen.items()))
 
 
-def _apply_wish(search: Search, wish: Wish) -> Search:
-    if not wish.order or len(search.scans) > 1:
+def _apply_order(search: Search, wanted_order: WantedOrder) -> Search:
+    if not wanted_order.order or len(search.scans) > 1:
         return search
     fixed = search.fixed
-    wanted = [pair for pair in wish.order if pair[0] not in fixed]
+    wanted = [pair for pair in wanted_order.order if pair[0] not in fixed]
     first = next((position for position in search.index.positions if position not in fixed), None)
     if not wanted or first is None:
         return replace(search, is_ordered=True)

@@ -74,7 +74,7 @@ async def read_with_locks(
 
 
 def _may_escalate(plan: LockPlan, tx: Transaction) -> bool:
-    """Return whether a write of many rows may take their table instead, because it commits at once."""
+    """Return whether a write of many rows may lock the whole table instead, because it commits immediately."""
     is_write = len(plan.locks) == 1 and all(lock.mode != "S" for lock in plan.locks.values())
     return is_write and tx.autocommit and isinstance(plan.query, Select) and plan.query.limit is None
 
@@ -156,7 +156,7 @@ class _Runner:
                 await time_slice.yield_now()
 
     async def _try_remove_obstacle(self, attempt: Attempt, tables: Sequence[Table]) -> bool:
-        """Wait for the lock or the rows that have ended a pass. Return False if something else has."""
+        """Wait for the lock, or expand the bulk rows, at which a pass has stopped. Return False for other causes."""
         if attempt.declined == "lock_wait":
             if not attempt.execution.is_queued:
                 raise mysql_error(3572)

@@ -1,6 +1,6 @@
 """Runs a row program on the event loop: opens its tables, and answers its requests.
 
-Every function returns None if DuckDB must run the query instead. The attempt has then left no warning behind.
+`try_run` returns None if DuckDB must run the query instead. The attempt has then left no warning behind.
 """
 
 from __future__ import annotations

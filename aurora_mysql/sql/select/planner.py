@@ -131,7 +131,7 @@ def _plan(
             state.hidden_items = hidden
         select, exact = translate_select(ast, plan_ctx, for_rows=True, state=state, locks=rules), None
     program, read_offset = select.program, read_count(ast.args.get("offset"))
-    # `SelectPlan` runs the program if it must do more than that, and otherwise `RowQuery` has tried it before.
+    # `RowQuery` tries the program of a plain query. With INTO or a named lock, `SelectPlan` does.
     runs_alone = is_plain and not select.calls
     if runs_alone:
         select.program = None

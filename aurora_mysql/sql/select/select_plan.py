@@ -1,4 +1,7 @@
-"""Execute a SELECT in DuckDB, locally or on a reader, returning rows or wire-encoded packets, buffered or streamed."""
+"""Executes a SELECT in DuckDB, locally or on a reader, returning rows or packets, buffered or streamed.
+
+A query with INTO or a named lock first tries its row program here.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Plans and runs a query whose rows see each other's effects. `translate/stateful.py` explains how it is divided."""
+"""Plans and runs a query whose rows see each other's effects. `bind/stateful.py` explains how it is divided."""
 
 from __future__ import annotations
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.engine.commit_log import ENOUGH_FOR_A_BATCH, CommitLog, InFlight
+from aurora_mysql.engine.commit_log import FULL_BATCH_COMMITS, CommitLog, InFlight
 from aurora_mysql.errors import FencedError, MySQLError, QuorumLostError, StorageError
 from aurora_mysql.redo.record import Commit, TableChange
 from tests.support.engine_world import MemoryVolume, until
@@ -196,11 +196,11 @@ def test_group_grows_while_commits_keep_arriving() -> None:
         append_group = p.volume.append_group
         p.volume.append_group = lambda commits: groups.append(len(commits)) or append_group(commits)  # type: ignore
         tasks = []
-        for _ in range(ENOUGH_FOR_A_BATCH + 3):
+        for _ in range(FULL_BATCH_COMMITS + 3):
             tasks.append(p.commit())
             await asyncio.sleep(0)
         await asyncio.gather(*tasks)
-        assert groups[0] == ENOUGH_FOR_A_BATCH and sum(groups) == ENOUGH_FOR_A_BATCH + 3
+        assert groups[0] == FULL_BATCH_COMMITS and sum(groups) == FULL_BATCH_COMMITS + 3
 
     run(work)
 

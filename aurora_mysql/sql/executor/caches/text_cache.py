@@ -29,9 +29,15 @@ _MAX_LONG_LITERALS = 100
 
 @dataclass(frozen=True)
 class KnownStatement:
-    """What serves every text with the same key: a plan, or the `statement` of a verb without one; and its counter.
-    `nulls`: where the plan's parameters have a NULL, which is no literal of the text. `columns`: those of the result,
-    if the plan's headings depend on literals but the statement's don't. `warnings` are about the text's syntax."""
+    """Serves every text with the same key.
+
+    Attributes:
+        found: the plan. Transaction control has none, and uses `statement`.
+        counter: the status variable that counts its executions.
+        nulls: the positions of the plan's parameters that are NULL, and so not literals of the text.
+        columns: those of the result, if the plan's headings depend on literals but the statement's don't.
+        warnings: those about the text's syntax.
+    """
 
     found: CachedPlan | None
     verb: str
@@ -46,7 +52,7 @@ class KnownStatement:
 
     @property
     def facts(self) -> StatementFacts:
-        """The fields that the records of all executions outside the general path have in common."""
+        """The fields that the records of all native executions have in common."""
         needs = () if self.found is None else self.found.needs
         privileges = frozenset(privilege for required in needs for privilege in required.privileges)
         return StatementFacts(self.shape, ROW_STORE if uses_tables(privileges) else "", privileges)

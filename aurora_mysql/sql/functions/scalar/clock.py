@@ -11,7 +11,7 @@ from aurora_mysql.catalog.values.zero_date import LOOSE_DATE
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.types import SqlType
-from aurora_mysql.sql.functions.registry import Volatility, native, special
+from aurora_mysql.sql.functions.registry import Volatility, in_duckdb, special
 from aurora_mysql.sql.functions.scalar.temporal_conversion import date_format
 from aurora_mysql.sql.lower_duckdb import zero_dates
 from aurora_mysql.sql.lower_duckdb.expression import (
@@ -63,7 +63,7 @@ def _current(
     """Register a function that returns the statement's start time as a `kind`: datetime, date or time."""
     to_sql = _CONVERSIONS[kind]
 
-    @native(*names, arity=0 if kind == "date" else (0, 1), volatility=volatility, **properties)
+    @in_duckdb(*names, arity=0 if kind == "date" else (0, 1), volatility=volatility, **properties)
     def function(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
         digits = _precision(translator, args)
         return TypedSql(to_sql(_now_sql(translator, digits, utc=utc)), SqlType(kind, scale=digits))
@@ -78,7 +78,7 @@ _current("time", "curtime", "current_time")
 _current("time", "utc_time", utc=True)
 
 
-@native(
+@in_duckdb(
     "unix_timestamp",
     arity=(0, 1),
     returns=types.INT,
@@ -131,7 +131,7 @@ def at_time_zone(translator: ExpressionTranslator, node: exp.AtTimeZone, scope: 
     return TypedSql(f"date_trunc('second', {utc})", SqlType("datetime", zero=value.type.zero))
 
 
-@native("from_unixtime", arity=(1, 2))
+@in_duckdb("from_unixtime", arity=(1, 2))
 def from_unixtime(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     n, zone = as_number(args[0]), translator.builder.plan_ctx.settings.zone_name
     sql = f"make_timestamp(CAST(round({as_double(n)} * 1000000) AS BIGINT))"

@@ -10,7 +10,7 @@ from aurora_mysql.catalog.collations.sort_keys import text_sort_key
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import ANY, DOUBLE
-from aurora_mysql.sql.functions.registry import ALL, UNLIMITED, builtin, first_length, native
+from aurora_mysql.sql.functions.registry import ALL, UNLIMITED, builtin, first_length, in_duckdb
 from aurora_mysql.sql.lower_duckdb import operators
 from aurora_mysql.sql.lower_duckdb.expression import CONNECTION_COLLATION, TypedSql, as_datetime, as_number, as_string
 from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
@@ -31,12 +31,12 @@ def _coalesce_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> Typ
     )
 
 
-_coalescing = partial(native, max_length=_longest, nullable=all, passes_argument=True)
+_coalescing = partial(in_duckdb, max_length=_longest, nullable=all, passes_argument=True)
 _coalescing("coalesce", arity=(1, UNLIMITED))(_coalesce_sql)
 _coalescing("ifnull", arity=2)(_coalesce_sql)
 
 
-@native("nullif", arity=2, max_length=first_length, passes_argument=True)
+@in_duckdb("nullif", arity=2, max_length=first_length, passes_argument=True)
 def nullif(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     is_equal = operators.compare(translator.builder, "=", args[0], args[1]).sql
     return TypedSql(f"CASE WHEN {is_equal} THEN NULL ELSE {args[0].sql} END", args[0].type.without_declaration())
@@ -47,7 +47,7 @@ def isnull(value: Value) -> int:
     return int(value is None)
 
 
-native("name_const", arity=2)(lambda translator, args: args[1])
+in_duckdb("name_const", arity=2)(lambda translator, args: args[1])
 
 
 #: The parser gives a call the second name, so that sqlglot doesn't take it for an interval.
@@ -115,4 +115,4 @@ def _extreme_string(choose: Callable[..., str], collation: str, *values: str) ->
 
 for _name, _choose in (("greatest", max), ("least", min)):
     udf(f"my_{_name}", None, "VARCHAR")(partial(_extreme_string, _choose))
-    native(_name, arity=(2, UNLIMITED), joins=ALL, max_length=_longest)(partial(_extreme_sql, _name))
+    in_duckdb(_name, arity=(2, UNLIMITED), joins=ALL, max_length=_longest)(partial(_extreme_sql, _name))

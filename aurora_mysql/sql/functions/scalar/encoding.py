@@ -22,7 +22,7 @@ from aurora_mysql.sql.functions.registry import (
     Volatility,
     builtin,
     first_length,
-    native,
+    in_duckdb,
     unbounded_length,
 )
 from aurora_mysql.sql.lower_duckdb.expression import (
@@ -219,7 +219,7 @@ def aes_decrypt(data: bytes, key: bytes, vector: bytes = b"", mode: str = "aes-1
         return None
 
 
-@native("load_file", arity=1, returns=types.BINARY, max_length=unbounded_length, volatility=Volatility.STABLE)
+@in_duckdb("load_file", arity=1, returns=types.BINARY, max_length=unbounded_length, volatility=Volatility.STABLE)
 def load_file(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     # MySQL returns NULL for a file that may not be read, and no file may be read here.
     return f"CASE WHEN {as_string(args[0])} IS NULL THEN NULL ELSE CAST(NULL AS BLOB) END"

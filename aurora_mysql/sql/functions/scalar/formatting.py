@@ -9,7 +9,7 @@ from decimal import ROUND_HALF_UP, Decimal, localcontext
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import DOUBLE, INT, STRING, WARNINGS, Parameter
-from aurora_mysql.sql.functions.registry import builtin, native, string_like, unbounded_length
+from aurora_mysql.sql.functions.registry import builtin, in_duckdb, string_like, unbounded_length
 from aurora_mysql.sql.lower_duckdb.expression import (
     WARN,
     TypedSql,
@@ -73,12 +73,12 @@ def _conv_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str | None:
     return f"my_conv({numeral}, CASE WHEN abs(CAST({from_base} AS HUGEINT)) BETWEEN 2 AND 36 THEN 10 END, {to_base})"
 
 
-@native("bin", arity=1, returns=types.STRING, max_length=65)
+@in_duckdb("bin", arity=1, returns=types.STRING, max_length=65)
 def bin_(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     return f"bin({as_unsigned(args[0])})" if args[0].type.integral else f"my_conv({_NUMERAL.to_sql(args[0])}, 10, 2)"
 
 
-@native("oct", arity=1, returns=types.STRING, max_length=65)
+@in_duckdb("oct", arity=1, returns=types.STRING, max_length=65)
 def oct_(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     return f"my_conv({_NUMERAL.to_sql(args[0])}, 10, 8)"
 

@@ -15,7 +15,7 @@ from aurora_mysql.sql.context.replica_control import parse_file_number
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.parameters import STRING
-from aurora_mysql.sql.functions.registry import Volatility, builtin, native
+from aurora_mysql.sql.functions.registry import Volatility, builtin, in_duckdb
 from aurora_mysql.sql.functions.row_calls import sleep
 from aurora_mysql.sql.functions.scalar.information import translate_session_call
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql
@@ -85,7 +85,7 @@ async def _wait_for_position(
 
 
 def _register_wait(wait: Callable[..., Awaitable[int | None]], arity: tuple[int, int], *names: str) -> None:
-    @native(*names, arity=arity, returns=types.INT, volatility=Volatility.VOLATILE)
+    @in_duckdb(*names, arity=arity, returns=types.INT, volatility=Volatility.VOLATILE)
     def translate(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
         services = translator.builder.plan_ctx.services
         return translate_session_call(translator, lambda _, ctx, values: wait(services, ctx, *values), args)

@@ -18,7 +18,7 @@ from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.context import named_locks
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.functions.registry import UNLIMITED, Volatility, builtin, native, special
+from aurora_mysql.sql.functions.registry import UNLIMITED, Volatility, builtin, in_duckdb, special
 from aurora_mysql.sql.functions.row_calls import session_row_call, sleep
 from aurora_mysql.sql.lower_duckdb.builder import SessionCall
 from aurora_mysql.sql.lower_duckdb.casts import cast_to
@@ -46,7 +46,7 @@ def _session_value(
 ) -> None:
     """Register a function without arguments. `system`: its string has the coercibility of a system constant."""
 
-    @native(*names, arity=0, volatility=volatility, **properties)
+    @in_duckdb(*names, arity=0, volatility=volatility, **properties)
     def function(translator: ExpressionTranslator, _: list[TypedSql]) -> TypedSql:
         read = reader(translator.builder.plan_ctx)
         return TypedSql(
@@ -103,12 +103,12 @@ def uuid_short() -> int:
     return int.from_bytes(os.urandom(8), "big") >> 1
 
 
-@native("roles_graphml", arity=0, volatility=Volatility.STABLE)
+@in_duckdb("roles_graphml", arity=0, volatility=Volatility.STABLE)
 def roles_graphml(_: ExpressionTranslator, __: list[TypedSql]) -> str:
     raise unsupported("ROLES_GRAPHML")
 
 
-@native(
+@in_duckdb(
     "last_insert_id",
     arity=(0, 1),
     returns=types.UINT,
@@ -136,7 +136,7 @@ def store_insert_id(ctx: SessionContext, value: int | None) -> int | None:
     return None if value is None else ctx.last_insert_id
 
 
-_action = partial(native, returns=types.INT, volatility=Volatility.VOLATILE)
+_action = partial(in_duckdb, returns=types.INT, volatility=Volatility.VOLATILE)
 _action("benchmark", arity=2)(lambda translator, args: "CAST(0 AS BIGINT)")
 
 
@@ -230,7 +230,7 @@ def with_defaults(node: exp.Expression, table: Table) -> exp.Expression:
     return node.transform(substitute) if node.find(exp.Anonymous) is not None else node
 
 
-@native("values", arity=(0, UNLIMITED), volatility=Volatility.STABLE, passes_argument=True)
+@in_duckdb("values", arity=(0, UNLIMITED), volatility=Volatility.STABLE, passes_argument=True)
 def values(_: ExpressionTranslator, __: list[TypedSql]) -> str:
     """Refuse VALUES() outside ON DUPLICATE KEY UPDATE, whose planner replaces it."""
     raise mysql_error(1064, "", 1)

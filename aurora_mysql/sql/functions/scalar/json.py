@@ -16,7 +16,7 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
-from aurora_mysql.sql.functions.registry import builtin, native, special
+from aurora_mysql.sql.functions.registry import builtin, in_duckdb, special
 from aurora_mysql.sql.lower_duckdb import duckdb_forms
 from aurora_mysql.sql.lower_duckdb.casts import cast
 from aurora_mysql.sql.lower_duckdb.duckdb_errors import error_expression
@@ -105,7 +105,7 @@ def json_unquote(value: str) -> str:
 json_unquote.duckdb(lambda translator, args: duckdb_forms.json_unquote(as_string(args[0])))
 
 
-@native("json_value", arity=2, returns=_JSON_STRING)
+@in_duckdb("json_value", arity=2, returns=_JSON_STRING)
 def json_value(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     # JSON's null becomes SQL's NULL.
     return duckdb_forms.json_unquote(f"NULLIF({duckdb_forms.json_text(_only_match_sql(translator, args))}, 'null')")

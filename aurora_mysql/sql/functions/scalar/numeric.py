@@ -14,7 +14,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import DOUBLE
-from aurora_mysql.sql.functions.registry import Volatility, builtin, native
+from aurora_mysql.sql.functions.registry import Volatility, builtin, in_duckdb
 from aurora_mysql.sql.lower_duckdb import arithmetic, duckdb_forms, wide_decimals
 from aurora_mysql.sql.lower_duckdb.expression import (
     WARN,
@@ -75,7 +75,7 @@ def cot(angle: float) -> float:
     return 1 / tangent
 
 
-@native("atan", "atan2", arity=(1, 2), returns=types.DOUBLE)
+@in_duckdb("atan", "atan2", arity=(1, 2), returns=types.DOUBLE)
 def atan(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     return f"{'atan' if len(args) == 1 else 'atan2'}({', '.join(map(as_double, args))})"
 
@@ -107,12 +107,12 @@ def _logarithm(arg: TypedSql, name: str = "ln") -> TypedSql:
     return TypedSql(f"CASE WHEN {x} > 0 THEN {name}({x}) ELSE my_no_log({WARN}, {x}) END", types.DOUBLE)
 
 
-native("ln", arity=1)(lambda translator, args: _logarithm(args[0]))
-native("log10", arity=1)(lambda translator, args: _logarithm(args[0], "log10"))
-native("log2", arity=1)(lambda translator, args: _logarithm(args[0], "log2"))
+in_duckdb("ln", arity=1)(lambda translator, args: _logarithm(args[0]))
+in_duckdb("log10", arity=1)(lambda translator, args: _logarithm(args[0], "log10"))
+in_duckdb("log2", arity=1)(lambda translator, args: _logarithm(args[0], "log2"))
 
 
-@native("log", arity=(1, 2))
+@in_duckdb("log", arity=(1, 2))
 def log(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     natural = _logarithm(args[-1])
     return natural if len(args) == 1 else arithmetic.divide(translator.builder, natural, _logarithm(args[0]))
@@ -123,10 +123,10 @@ def sign(x: float) -> int:
     return (x > 0) - (x < 0)
 
 
-native("mod", arity=2)(lambda translator, args: arithmetic.modulo(translator.builder, args[0], args[1]))
+in_duckdb("mod", arity=2)(lambda translator, args: arithmetic.modulo(translator.builder, args[0], args[1]))
 
 
-@native("abs", arity=1)
+@in_duckdb("abs", arity=1)
 def abs_(_: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     n = as_number(args[0])
     if n.type.kind == "wide":
@@ -149,8 +149,8 @@ def _to_integer_sql(name: str, _: ExpressionTranslator, args: list[TypedSql]) ->
     return TypedSql(f"CAST({name}({n.sql}) AS {types.duckdb_type(t)})", t)
 
 
-native("ceiling", "ceil", arity=1)(partial(_to_integer_sql, "ceil"))
-native("floor", arity=1)(partial(_to_integer_sql, "floor"))
+in_duckdb("ceiling", "ceil", arity=1)(partial(_to_integer_sql, "ceil"))
+in_duckdb("floor", arity=1)(partial(_to_integer_sql, "floor"))
 
 
 def _round_sql(translator: ExpressionTranslator, args: list[TypedSql], *, half: bool) -> TypedSql:
@@ -204,8 +204,8 @@ def _round_decimal_sql(n: TypedSql, places: int, *, half: bool) -> str:
     return f"{n.sql} - ({n.sql} % CAST({1 / power:.{places}f} AS DECIMAL({places + 1},{places})))"
 
 
-round_ = native("round", arity=(1, 2))(partial(_round_sql, half=True))
-native("truncate", arity=2)(partial(_round_sql, half=False))
+round_ = in_duckdb("round", arity=(1, 2))(partial(_round_sql, half=True))
+in_duckdb("truncate", arity=2)(partial(_round_sql, half=False))
 
 
 @udf("my_round_double", ["DOUBLE", "BIGINT", "BOOLEAN"], "DOUBLE")
@@ -268,7 +268,7 @@ def constant_integer(translator: ExpressionTranslator, arg: TypedSql) -> int | N
     return -int(parameter)
 
 
-@native("rand", arity=(0, 1), returns=types.DOUBLE, volatility=Volatility.VOLATILE)
+@in_duckdb("rand", arity=(0, 1), returns=types.DOUBLE, volatility=Volatility.VOLATILE)
 def rand(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     if translator.builder.row_identity is not None:
         # DuckDB can't sort a window by a volatile expression, so hash the row instead.

@@ -20,7 +20,7 @@ from aurora_mysql.sql.functions.registry import (
     SAME_STRING,
     UNLIMITED,
     builtin,
-    native,
+    in_duckdb,
     special,
     string_like,
     unbounded_length,
@@ -115,7 +115,7 @@ def _locate_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     return duckdb_forms.locate(as_string(args[0]), as_string(args[1]), exact=exact, slow=fallback)
 
 
-@native("instr", arity=2, returns=types.INT, compares=ALL, rest=(STRING,), bytewise=FIRST)
+@in_duckdb("instr", arity=2, returns=types.INT, compares=ALL, rest=(STRING,), bytewise=FIRST)
 def instr(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     return _locate_sql(translator, args[::-1])
 
@@ -161,7 +161,7 @@ def _find_set_member(needle: str, value: str, definition: str) -> int:
     return members.index(needle) + 1 if needle and needle in value.split(",") else 0
 
 
-@native("field", arity=(2, UNLIMITED), returns=types.INT)
+@in_duckdb("field", arity=(2, UNLIMITED), returns=types.INT)
 def field(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     check_mix(translator.builder, args, "field")
     # Dates compare as strings here. If any argument is a number, all arguments are compared as numbers.
@@ -271,14 +271,14 @@ def weight_string(translator: ExpressionTranslator, node: exp.WeightString, scop
     return TypedSql(f"my_weight_string({as_string(value)}, '{collation}', {length})", types.BINARY)
 
 
-@native("charset", arity=1, returns=types.STRING)
+@in_duckdb("charset", arity=1, returns=types.STRING)
 def charset(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     if args[0].type.kind == "string":
         return f"'{args[0].type.charset or translator.builder.plan_ctx.settings.character_set_connection}'"
     return "'utf8mb4'" if args[0].type.kind == "json" else "'binary'"
 
 
-@native("collation", arity=1, returns=types.STRING)
+@in_duckdb("collation", arity=1, returns=types.STRING)
 def collation(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     t, settings = args[0].type, translator.builder.plan_ctx.settings
     if t.kind != "string":
@@ -288,7 +288,7 @@ def collation(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     return f"'{t.collation or settings.collation_connection}'"
 
 
-@native("coercibility", arity=1, returns=types.INT)
+@in_duckdb("coercibility", arity=1, returns=types.INT)
 def coercibility(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     value = args[0]
     if value.type.kind == "null":

@@ -17,7 +17,7 @@ from aurora_mysql.sql.functions.registry import (
     SAME_STRING,
     builtin,
     first_length,
-    native,
+    in_duckdb,
     special,
     string_like,
     unbounded_length,
@@ -234,7 +234,7 @@ def insert(value: str, start: int, length: int, replacement: str) -> str:
     return value[: start - 1] + replacement + value[end:]
 
 
-@native(
+@in_duckdb(
     "replace",
     arity=3,
     rest=(STRING,),
@@ -279,7 +279,7 @@ def _repetitions_sql(name: str, count: TypedSql, size_sql: str) -> str:
     return f"CASE WHEN {times} BETWEEN 0 AND {ORDINARY_TEXT} // greatest({size_sql}, 1) THEN {times} ELSE {guarded} END"
 
 
-@native("repeat", arity=2, returns=SAME_STRING, max_length=lambda lengths, counts: lengths[0] * counts[1])
+@in_duckdb("repeat", arity=2, returns=SAME_STRING, max_length=lambda lengths, counts: lengths[0] * counts[1])
 def repeat(_: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql:
     value, count = args
     if value.type.kind == "binary":
@@ -288,7 +288,7 @@ def repeat(_: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql:
     return f"repeat({as_string(value)}, {_repetitions_sql('repeat', count, f'strlen({as_string(value)})')})"
 
 
-@native("space", arity=1, returns=types.STRING, max_length=lambda lengths, counts: counts[0])
+@in_duckdb("space", arity=1, returns=types.STRING, max_length=lambda lengths, counts: counts[0])
 def space(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     return f"repeat(' ', {_repetitions_sql('space', args[0], '1')})"
 
@@ -336,7 +336,7 @@ def char(translator: ExpressionTranslator, node: exp.Chr, scope: Scope) -> Typed
 _ESCAPES = (("'\\'", "'\\\\'"), ("''''", "'\\'''"), ("chr(0)", "'\\0'"), ("chr(26)", "'\\Z'"))
 
 
-@native("quote", arity=1, returns=SAME_STRING, max_length=lambda lengths, counts: 4 * lengths[0])
+@in_duckdb("quote", arity=1, returns=SAME_STRING, max_length=lambda lengths, counts: 4 * lengths[0])
 def quote(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     def quoted(value: str) -> str:
         escaped = value

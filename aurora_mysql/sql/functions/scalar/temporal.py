@@ -13,7 +13,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import DATE, DATETIME, INT, Parameter
-from aurora_mysql.sql.functions.registry import builtin, native, special
+from aurora_mysql.sql.functions.registry import builtin, in_duckdb, special
 from aurora_mysql.sql.functions.scalar.intervals import unit_name
 from aurora_mysql.sql.functions.scalar.temporal_conversion import temporal_string_sql
 from aurora_mysql.sql.lower_duckdb import duckdb_forms, zero_dates
@@ -107,13 +107,13 @@ def datediff(end: dt.datetime, start: dt.datetime) -> int:
     return end.toordinal() - start.toordinal()
 
 
-@native("to_seconds", arity=1, returns=types.INT)
+@in_duckdb("to_seconds", arity=1, returns=types.INT)
 def to_seconds(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     seconds = f"epoch_us(date_trunc('second', {as_calendar_datetime(args[0])})) // 1000000"
     return f"CAST({seconds} + {_EPOCH_DAYS * 86400} AS BIGINT)"
 
 
-@native("from_days", arity=1, returns=SqlType("date", zero=1))
+@in_duckdb("from_days", arity=1, returns=SqlType("date", zero=1))
 def from_days(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     def to_date(days: str) -> str:
         date = f"DATE '1970-01-01' + CAST({days} - {_EPOCH_DAYS} AS INTEGER)"
@@ -127,14 +127,14 @@ def _name_sql(names: Sequence[str], number: str) -> str:
     return f"list_extract([{', '.join(map(text_literal, names))}], {number})"
 
 
-@native("dayname", arity=1, returns=types.STRING, max_length=9)
+@in_duckdb("dayname", arity=1, returns=types.STRING, max_length=9)
 def dayname(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     if (locale := translator.builder.plan_ctx.settings.lc_time_names) != DEFAULT_LOCALE:
         return _name_sql(get_locale(locale).days, f"isodow({as_calendar_datetime(args[0])})")
     return f"dayname({as_calendar_datetime(args[0])})"
 
 
-@native("monthname", arity=1, returns=types.STRING, max_length=9)
+@in_duckdb("monthname", arity=1, returns=types.STRING, max_length=9)
 def monthname(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     date = _first_of_month_sql(args[0]) if args[0].type.zero else as_calendar_datetime(args[0])
     if (locale := translator.builder.plan_ctx.settings.lc_time_names) != DEFAULT_LOCALE:
@@ -142,7 +142,7 @@ def monthname(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     return f"monthname({date})"
 
 
-@native("last_day", arity=1, returns=types.DATE)
+@in_duckdb("last_day", arity=1, returns=types.DATE)
 def last_day(_: ExpressionTranslator, args: list[TypedSql]) -> str:
     return f"last_day({_first_of_month_sql(args[0]) if args[0].type.zero else as_calendar_date(args[0])})"
 

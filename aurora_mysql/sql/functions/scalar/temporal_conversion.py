@@ -13,7 +13,7 @@ from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate, encode_zer
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import DATETIME, DATETIME_OR_ZERO, DOUBLE, INT, STRING, TIME, WARNINGS
-from aurora_mysql.sql.functions.registry import builtin, native, special
+from aurora_mysql.sql.functions.registry import builtin, in_duckdb, special
 from aurora_mysql.sql.lower_duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower_duckdb.builder import date_rules, zero_date_level
 from aurora_mysql.sql.lower_duckdb.expression import (
@@ -58,7 +58,7 @@ def _precision(translator: ExpressionTranslator, *args: TypedSql) -> int:
     return max(map(digits, args))
 
 
-@native("date", arity=1)
+@in_duckdb("date", arity=1)
 def date(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     value, rules = args[0], date_rules(translator.builder)
     return TypedSql(
@@ -66,12 +66,12 @@ def date(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     )
 
 
-@native("time", arity=1)
+@in_duckdb("time", arity=1)
 def time(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     return TypedSql(as_time(args[0]), types.time(_precision(translator, *args)))
 
 
-@native("timestamp", arity=(1, 2))
+@in_duckdb("timestamp", arity=(1, 2))
 def timestamp(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     value, digits = args[0], _precision(translator, *args)
     if len(args) > 1:
@@ -118,7 +118,7 @@ def _maketime_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> Typ
     return TypedSql(maketime.udf_call(translator, args), types.time(digits))
 
 
-@native("sec_to_time", arity=1)
+@in_duckdb("sec_to_time", arity=1)
 def sec_to_time(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     seconds = args[0]
     sql = f"my_clamp_time({as_double(seconds)}, {WARN})"
@@ -163,7 +163,7 @@ def temporal_string_sql(value: TypedSql, *, has_date: bool) -> str:
     )
 
 
-@native("timediff", arity=2)
+@in_duckdb("timediff", arity=2)
 def timediff(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     t = types.time(_precision(translator, *args))
     kinds = {"string" if arg.is_date_string else arg.type.kind for arg in args}
@@ -205,8 +205,8 @@ def _add_time_sql(operator: str, translator: ExpressionTranslator, args: list[Ty
     return TypedSql(sql, types.STRING, is_date_string=True, may_be_time=True)
 
 
-native("addtime", arity=2)(partial(_add_time_sql, "+"))
-native("subtime", arity=2)(partial(_add_time_sql, "-"))
+in_duckdb("addtime", arity=2)(partial(_add_time_sql, "+"))
+in_duckdb("subtime", arity=2)(partial(_add_time_sql, "-"))
 
 _formatter = partial(builtin, returns=types.STRING, max_length=lambda lengths, counts: 32 * lengths[-1])
 _formatter("time_format", args=(TIME, STRING))(temporal_format.time_format)
@@ -236,7 +236,7 @@ def _date_format_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> 
     return sql
 
 
-@native("str_to_date", arity=2)
+@in_duckdb("str_to_date", arity=2)
 def str_to_date(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     """The result type depends on the specifiers of a literal pattern."""
     pattern = translator.constant(args[1])

@@ -20,7 +20,7 @@ _WIDE_TYPES = (252, 245, 255)
 
 @dataclass(frozen=True, slots=True)
 class RowEncoder:
-    """The projection and encoder for :meth:`aurora_mysql.engine.transaction.Transaction.query_projected`."""
+    """The projection and encoder for :func:`aurora_mysql.engine.transaction.queries.query_projected`."""
 
     project: Callable[[list[str]], Sequence[str] | None]
     finish: Callable[[Any], EncodedRows]

@@ -95,7 +95,9 @@ class ExplainPlan:
     def _list_steps(self, reason: DuckDbReason | None) -> list[Step]:
         steps = []
         if self.query is not None:
-            steps = StepLister(self.query[2], uses_indexes=reason is None).list_steps(self.query[1])
+            # Tools such as Percona's check the index before the searches that make the row store load the table.
+            uses_indexes = reason in (None, DuckDbReason.NOT_IN_ROW_STORE)
+            steps = StepLister(self.query[2], uses_indexes=uses_indexes).list_steps(self.query[1])
             steps[0].extras += [] if reason is None else [f"Using DuckDB ({reason})"]
         if self.mark_write is not None:
             self.mark_write(steps)

@@ -14,7 +14,7 @@ import pytest
 
 from aurora_mysql.catalog.duckdb_schema import create_table_statements
 from aurora_mysql.catalog.model import Index, IndexPart
-from aurora_mysql.engine.commit_log import ENCODE_ASIDE_ROWS
+from aurora_mysql.engine.commit_log import MAX_INLINE_ENCODED_ROWS
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, collation_keys
 from aurora_mysql.engine.rows.bulk_checks import foreign_key_values, has_missing_parent, sort_by_key
@@ -264,7 +264,7 @@ def test_finished_transaction_frees_its_rows(tmp_path: Path) -> None:
 @pytest.mark.parametrize("as_columns", [True, False])
 def test_commit_has_each_bulk_row_once(as_columns: bool, tmp_path: Path) -> None:
     """Another session may convert the columns to rows while the transaction commits."""
-    count = max(ENCODE_ASIDE_ROWS, 3 * SLICE_ROWS) + 1
+    count = max(MAX_INLINE_ENCODED_ROWS, 3 * SLICE_ROWS) + 1
 
     async def work(w: World) -> None:
         tx = w.begin()

@@ -350,3 +350,17 @@ def test_concurrent_sessions_lose_no_updates(tmp_path: Path) -> None:
         assert total == done[0]
 
     with_harness(tmp_path, work)
+
+
+def test_unchanged_rows_of_an_upsert_are_duplicates_only_with_found_rows(tmp_path: Path) -> None:
+    async def work(world: Harness) -> None:
+        ctx, upsert = (
+            world.session(1),
+            "INSERT INTO u (id, v) VALUES (1, 1), (2, {}) ON DUPLICATE KEY UPDATE v = VALUES(v)",
+        )
+        await world.run(ctx, upsert.format(2))
+        assert "Duplicates: 1" in (await world.run(ctx, upsert.format(3)))[2]
+        ctx.found_rows_flag = True
+        assert "Duplicates: 2" in (await world.run(ctx, upsert.format(4)))[2]
+
+    with_harness(tmp_path, work)

@@ -9,7 +9,7 @@ use super::name::Name;
 use super::{Ending, LockManager, Owner, WaitState, Waiter, Waker};
 use crate::ids::{OwnerId, SessionId, TableId};
 use crate::key::{OrderedColumn, OrderedIndex};
-use crate::value::{Kind, Value};
+use crate::value::Value;
 
 const NAMES: usize = 4;
 

@@ -117,8 +117,11 @@ impl Statement {
     }
 }
 
+/// The progress after an operation, and its encoded rows.
+type Finished = (Progress, Outcome<Vec<Vec<u8>>>);
+
 struct Running {
-    future: Pin<Box<dyn Future<Output = (Progress, Outcome<Vec<Vec<u8>>>)>>>,
+    future: Pin<Box<dyn Future<Output = Finished>>>,
     exchange: Rc<Exchange>,
 }
 

@@ -114,7 +114,7 @@ impl<'a> Writer<'a> {
         self.cascade(table, old, Some(new)).await?;
         self.write(table, Some(old), Some(new)).await?;
         match table.auto_increment {
-            Some((at, _)) if old[at] != new[at] => self.skip_past(read_id(new[at])).await,
+            Some((at, _)) if old[at] != new[at] => self.raise_counter(read_id(new[at])).await,
             _ => Ok(()),
         }
     }

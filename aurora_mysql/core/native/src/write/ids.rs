@@ -47,13 +47,18 @@ impl<'a> Writer<'a> {
 
     /// Makes the table's counter and the statement's reserved ids continue above an id that was stored.
     pub async fn skip_past(&mut self, id: i128) -> Outcome {
-        let Ok(stored @ 1..) = u64::try_from(id.min(u64::MAX.into())) else { return Ok(()) };
         let ids = &mut self.progress.ids;
         let step = ids.step.unwrap_or(1);
-        if ids.next <= id {
+        if ids.next <= id && id > 0 {
             ids.next += ((id - ids.next) / step + 1) * step;
         }
-        if ids.step.is_some() || !self.context.record_id(self.table.identity.id, stored) {
+        self.raise_counter(id).await
+    }
+
+    /// Makes the table's counter continue above an id that was stored.
+    pub(super) async fn raise_counter(&mut self, id: i128) -> Outcome {
+        let Ok(stored @ 1..) = u64::try_from(id.min(u64::MAX.into())) else { return Ok(()) };
+        if self.progress.ids.step.is_some() || !self.context.record_id(self.table.identity.id, stored) {
             self.ask_for_id("advance_counter", stored).await?;
         }
         Ok(())

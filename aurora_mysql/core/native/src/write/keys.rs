@@ -45,13 +45,15 @@ impl<'a> Writer<'a> {
     /// Takes a table's intention lock, and returns whether its rows need locks.
     pub(super) async fn lock_table(&mut self, table: TableId, mode: Mode) -> Outcome<bool> {
         self.open(table, Some(mode.intention())).await?;
-        while table < TableId::FIRST_TEMPORARY {
+        if table >= TableId::FIRST_TEMPORARY {
+            return Ok(false);
+        }
+        loop {
             match self.context.try_lock_table(table, mode)? {
                 Some(is_whole) => return Ok(!is_whole),
                 None => self.wait(self.context.lock(&Name::of_table(Kind::Table, table), mode.intention())).await?,
             }
         }
-        Ok(false)
     }
 
     /// Waits if a request has joined a queue.

@@ -69,7 +69,8 @@ impl Progress {
         warnings: u64,
         function_id: u64,
     ) -> Written {
-        let Self { rows, duplicates, first_id, .. } = *self;
+        let Self { rows, first_id, .. } = *self;
+        let duplicates = self.duplicates - if counts_found { 0 } else { self.unchanged };
         // MySQL reports no explicit id if the statement wrote no row.
         let explicit_id = if self.affected > 0 { self.last_id as u64 } else { 0 };
         let info = || format!("Records: {rows}  Duplicates: {duplicates}  Warnings: {warnings}");

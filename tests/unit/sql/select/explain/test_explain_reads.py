@@ -13,6 +13,8 @@ from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.select.explain.tree import TreeContext, plan_tree
 from tests.support.engine_world import until
+from tests.support.outcomes import outcomes_of
+from tests.support.query_session import bypass_row_store
 from tests.support.schema_session import SchemaSession, with_session
 from tests.support.statement_scripts import answer
 
@@ -101,3 +103,10 @@ def test_expressions_are_printed_in_client_syntax(expression: str, columns: list
     below = {"name": "SEQ_SCAN", "extra_info": {"Table": "vol.main.t1", "Projections": columns}}
     plan = [{"name": "FILTER", "extra_info": {"Expression": expression}, "children": [below]}]
     assert plan_tree(json.dumps(plan), TreeContext({"t1": "c"})) == f"-> Filter: {text}\n    -> Table scan on c"
+
+
+def test_unloaded_table_shows_the_index_that_it_will_use(tmp_path, monkeypatch):
+    bypass_row_store(monkeypatch)
+    statements = ["CREATE TABLE p (a INT, b INT, PRIMARY KEY (a, b))", "EXPLAIN SELECT * FROM p WHERE a = 0 AND b >= 5"]
+    _, (_, (step,), _) = outcomes_of(tmp_path, statements)
+    assert (step[4], step[6], step[7]) == ("range", "PRIMARY", "8") and "DuckDB (not_in_row_store)" in step[-1]
