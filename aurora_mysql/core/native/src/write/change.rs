@@ -114,8 +114,11 @@ impl<'a> Writer<'a> {
         self.cascade(table, old, Some(new)).await?;
         self.write(table, Some(old), Some(new)).await?;
         match table.auto_increment {
-            Some((at, _)) if old[at] != new[at] => self.raise_counter(read_id(new[at])).await,
-            _ => Ok(()),
+            Some((at, _)) if old[at] == new[at] => Ok(()),
+            // As in MySQL, an upsert keeps its reserved ids unless it has just used one of them.
+            Some((at, _)) if read_id(new[at]) < self.progress.ids.end => self.skip_past(read_id(new[at])).await,
+            Some((at, _)) => self.raise_counter(read_id(new[at])).await,
+            None => Ok(()),
         }
     }
 
