@@ -254,7 +254,7 @@ def test_submitted_commit_releases_its_locks_before_notifying_its_client() -> No
         def told_badly(error: Exception | None) -> None:
             raise ValueError("a client's fault")
 
-        assert p.log.takes_at_once
+        assert p.log.accepts_without_waiting
         submit("a")
         p.log.submit(Commit(changes=[TableChange(1, [(1, "a", 1)])]), None, told_badly)
         submit("b")
@@ -268,7 +268,7 @@ def test_submitted_commit_releases_its_locks_before_notifying_its_client() -> No
         submit("c")
         p.log.fenced()
         assert events[0] == "free c" and events[1][1].errno == 1836
-        assert not p.log.takes_at_once
+        assert not p.log.accepts_without_waiting
 
     run(work)
 

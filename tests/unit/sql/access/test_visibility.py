@@ -174,7 +174,7 @@ SCRIPTS: dict[str, Script] = {
         ("ann", "SELECT USER FROM information_schema.PROCESSLIST ORDER BY 1", [("admin",), ("ann",)]),
     ],
     "passwords of running statements": [
-        ("admin", f"SELECT {column} FROM {table} WHERE {column} LIKE '%secret%' AND 'IDENTIFIED BY x' > ''",
+        ("admin", f"SELECT {column} FROM {table} WHERE {column} LIKE '%secret%' AND 'IDENTIFIED BY ''x''' > ''",
          [(f"SELECT {column} FROM {table} WHERE {column} LIKE '%secret%' AND <secret> > ''",)])
         for table, column in (
             ("information_schema.PROCESSLIST", "INFO"), ("performance_schema.threads", "PROCESSLIST_INFO"),
