@@ -64,6 +64,8 @@ def read_chains(connection):
 )
 def test_a_blocking_session_shows_its_lock(server, holding, waiting, lock):
     with server.connect() as waiter, ThreadPoolExecutor(1) as pool, server.connect() as viewer:
+        # Only the scan of a large table locks the whole table.
+        query(waiter, f"INSERT IGNORE INTO t VALUES {','.join(f'({key}, 0)' for key in range(100, 4000))}")
         with server.connect(autocommit=False) as holder:
             query(holder, holding)
             blocked = pool.submit(query, waiter, waiting)

@@ -175,7 +175,7 @@ SCRIPTS: dict[str, Script] = {
     ],
     "passwords of running statements": [
         ("admin", f"SELECT {column} FROM {table} WHERE {column} LIKE '%secret%' AND 'IDENTIFIED BY ''x''' > ''",
-         [(f"SELECT {column} FROM {table} WHERE {column} LIKE '%secret%' AND <secret> > ''",)])
+         [(f"SELECT {column} FROM {table} WHERE {column} LIKE '%secret%' AND <secret> > <secret>",)])
         for table, column in (
             ("information_schema.PROCESSLIST", "INFO"), ("performance_schema.threads", "PROCESSLIST_INFO"),
             ("sys.session", "current_statement"), ("information_schema.INNODB_TRX", "trx_query"),

@@ -21,14 +21,16 @@ def test_only_missing_members_cause_a_warning(
     replaced: tuple[int, ...],
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    volume = rig.open()
+    volume, removed = rig.open(), []
     for number, copy in enumerate(replaced, 1):
         (old,) = (status.path for status in volume.status().copies if status.id == copy)
         volume.replace_copy(copy, tmp_path / f"instead-of-{copy}")
         until(lambda number=number: volume.membership.number == 3 * number and volume.membership.phase == "stable")
         until(lambda copy=copy: copy not in [writer.id for writer in volume.writers()])
-        shutil.rmtree(old)
+        removed.append(old)
     rig.volumes.pop().close()
+    for path in removed:  # a replaced copy may finish a write until the volume is closed
+        shutil.rmtree(path)
     rig.lose(2)
     caplog.clear()
     rig.open()
