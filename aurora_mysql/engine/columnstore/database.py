@@ -236,7 +236,9 @@ class ColumnStore:
     def release(self, cursor: duckdb.DuckDBPyConnection, *, reusable: bool = True) -> None:
         """Return a cursor to the pool, or close it if it is not `reusable`."""
         pooled = reusable and len(self._pool) < 64
-        if not pooled:
+        if pooled:
+            cursor.abort()  # An unfinished result would fail the next borrower's query.
+        else:
             cursor.close()
         with self._pool_lock:
             if pooled:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, suppress
 from decimal import Decimal
 from functools import partial
 from typing import Any, Generic, TypeVar
@@ -235,6 +235,7 @@ async def query_projected(
     reading = _reading(tx, tables, latest, relations)
     cursor = await reading.__aenter__()
     loop = asyncio.get_running_loop()
+    readers = ExitStack()
 
     def step(reader: Any) -> _T | None:
         try:
@@ -257,21 +258,29 @@ async def query_projected(
                 text = f"SELECT {projection} FROM ({text})"
             if Decimal not in kinds and len(sql_cache) < _MAX_SQL_VARIANTS:  # a decimal's type depends on its digits
                 sql_cache[kinds] = text
-        reader = _relation(cursor, text, params).to_arrow_reader(batch_rows)
-        try:
-            first = step(reader)
-            second = None if first is None else step(reader)
-        except BaseException:
-            reader.close()
-            raise
+        reader = readers.enter_context(_relation(cursor, text, params).to_arrow_reader(batch_rows))
+        first = step(reader)
+        second = None if first is None else step(reader)
         if second is None:
-            reader.close()
+            readers.close()
         return reader, first, second
+
+    async def release() -> None:
+        abandoned = tx.engine.abandoned_queries
+        try:
+            if cursor in abandoned:
+                abandoned.run_when_idle(cursor, readers.close)
+            else:
+                closing = loop.run_in_executor(tx.engine.executor, readers.close)
+                abandoned.add(cursor, closing)  # If this task is cancelled, the cursor's next use waits for the call.
+                await asyncio.shield(closing)
+        finally:
+            await reading.__aexit__(None, None, None)
 
     try:
         started = await call_duckdb(tx, cursor, start)
-    except BaseException as error:
-        await reading.__aexit__(type(error), error, error.__traceback__)
+    except BaseException:
+        await release()
         raise
     if started is None or started[2] is None:
         # The result is complete, so release the cursor now.
@@ -293,15 +302,6 @@ async def query_projected(
             if prefetch is not None and not prefetch.done():
                 await asyncio.wait([prefetch])
                 prefetch.exception()
-
-    async def release() -> None:
-        try:
-            if cursor in tx.engine.abandoned_queries:
-                tx.engine.abandoned_queries.run_when_idle(cursor, reader.close)
-            else:
-                await loop.run_in_executor(tx.engine.executor, reader.close)
-        finally:
-            await reading.__aexit__(None, None, None)
 
     return ProjectedStream(first, False, ClosingStream(batches(), release))
 
@@ -356,6 +356,8 @@ async def _reading(
         try:
             yield cursor
         finally:
+            # DuckDB refuses other work on a cursor whose result has not been fetched to its end.
+            engine.abandoned_queries.run_when_idle(cursor, cursor.abort)
             for name in relations or ():
                 engine.abandoned_queries.run_when_idle(cursor, partial(cursor.unregister, name))
     if time.monotonic() - began_s > _MIN_SPILL_S:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import duckdb
+import pyarrow as pa
 import pytest
 
 from aurora_mysql.catalog.model import Column, ColumnType
@@ -499,6 +500,18 @@ def test_streamed_query_returns_all_rows(tmp_path: Path) -> None:
         await anext(aiter(stream))
         await stream.aclose()
         assert await select(reader, sql="SELECT count(*) FROM t1") == [(5000,)]
+        await reader.rollback()
+
+    with_world(tmp_path, work)
+
+
+@pytest.mark.parametrize("autocommit", [True, False])
+def test_cursor_is_usable_after_a_stream_is_closed_early(tmp_path: Path, autocommit: bool) -> None:
+    async def work(w: World) -> None:
+        reader, relations = w.begin(autocommit=autocommit), {"extra": pa.table({"n": [1]})}
+        stream = await query_stream(reader, "FROM range(1000000)", tables=[ITEMS], relations=relations)
+        await stream.aclose()
+        assert (await run_query(reader, "FROM extra", tables=[ITEMS], relations=relations)).rows == [(1,)]
         await reader.rollback()
 
     with_world(tmp_path, work)
