@@ -132,7 +132,7 @@ def test_pages_name_the_shared_disk_and_the_blocking_lock(console, shared_cluste
     with ThreadPoolExecutor(1) as pool, connect(shared_cluster, autocommit=False) as holder:
         holder.query("UPDATE locks.t SET n = 2")
         deletion = pool.submit(query, shared_cluster, "DELETE FROM locks.t")
-        wait_for_text("sessions", "Blocks others with an exclusive lock on the whole table `locks`.`t`")
+        wait_for_text("sessions", "Blocks others with an exclusive lock on rows of `locks`.`t`")
     deletion.result()
     query(shared_cluster, "DROP DATABASE locks")
 

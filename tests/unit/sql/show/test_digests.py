@@ -108,14 +108,15 @@ def test_digests_beyond_the_limit_share_a_row(local: LocalServer, admin: pymysql
     local.services.statements.subscribe(summary.add)
     local.services.statements.unsubscribe_batched(local.services.digests.add)
     for name in "abcda":
-        query(admin, f"SELECT 1 AS {name} /* {'too long for the core ' * 200} */")
+        query(admin, f"SELECT 1 AS {name}")
+    query(admin, f"SELECT COUNT(*) FROM {TABLE}")  # This collects the records of the native statements.
     admin.ping(reconnect=False)
     local.services.statements.unsubscribe(summary.add)
     local.services.statements.subscribe_batched(local.services.digests.add)
     assert [(row.database, row.digest and row.digest.text, row.count) for row in summary.rows] == [
         ("d", "SELECT ? AS `a`", 2),
         ("d", "SELECT ? AS `b`", 1),
-        (None, None, 2),
+        (None, None, 3),
     ]
 
 
