@@ -73,6 +73,7 @@ class Template(NamedTuple):
     kinds: Sequence[str] = ()
     numeric: Sequence[int] = ()
     has_cells: bool = False
+    hex_cells: Sequence[int] = ()
     names_columns: bool = False
 
 

@@ -31,7 +31,14 @@ from aurora_mysql.sql.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.executor import prepared_plans, sql_prepare
 from aurora_mysql.sql.executor.autocommit import run_plan, writes_stored_tables
 from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan, detach_and_measure
-from aurora_mysql.sql.executor.caches.text_cache import KnownStatement, KnownStatements, cut, nulls_of
+from aurora_mysql.sql.executor.caches.text_cache import (
+    KnownStatement,
+    KnownStatements,
+    cut,
+    decode_cells,
+    find_hex_cells,
+    nulls_of,
+)
 from aurora_mysql.sql.executor.hints import applying_hints, read_hints
 from aurora_mysql.sql.executor.native_caches import NativeCaches
 from aurora_mysql.sql.executor.native_statements import NativeStatements, ResultFormat
@@ -245,6 +252,8 @@ class Executor(SessionOperations):
         entry = self._text_cache.get(self._text_cache.refine(key, environment, literals), environment)
         if entry is None or (entry.found is not None and entry.found.headings and has_unusual_spelling):
             return None  # a column name may show how a literal is written
+        if entry.hex_cells and "" in literals:
+            return None  # x'' is not a cell
         work = self._run_cached(ctx, entry, entry.params(literals), lambda: self.planning.split(ctx, sql)[0])
         return self._run_tracked(ctx, entry.verb, entry.counter, sql, work)
 
@@ -287,8 +296,10 @@ class Executor(SessionOperations):
         """
         if cached is not None and not (cached.plan.cacheable and cached.follows_text):
             return
-        normalized = cut(text)
-        if normalized is not None and has_same_literals(normalized, extracted):
+        if (normalized := cut(text)) is None:
+            return
+        hex_cells = find_hex_cells(normalized, extracted)
+        if has_same_literals(decode_cells(normalized.literals, hex_cells), extracted):
             if cached is not None and not cached.size_bytes:  # this statement type bypasses the plan cache
                 cached.size_bytes = detach_and_measure(cached, (), self.services)
             counter = counter_of(statement.type)
@@ -300,6 +311,7 @@ class Executor(SessionOperations):
                 nulls_of(extracted),
                 warnings=warnings,
                 shape=shape,
+                hex_cells=hex_cells,
             )
             self._text_cache.learn(normalized.key, environment, entry, normalized.literals)
 

@@ -161,7 +161,7 @@ class NativeStatements:
         tag, template = StatementTag(known.facts, known.counter, sql, known.warnings), Template()
         if isinstance(source, str):
             statement, params = self._planning.split(ctx, source)[0], known.params(values)
-            slots = known.params([_GIVEN] * len(values))
+            slots, template = known.params([_GIVEN] * len(values)), Template(hex_cells=known.hex_cells)
         else:
             statement, params = bind(source.statement, values), known.bind(source.values(values))
             slots = known.bind(source.values([None if value is None else _GIVEN for value in values]))

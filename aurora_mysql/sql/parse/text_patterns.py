@@ -38,9 +38,9 @@ def same_values(some: Sequence[Value], others: Sequence[Value]) -> bool:
     return len(some) == len(others) and all(literal_key(a) == literal_key(b) for a, b in zip(some, others, strict=True))
 
 
-def has_same_literals(found: Cut, lifted: Sequence[Value]) -> bool:
+def has_same_literals(found: Sequence[Value], lifted: Sequence[Value]) -> bool:
     """Return True if the tokenizer has found the same literals, apart from NULLs, which stay in the key.
 
     The caller must know from the tokens that `lifted` are unchanged literals in their order.
     """
-    return same_values(found.literals, [value for value in lifted if value is not None])
+    return same_values(found, [value for value in lifted if value is not None])

@@ -10,6 +10,7 @@ from collections.abc import Collection, Hashable, Sequence, Sized
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.context.statement_record import ROW_STORE, StatementFacts, StatementShape, uses_tables
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
 from aurora_mysql.sql.parse.bound_values import to_literals
@@ -49,6 +50,8 @@ class KnownStatement:
     shape: StatementShape = field(kw_only=True)
     #: See :func:`aurora_mysql.sql.parse.bound_values.to_literals`.
     has_cells: bool = field(default=False, kw_only=True)
+    #: The positions of the literals of a text that are hexadecimal cells of an INSERT, whose plan takes their bytes.
+    hex_cells: tuple[int, ...] = field(default=(), kw_only=True)
 
     @property
     def facts(self) -> StatementFacts:
@@ -59,11 +62,26 @@ class KnownStatement:
 
     def params(self, literals: Sequence[Value]) -> Sequence[Value]:
         """Return the plan's parameters, given the literals of a text."""
-        return _insert_nulls(literals, self.nulls)
+        return _insert_nulls(decode_cells(literals, self.hex_cells), self.nulls)
 
     def bind(self, values: Sequence[Value]) -> Sequence[Value]:
         """Return the plan's parameters, given the literals and the bound values of a prepared statement."""
         return self.params(to_literals(values, has_cells=self.has_cells))
+
+
+def find_hex_cells(found: Cut, lifted: Sequence[Value]) -> tuple[int, ...]:
+    """Return the positions of the hexadecimal literals in a text that its fingerprint has as bytes."""
+    pairs = enumerate(zip(found.key[1::2], [value for value in lifted if value is not None], strict=False))
+    return tuple([at for at, (kind, value) in pairs if kind == "x" and isinstance(value, BytesLiteral)])
+
+
+def decode_cells(literals: Sequence[Value], positions: Collection[int]) -> Sequence[Value]:
+    if not positions:
+        return literals
+    return [
+        BytesLiteral.from_digits(value) if at in positions and isinstance(value, str) else value
+        for at, value in enumerate(literals)
+    ]
 
 
 def _insert_nulls(literals: Sequence[Value], nulls: Sequence[int]) -> Sequence[Value]:

@@ -30,7 +30,7 @@ from aurora_mysql.sql.parse.tokens.statement import split
 def test_extracted_literals_match_tokenizer(sql: str, other: str) -> None:
     made = cut(sql)
     lifted = parameterize(split(sql)[0]).params
-    assert made is not None and has_same_literals(made, lifted)
+    assert made is not None and has_same_literals(made.literals, lifted)
     known = KnownStatement(None, "", "", None, nulls_of(lifted), shape=StatementShape(""))
     again = cut(other)
     assert again is not None and again[0] == made[0]
@@ -149,7 +149,7 @@ def test_texts_with_one_key_are_the_same_statement_to_the_tokenizer() -> None:
             assert found.key not in forms, sql
             continue
         lifted = parameterize(statement)
-        is_same = has_same_literals(found, lifted.params)
+        is_same = has_same_literals(found.literals, lifted.params)
         if found.key in forms:
             assert is_same and lifted.key == forms[found.key], sql
             trusted += 1

@@ -237,3 +237,20 @@ def test_core_calls_pure_python_functions(twins: Twins) -> None:
     assert runs_natively(twins, "SELECT MD5(u), CRC32(c), SOUNDEX(NULL) FROM p WHERE id = ?", 2)
     assert runs_natively(twins, "UPDATE p SET k = CRC32(?) % 100 WHERE id = 2", "text")
     assert not runs_natively(twins, "SELECT COT(k - k) FROM p WHERE id = 2"), "Python reports the error"
+
+
+def test_hexadecimal_cells_need_no_python(twins: Twins) -> None:
+    twins.set_up("CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, a INT, b VARBINARY(4), s VARCHAR(4), n INT)")
+    literals = ("x'4142'", "x'41'", "0x43", "x'4a4B'", "0x141", "x''", "x'ff'", "x'4142434445'")
+    for columns in ("b", "s", "n"):
+        natives = [twins.compare(f"INSERT INTO t (a, {columns}) VALUES (NULL, {literal})") for literal in literals]
+        assert all(natives[2:5]) or columns != "b"
+    twins.compare("SELECT a, b, s, n FROM t")
+    with twins.server.connect() as connection:
+        assert query(connection, "SELECT HEX(b) FROM t WHERE id BETWEEN 3 AND 6") == [
+            ("43",),
+            ("4A4B",),
+            ("0141",),
+            ("",),
+        ]
+        assert query(connection, "SELECT n FROM t WHERE n > 0 LIMIT 3") == [(0x4142,), (0x41,), (0x43,)]

@@ -25,6 +25,7 @@ struct TemplateFields<'py> {
     kinds: Vec<String>,
     numeric: Vec<usize>,
     has_cells: bool,
+    hex_cells: Vec<usize>,
     names_columns: bool,
 }
 
@@ -56,12 +57,14 @@ impl Statement {
         header: Option<(Vec<u8>, u8)>,
         warning_count: u16,
     ) -> PyResult<Self> {
-        let TemplateFields { params, given, pinned, sized, kinds, numeric, has_cells, names_columns } = template;
+        let TemplateFields { params, given, pinned, sized, kinds, numeric, has_cells, hex_cells, names_columns } =
+            template;
         if given.iter().any(|&position| position >= params.len()) {
             return Err(PyValueError::new_err("no such parameter"));
         }
         let (sample, count) = (encode_row(&params)?, params.len());
-        let template = Template { sample, count, given, pinned, sized, kinds, numeric, has_cells, names_columns };
+        let template =
+            Template { sample, count, given, pinned, sized, kinds, numeric, has_cells, hex_cells, names_columns };
         let (action, tag, totals) = (parse_action(action)?, Arc::new(tag), Default::default());
         Ok(Self(Arc::new(statement::Statement { action, template, header, warning_count, tag, totals })))
     }

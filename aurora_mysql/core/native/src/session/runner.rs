@@ -191,7 +191,7 @@ impl Runner {
             _ => return self.run_without_statement(command, out).ok_or(Declined::NotCompiled),
         };
         let (statement, given) = found.ok_or(Declined::NotCompiled)?;
-        let values = statement.template.fill(given);
+        let values = statement.template.fill(given, &arena);
         let outcome = match &statement.action {
             Action::Run(plan) => self.execute(core, &statement, plan, &values, out, waker)?,
             &Action::Set(setting) => return self.set(core, &statement, setting, &values, command, out),

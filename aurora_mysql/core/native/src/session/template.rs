@@ -22,6 +22,8 @@ pub struct Template {
     pub numeric: Vec<usize>,
     /// The values are cells of an INSERT, which keep their signs and bytes.
     pub has_cells: bool,
+    /// The positions of the literals of a text that are hexadecimal cells of an INSERT.
+    pub hex_cells: Vec<usize>,
     /// The name or the length of a column depends on how a literal is written.
     pub names_columns: bool,
 }
@@ -40,7 +42,14 @@ impl Template {
     }
 
     /// Returns the plan's parameters for such literals.
-    pub fn fill<'a>(&'a self, given: Vec<Value<'a>>) -> Vec<Value<'a>> {
+    pub fn fill<'a>(&'a self, mut given: Vec<Value<'a>>, arena: &'a Bump) -> Vec<Value<'a>> {
+        for &at in &self.hex_cells {
+            if let Some(&Value::Text(digits)) = given.get(at) {
+                let add = |byte: u8, &digit: &u8| byte << 4 | char::from(digit).to_digit(16).unwrap_or(0) as u8;
+                let bytes = digits.rchunks(2).rev().map(|pair| pair.iter().fold(0, add));
+                given[at] = Value::Bytes(arena.alloc_slice_fill_iter(bytes));
+            }
+        }
         if given.len() == self.count {
             return given;
         }
