@@ -1,6 +1,7 @@
 """Run scheduled events on the writer.
 
-A one-time event that became due while there was no writer runs late. A recurring event skips the missed runs.
+A one-time event that became due while there was no writer runs late. So does a recurring event, once, unless that was
+long ago. Its start is stored before it runs, so that no execution runs twice.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.ddl.programs.event_schedule import compute_next_execution, is_expired
+from aurora_mysql.sql.executor.event_history import load_history, record_progress
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.tokens.statement import Statement
@@ -31,6 +33,8 @@ log = logging.getLogger(__name__)
 _TICK_S = 0.25
 #: Maximum number of concurrent events. Further due events wait for a later tick.
 _MAX_RUNNING = 16
+#: A recurring event that was due longer ago is skipped, as after a restore or a long stop.
+_MAX_LATE_US = 300_000_000
 _Key = tuple[str, str]
 
 
@@ -73,10 +77,12 @@ class EventScheduler:
         self._running: dict[asyncio.Task[None], SessionContext] = {}
         self._task: asyncio.Task[None] | None = None
         self._began_us = 0
+        #: How far the previous writer has got with each event, until this one has planned it.
+        self._history: dict[_Key, int] | None = None
 
     def start(self) -> None:
         if self._task is None:
-            self._began_us = time.time_ns() // 1000
+            self._began_us, self._history = time.time_ns() // 1000, None
             self._task = asyncio.create_task(self._run())
 
     async def stop(self) -> None:
@@ -108,13 +114,18 @@ class EventScheduler:
         get = self._services.variables.global_value
         if get("event_scheduler") != "ON" or get("super_read_only") or not self._services.engine.is_writer:
             self._planned.clear()
+            self._history = None if self._history is None else {}
             return
+        if self._history is None:
+            self._history = await load_history(self._services.engine)
         for key, event in events.items():
             if event.status != "ENABLED":
                 continue
             planned = self._planned.get(key)
             if planned is None:
                 planned = self._planned[key] = _ScheduledEvent(event, self._first_due_us(event, now_us))
+                if planned.due_us is not None and planned.due_us > now_us:
+                    await self._record_progress(event, now_us)
             if planned.due_us is None:
                 await self._finish(event)
             elif planned.due_us <= now_us and len(self._running) < _MAX_RUNNING:
@@ -127,7 +138,17 @@ class EventScheduler:
             return event.at_us
         fresh = event.creation.changed_us >= self._began_us
         # A newly created event runs immediately, although its start time passed a few milliseconds ago.
-        return compute_next_execution(event, min(event.starts_us - 1, now_us) if fresh else now_us)
+        if fresh:
+            return compute_next_execution(event, min(event.starts_us - 1, now_us))
+        started_us = (self._history or {}).pop((event.database, event.name), now_us)
+        return compute_next_execution(event, max(started_us, event.creation.changed_us, now_us - _MAX_LATE_US))
+
+    async def _record_progress(self, event: Event, now_us: int) -> None:
+        try:
+            if event.interval_unit:
+                await record_progress(self._services.engine, (event.database, event.name), now_us)
+        except MySQLError as error:  # An event that deletes rows must also run on a full disk.
+            log.warning("failed to record the progress of event %s.%s: %s", event.database, event.name, error)
 
     def _launch(self, event: Event, *, last: bool) -> None:
         account, _, host = event.creation.definer.rpartition("@")
@@ -138,7 +159,8 @@ class EventScheduler:
 
     async def _execute(self, event: Event, ctx: SessionContext, last: bool) -> None:
         services = self._services
-        services.event_runs[event.database, event.name] = time.time_ns() // 1000
+        now_us = services.event_runs[event.database, event.name] = time.time_ns() // 1000
+        await self._record_progress(event, now_us)
         services.variables.begin_session(ctx)
         ctx.autocommit = True  # no client could commit an event's transaction
         ctx.set_variables({"time_zone": event.time_zone})
