@@ -50,6 +50,16 @@ def _parse_plugin(cur: TokenCursor, plan_ctx: PlanContext) -> str:
     raise mysql_error(1524, given)
 
 
+def _parse_hash(cur: TokenCursor) -> str:
+    """Parse a password hash, which may be hexadecimal. Raises 1827 unless it is UTF-8, as all of MySQL's are."""
+    if (token := cur.peek()) is None or token.kind != "hex":
+        return cur.expect_string()
+    try:
+        return bytes(cur.next().value).decode()
+    except UnicodeDecodeError:
+        raise mysql_error(1827) from None
+
+
 def _parse_specs(cur: TokenCursor, plan_ctx: PlanContext) -> list[_Spec]:
     specs = []
     while True:
@@ -65,7 +75,7 @@ def _parse_specs(cur: TokenCursor, plan_ctx: PlanContext) -> list[_Spec]:
                 else:
                     spec.password = cur.expect_string()
             elif spec.plugin is not None and cur.accept_word("AS"):
-                spec.auth_string = cur.expect_string()
+                spec.auth_string = _parse_hash(cur)
             elif spec.plugin is None:
                 raise cur.syntax_error()
             if cur.accept_word("REPLACE"):

@@ -167,6 +167,7 @@ class Query:
                 collated=c.collated,
                 one_case=c.one_case,
                 max_chars=c.max_chars if c.origin is None else self._complete_origin(c, c.origin),
+                merged_from=None if self.materialized or not c.origin or c.origin.is_materialized else c.origin.source,
             )
             for i, c in enumerate(self.columns)
         ]

@@ -12,7 +12,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.fulltext_ngram import NgramParser
 from aurora_mysql.sql.functions.fulltext_query import (
@@ -26,6 +26,7 @@ from aurora_mysql.sql.functions.fulltext_query import (
     Term,
     is_indexed,
     parse_boolean,
+    parse_quoted,
     words_of,
 )
 from aurora_mysql.sql.functions.registry import special
@@ -45,12 +46,16 @@ def match_against(translator: ExpressionTranslator, node: exp.MatchAgainst, scop
     """Raises 1191 unless a FULLTEXT index has exactly these columns; 1210 unless they are searched for a constant."""
     columns = [_column(translator, item, scope) for item in node.expressions]
     relation = columns[0].relation
-    if relation is None or relation.table is None:
-        raise mysql_error(1191)
-    if any(column.relation is not relation for column in columns):
+    sources = [_find_source(column) for column in columns]
+    if relation is None or None in sources:
+        raise mysql_error(1214 if relation is not None and relation.materialized else 1191)
+    table = next(filter(None, sources))[1]
+    if any(column.relation is not relation for column in columns) or any(
+        one and one[1] is not table for one in sources
+    ):
         raise mysql_error(1210, "MATCH")
-    table = relation.table
-    names = {column.name.lower() for column in columns}
+    stored_names = [one[0] for one in sources if one]
+    names = {name.lower() for name in stored_names}
     index = next((i for i in table.indexes if i.kind == "FULLTEXT" and {c.lower() for c in i.columns} == names), None)
     if index is None:
         raise mysql_error(1191)
@@ -60,23 +65,32 @@ def match_against(translator: ExpressionTranslator, node: exp.MatchAgainst, scop
     modifier = str(node.args.get("modifier") or "").upper()
     collation = columns[0].type.collation or CONNECTION_COLLATION
     ngrams = NgramParser(_ngram_token_size(translator), is_ci(collation)) if index.parser else None
-    search = _Search(table, [c.name for c in columns], ngrams, folded=is_ci(collation))
+    search = _Search(table, stored_names, ngrams, folded=is_ci(collation))
     if "BOOLEAN" in modifier:
         relevance = search.boolean(ngrams.parse_boolean(query) if ngrams else parse_boolean(query))
+    elif not ngrams and "EXPANSION" not in modifier and (group := parse_quoted(query)) is not None:
+        relevance = search.boolean(group)
     else:
         relevance = search.natural(
             ngrams.tokens(query) if ngrams else words_of(query), expanded="EXPANSION" in modifier
         )
     if not relevance:
         return TypedSql("CAST(0 AS DOUBLE)", types.DOUBLE)
-    words = search.words(relation.sql_alias)
+    words = search.split([column.sql for column in columns])
     statistics = f"{{'w': {words}, 'v': {search.frequencies()}, 'n': {search.rows()}}}"
     sql = f"list_transform([{statistics}], lambda _ft: {relevance})[1]"
     sql = f"CAST(CAST({sql} AS FLOAT) AS DOUBLE)"
     if scope.clause == "where clause" and not scope.relevance:
-        keys = [f"{relation.sql_alias}.{quote(name)}" for name in table.key_columns]
+        keys = [f"{relation.sql_alias}.{quote(name)}" for name in table.key_columns if relation.table]
         scope.relevance = [f"{sql} DESC", *keys]
     return TypedSql(sql, types.DOUBLE)
+
+
+def _find_source(column: RelationColumn) -> tuple[str, Table] | None:
+    """Return the name and the table of the stored column, also through a view or derived table that MySQL merges."""
+    if column.relation is not None and column.relation.table is not None:
+        return column.name, column.relation.table
+    return None if column.merged_from is None else (column.merged_from[0].name, column.merged_from[1])
 
 
 def _ngram_token_size(translator: ExpressionTranslator) -> int:
@@ -102,11 +116,9 @@ def _constant(translator: ExpressionTranslator, item: exp.Expression, scope: Sco
         if item.find(exp.Column) is not None:
             raise mysql_error(1210, "AGAINST")
         e = translator.expr(item, scope)
-        if not e.is_literal:
-            raise unsupported("AGAINST with an expression")
-        if e.param_index is not None:
+        if e.is_literal and e.param_index is not None:
             translator.builder.plan_ctx.mark_inlined(e.param_index)
-        value = e.value
+        value = e.value if e.is_literal else translator.compute_constant(e, "AGAINST")
     if isinstance(value, bytes):
         return value.decode("utf-8", "replace")
     return None if value is None else str(value)
@@ -135,10 +147,13 @@ class _Search:
         self._word_filters: list[str] = []
 
     def words(self, alias: str) -> str:
-        """Return SQL for the list of a row's words."""
+        """Return SQL for the list of the words in a row of the table."""
+        return self.split([f"{alias}.{quote(name)}" for name in self._columns])
+
+    def split(self, texts: list[str]) -> str:
         parts = []
-        for name in self._columns:
-            column = f"COALESCE({alias}.{quote(name)}, '')"
+        for text in texts:
+            column = f"COALESCE({text}, '')"
             if self._ngrams is not None:
                 parts.append(self._ngrams.tokens_sql(self._fold(column)))
             else:

@@ -18,6 +18,7 @@ MIN_LENGTH, MAX_LENGTH = 3, 84
 RELEVANCE_ADJUSTMENTS = {">": 1.0, "<": -1.0, "~": -1.0}
 
 _WORD = re.compile(r"\w+")
+_PHRASE = re.compile(r'"([^"\n]*)"')
 _TOKEN = re.compile(r'\s*(?:(?P<op>[+\-<>~()@*])|(?P<phrase>"[^"]*")|(?P<word>\w+)|(?P<other>.))', re.DOTALL)
 
 
@@ -56,6 +57,15 @@ def is_indexed(word: str) -> bool:
 def words_of(text: str) -> list[str]:
     """Split `text` into words, including those that are not indexed."""
     return _WORD.findall(text)
+
+
+def parse_quoted(text: str) -> Group | None:
+    """Parse a natural language query into alternatives, or return None if it has no phrase in double quotes."""
+    parts = _PHRASE.split(text)
+    if len(parts) == 1:
+        return None
+    terms = [Term(word) for word in dict.fromkeys(words_of(" ".join(parts[::2])))]
+    return Group([*terms, *(Phrase(words_of(part)) for part in parts[1::2])])
 
 
 def parse_boolean(text: str) -> Group:
@@ -122,6 +132,9 @@ class _Parser:
                 self.position += 1
                 phrase.distance = int(distance)
             return phrase
+        if text == "*":  # InnoDB ignores a wildcard before a word
+            self.position += 1
+            return self._item(*self._peek()) if self._peek()[0] == "word" else self._item("", "")
         if kind != "word":
             raise self.unexpected()
         self.position += 1

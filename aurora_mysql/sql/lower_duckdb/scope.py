@@ -58,6 +58,8 @@ class RelationColumn:
     max_chars: Callable[[], int] = unbounded_chars
     #: Its position in the relation.
     position: int = 0
+    #: The table column that it selects unchanged, if MySQL merges its view or derived table.
+    merged_from: tuple[Column, Table] | None = None
 
 
 @dataclass(slots=True)

@@ -19,11 +19,12 @@ from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB, Run
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower_rows.attempt import compute_now
 from aurora_mysql.sql.lower_rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower_rows.queries import compile_function
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.run.row_runner import compute_now, compute_waiting
+from aurora_mysql.sql.run.row_runner import compute_waiting
 
 
 @dataclass(frozen=True, slots=True)

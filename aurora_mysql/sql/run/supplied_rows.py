@@ -18,9 +18,9 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.lower_duckdb.parameters import bind_sources
+from aurora_mysql.sql.lower_rows.attempt import WAITING_WORK, Attempt
 from aurora_mysql.sql.lower_rows.program import SuppliedSearch
 from aurora_mysql.sql.plan.indexes import has_stored_order
-from aurora_mysql.sql.run.row_runner import WAITING_WORK, Attempt
 
 #: Planning a query for more ranges would block the event loop.
 _RANGES_PER_QUERY = 50

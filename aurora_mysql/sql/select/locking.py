@@ -21,9 +21,10 @@ from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql, translate_rows
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.lower_rows.attempt import Found
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.run.row_runner import Found, try_run
+from aurora_mysql.sql.run.row_runner import try_run
 from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
 

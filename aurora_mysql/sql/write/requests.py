@@ -20,10 +20,10 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower_duckdb.parameters import statement_time
+from aurora_mysql.sql.lower_rows.attempt import get_max_string_bytes
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.triggers import check_not_busy
 from aurora_mysql.sql.row_expressions.row_expression import RowExpression, set_last_insert_id
-from aurora_mysql.sql.run.row_runner import get_max_string_bytes
 from aurora_mysql.sql.write import cascaded_rows, foreign_keys
 from aurora_mysql.sql.write.description import describe_table
 from aurora_mysql.sql.write.large_json import is_large_json, parse_json_in_thread
