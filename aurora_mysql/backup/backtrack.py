@@ -33,7 +33,7 @@ from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_tab
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, CatalogDelta, Table
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import Key
-from aurora_mysql.errors import MySQLError, StorageError
+from aurora_mysql.errors import MySQLError, StalePlanError, StorageError
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
 from aurora_mysql.storage.quorum.layout import Record
@@ -282,6 +282,8 @@ class Backtrack:
                 locked = engine.with_table_exclusive(self._ctx, tables)
                 try:
                     await locked.__aenter__()
+                except StalePlanError:
+                    raise _RetryBacktrack from None  # An interrupted ALTER TABLE has dropped its copy.
                 except MySQLError as error:
                     if error.errno not in (1205, 1213) or attempt == _MAX_LOCK_ATTEMPTS - 1:
                         raise

@@ -1,7 +1,7 @@
-"""The ``mysql_convert`` DuckDB function, which converts stored values when a column's type changes.
+"""Converts stored values when a column's type changes. Values are passed in as strings (:func:`conversion_source`).
 
-It runs in the applier of every instance, so its result must depend only on its arguments. Values are passed in as
-strings (:func:`conversion_source`), returned as strings, and then cast (:func:`build_conversion_sql`).
+The first three releases logged calls of the DuckDB function ``mysql_convert`` instead of the converted rows. Its
+results must never change.
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ import json
 import re
 import zoneinfo
 from collections.abc import Callable
-from dataclasses import replace
 from decimal import Decimal
 from functools import lru_cache
 from typing import Any
@@ -21,15 +20,12 @@ from aurora_mysql.catalog.duckdb_schema import duckdb_type, quote
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.type_names import BINARY_TYPES
 from aurora_mysql.catalog.values.conversion_errors import ConversionReporter
-from aurora_mysql.catalog.values.converters import MAX_FLOAT, Converter, Warn, converter
+from aurora_mysql.catalog.values.converters import Converter, Warn, converter
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.logged_converters import (
-    PARSED_TYPES,
-    UNUSUAL_CHARACTER,
-    is_latin1_text,
     logged_converter,
 )
-from aurora_mysql.catalog.values.string_converters import TEXT_BYTES, to_column_string
+from aurora_mysql.catalog.values.string_converters import to_column_string
 from aurora_mysql.catalog.values.text_format import format_datetime, format_time
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, DateRules, ZeroDate, decode_zero_date, encode_zero_date
 
@@ -49,7 +45,7 @@ def parse_time_zone(name: str) -> dt.tzinfo:
 
 
 def conversion_source(column: Column, new: ColumnType) -> tuple[str, ColumnType]:
-    """Return the DuckDB expression that ``mysql_convert`` reads to convert `column` to `new`, and its MySQL type."""
+    """Return the DuckDB expression for the text from which `column` is converted to `new`, and its MySQL type."""
     old, name = column.type, quote(column.name)
     if old.name == "float" and new.name in _NUMERIC:
         # The shortest digits that identify a FLOAT are not its exact value.
@@ -72,55 +68,6 @@ def _render_sql(column: Column) -> str:
     if kind == "BIGNUM":
         return f"my_wide_text({name}, {column.type.scale or 0})"
     return f"CAST({name} AS VARCHAR)"
-
-
-def build_conversion_sql(old: Column, new: Column, zone: str, today: dt.date) -> str:
-    """Return the DuckDB expression that gives the value of `new`, as :func:`make_column_converter` computes it.
-
-    The SQL around the call makes up for the differences of `logged_converters`.
-    """
-    source_sql, source_type = conversion_source(old, new.type)
-    if new.type.name in PARSED_TYPES:
-        source_sql = _mask_unusual_characters(source_sql, source_type, new.type)
-    target = replace(new, type=replace(new.type, name="longtext")) if is_latin1_text(new.type) else new
-    spec = conversion_spec(source_type, target, zone, today).replace("'", "''")
-    sql = f"mysql_convert({source_sql}, '{spec}')"
-    if new.type.name == "char":
-        sql = f"rtrim({sql}, ' ')"
-    elif target is not new:
-        sql = f"left({sql}, {TEXT_BYTES[new.type.name]})"
-    elif new.type.name == "float":
-        sql = f"replace({sql}, 'inf', '{MAX_FLOAT!r}')"
-    return _cast_result(sql, new.type)
-
-
-def _mask_unusual_characters(sql: str, old: ColumnType, new: ColumnType) -> str:
-    """Replace the characters that can't be a part of a number or a date with the letter x."""
-    if old.name in BINARY_TYPES:
-        return rf"regexp_replace({sql}, '^((?:0[9A-D]|[2-6].|7[^F])*)(?:0[0-8EF]|[189A-F].|7F).*', '\178')"
-    is_string = old.name in (*_TEXTS, "json") or (old.name in ("enum", "set") and new.name not in _NUMERIC)
-    return f"regexp_replace({sql}, '{UNUSUAL_CHARACTER}', 'x', 'g')" if is_string else sql
-
-
-def _cast_result(expression: str, column_type: ColumnType) -> str:
-    """Return a DuckDB expression that casts the result of ``mysql_convert`` to the storage type."""
-    kind = duckdb_type(column_type)
-    if kind == "BLOB":
-        return f"unhex({expression})"
-    if kind == "INTERVAL":
-        return f"to_microseconds(CAST({expression} AS BIGINT))"
-    if kind == "BIGNUM":
-        return f"my_wide({expression})"
-    return expression if kind == "VARCHAR" else f"CAST({expression} AS {kind})"
-
-
-def conversion_spec(old: ColumnType, new: Column, zone: str, today: dt.date) -> str:
-    """Return the second argument of ``mysql_convert``. `today` is the date used to turn a TIME into a datetime."""
-
-    def fields(t: ColumnType) -> list[Any]:
-        return [t.name, t.length, t.scale, t.unsigned, t.zerofill, list(t.values), t.charset, t.collation]
-
-    return json.dumps([fields(old), fields(new.type), new.name, zone, today.isoformat()])
 
 
 def _type_of(fields: list[Any]) -> ColumnType:
@@ -168,23 +115,26 @@ def make_column_converter(
     strict: bool,
     today: dt.date | None,
     dates: DateRules = ANY_DATE,
-    make_converter: Callable[..., Converter] = converter,
+    is_logged: bool = False,
 ) -> Callable[[str, int, Warn], Any]:
     """Return a function that converts a string from :func:`conversion_source` to the new column's storage value.
 
     `today` is the date used to turn a TIME into a datetime, and `dates` says which zero dates sql_mode allows.
+    `is_logged` selects the rules of ``mysql_convert``.
     """
     tz = parse_time_zone(zone)
     # Existing zero dates are kept regardless of sql_mode.
     allowed = ANY_DATE if old.name in _DATE_TYPES else dates
-    # Logged schema changes neither converted offsets for DATE and TIME nor rounded a DATE, and must replay the same.
-    convert = make_converter(new, strict=strict, zone=tz, dates=allowed, drop_offset=True, round_date=False)
+    make_converter: Callable[..., Converter] = logged_converter if is_logged else converter
+    convert = make_converter(
+        new, strict=strict, zone=tz, dates=allowed, drop_offset=is_logged, round_date=not is_logged
+    )
     midnight = dt.datetime.combine(today, dt.time()) if today is not None and new.type.name in _DATE_TYPES else None
     numeric = new.type.name in _NUMERIC
     textual = new.type.name in (*_TEXTS, "enum", "set")
 
     # Logged schema changes encoded latin1 values as UTF-8, and must replay the same.
-    old_codec = None if old.charset == "latin1" else NON_UTF8_CODECS.get(old.charset or "")
+    old_codec = None if is_logged and old.charset == "latin1" else NON_UTF8_CODECS.get(old.charset or "")
     byte_codec = old_codec if new.type.name in BINARY_TYPES else None
 
     def run(text: str, row: int, warn: Warn) -> Any:
@@ -195,7 +145,7 @@ def make_column_converter(
         if old.name == "json" != new.type.name:
             text = strip_tags(text)
         value = parse_stored_value(text, old, tz, numeric=numeric)
-        if isinstance(value, bytes) and new.type.charset == "latin1":
+        if is_logged and isinstance(value, bytes) and new.type.charset == "latin1":
             # Logged schema changes decoded these bytes as UTF-8, and must replay the same.
             value = to_column_string(value, "utf-8", ConversionReporter(new, strict), row, warn)
         if textual and isinstance(value, dt.datetime):
@@ -221,7 +171,7 @@ def _compile_spec(spec: str) -> Callable[[str, int, Warn], Any]:
     old, new, name, zone, *today = json.loads(spec)
     day = dt.date.fromisoformat(today[0]) if today else None
     column = Column(name, _type_of(new))
-    return make_column_converter(_type_of(old), column, zone, strict=False, today=day, make_converter=logged_converter)
+    return make_column_converter(_type_of(old), column, zone, strict=False, today=day, is_logged=True)
 
 
 def mysql_convert(text: str, spec: str) -> str | None:

@@ -25,6 +25,8 @@ FUNCTIONAL_PREFIX = "!hidden!"
 INTERNAL_DATABASE = "#internal "
 #: The table that keeps the binary log's numbers from being reused. Its AUTO_INCREMENT counter is the next GTID.
 BINLOG_STATE_KEY = (INTERNAL_DATABASE, "binlog_state")
+#: The names of the internal tables into which ALTER TABLE copies rows start with this.
+REBUILD_PREFIX = "rebuild_"
 
 #: The kinds of an index over the elements of a JSON array. Neither sets `Index.unique`, which is about whole values.
 MULTI_VALUED, UNIQUE_MULTI_VALUED = "MULTI_VALUED", "UNIQUE_MULTI_VALUED"
@@ -200,6 +202,11 @@ class Table:
     def with_new_storage(self, table_id: int) -> Table:
         """Return this definition with a new id and its own, still empty, DuckDB table."""
         return dataclasses.replace(self, id=table_id, stored=None)
+
+    @property
+    def is_rebuild(self) -> bool:
+        """True for the incomplete copy of a table that is being altered, which no statement reads."""
+        return self.database == INTERNAL_DATABASE and self.name.startswith(REBUILD_PREFIX)
 
     @cached_property
     def physical_name(self) -> str:

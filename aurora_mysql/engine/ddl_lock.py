@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.client_session import ClientSession
@@ -12,6 +13,20 @@ from aurora_mysql.engine.state import EngineState
 from aurora_mysql.errors import StalePlanError, mysql_error
 
 _RESOURCE = ("schema",)
+_Name = tuple[str, str]
+
+
+class AlterTurn:
+    """The turn of one ALTER TABLE. `has_table` says that other sessions can't use the table."""
+
+    def __init__(self, lock: Callable[[], Awaitable[None]], *, has_table: bool) -> None:
+        self._lock, self.has_table = lock, has_table
+
+    async def lock_table(self) -> None:
+        """Take the table's exclusive metadata lock until the turn ends. Changes of other tables don't wait for it."""
+        if not self.has_table:
+            await self._lock()
+            self.has_table = True
 
 
 class DdlLock:
@@ -45,15 +60,67 @@ class DdlLock:
             await self._lock_more_tables(self._owner, ctx, tables, timeout_s)
             yield
             return
+        async with self._open_owner(ctx, timeout_s, is_guarded, ignores_read_lock) as owner:
+            await self._lock_tables(owner, ctx, tables, timeout_s)
+            await self._acquire(owner, ctx, timeout_s)
+            yield
+
+    @asynccontextmanager
+    async def hold_names(
+        self, ctx: ClientSession, names: Sequence[_Name], later_names: Sequence[_Name], timeout_s: float
+    ) -> AsyncIterator[None]:
+        """Run :meth:`hold` for the tables that have these names, and keep the locks while the names change hands."""
+        engine = self._engine
+
+        def list_unlocked(owner: LockOwner) -> list[Table]:
+            groups = ([t for name in group if (t := engine.catalog.tables.get(name))] for group in (names, later_names))
+            tables = [table for group in groups for table in sorted(group, key=lambda t: t.id)]
+            return [table for table in tables if engine.locks.get_mode(owner, ("m", table.id)) != "X"]
+
+        if self._session is ctx and self._owner is not None:
+            await self._lock_more_tables(self._owner, ctx, list_unlocked(self._owner), timeout_s)
+            yield
+            return
+        async with self._open_owner(ctx, timeout_s, True, False) as owner:
+            while (tables := list_unlocked(owner)) or self._owner is not owner:
+                if not tables:
+                    await self._acquire(owner, ctx, timeout_s)
+                elif self._owner is owner:
+                    self._release(owner)
+                else:
+                    # A name that is only a target is taken whether or not LOCK TABLES has it.
+                    is_source = (tables[0].database, tables[0].name) in names
+                    await self._lock_table(owner, ctx, tables[0], timeout_s, checks_lock_tables=is_source)
+            yield
+
+    @asynccontextmanager
+    async def hold_turn(self, ctx: ClientSession, table: Table, timeout_s: float) -> AsyncIterator[AlterTurn]:
+        """Wait for the other schema changes of `table`, and make later ones wait. Raises the errors of :meth:`hold`."""
+        if self._session is ctx and self._owner is not None:
+            lock = partial(self._lock_more_tables, self._owner, ctx, [table], timeout_s)
+            await lock()
+            yield AlterTurn(lock, has_table=True)
+            return
+        async with self._open_owner(ctx, timeout_s, True, False) as owner:
+            turn = AlterTurn(partial(self._lock_tables, owner, ctx, [table], timeout_s), has_table=False)
+            if ctx.table_locks:
+                await turn.lock_table()
+            else:
+                await self._engine.locks.acquire(owner, ("schema", table.id), "X", timeout_s)
+                self._require_current(table)
+            yield turn
+
+    @asynccontextmanager
+    async def _open_owner(
+        self, ctx: ClientSession, timeout_s: float, is_guarded: bool, ignores_read_lock: bool
+    ) -> AsyncIterator[LockOwner]:
         owner = self._engine.locks.create_owner(ctx)
         try:
             if not ignores_read_lock:
                 await self._engine.global_read_lock.acquire_write_intent(owner, timeout_s)
             if is_guarded:
                 self._engine.check_write(ctx)
-            await self._lock_tables(owner, ctx, tables, timeout_s)
-            await self._acquire(owner, ctx, timeout_s)
-            yield
+            yield owner
         finally:
             if self._owner is owner:
                 self._owner = self._session = None
@@ -63,6 +130,10 @@ class DdlLock:
         await self._engine.locks.acquire(owner, _RESOURCE, "X", timeout_s)
         self._owner, self._session = owner, ctx
 
+    def _release(self, owner: LockOwner) -> None:
+        self._owner = self._session = None
+        self._engine.locks.release(owner, _RESOURCE)
+
     async def _lock_more_tables(
         self, owner: LockOwner, ctx: ClientSession, tables: Sequence[Table], timeout_s: float
     ) -> None:
@@ -71,13 +142,11 @@ class DdlLock:
         Raises:
             StalePlanError: if another session changed the schema during the wait.
         """
-        locks = self._engine.locks
-        if all([locks.try_acquire(owner, ("m", table.id), "X") for table in tables]):
+        if all([self._try_lock_table(owner, ctx, table) for table in tables]):
             await self._lock_tables(owner, ctx, tables, timeout_s)
             return
         catalog = self._engine.catalog
-        self._owner = self._session = None
-        locks.release(owner, _RESOURCE)
+        self._release(owner)
         await self._lock_tables(owner, ctx, tables, timeout_s)
         await self._acquire(owner, ctx, timeout_s)
         if self._engine.catalog is not catalog:
@@ -87,8 +156,34 @@ class DdlLock:
         self, owner: LockOwner, ctx: ClientSession, tables: Sequence[Table], timeout_s: float
     ) -> None:
         for table in sorted(tables, key=lambda t: t.id):
-            if ctx.table_locks and ctx.table_locks.get((table.database, table.name)) != "WRITE":
-                raise mysql_error(1099 if (table.database, table.name) in ctx.table_locks else 1100, table.name)
-            await self._engine.locks.acquire(owner, ("m", table.id), "X", timeout_s)
-            if self._engine.catalog.tables_by_id.get(table.id) is not table:
-                raise StalePlanError(f"{table.database}.{table.name} has changed")
+            await self._lock_table(owner, ctx, table, timeout_s)
+            self._require_current(table)
+
+    def _try_lock_table(self, owner: LockOwner, ctx: ClientSession, table: Table) -> bool:
+        locks, turn = self._engine.locks, ("schema", table.id)
+        if self._needs_turn(owner, ctx, table):
+            if not locks.try_acquire(owner, turn, "S"):
+                return False
+            locks.release(owner, turn)
+        return locks.try_acquire(owner, ("m", table.id), "X")
+
+    def _needs_turn(self, owner: LockOwner, ctx: ClientSession, table: Table) -> bool:
+        """Return False if the owner has the turn or the table, for which a running ALTER TABLE may be waiting."""
+        held = (self._engine.locks.get_mode(owner, (kind, table.id)) for kind in ("schema", "m"))
+        return not ctx.table_locks and not any(held)
+
+    async def _lock_table(
+        self, owner: LockOwner, ctx: ClientSession, table: Table, timeout_s: float, *, checks_lock_tables: bool = True
+    ) -> None:
+        locks, name = self._engine.locks, (table.database, table.name)
+        if checks_lock_tables and ctx.table_locks and ctx.table_locks.get(name) != "WRITE":
+            raise mysql_error(1099 if name in ctx.table_locks else 1100, table.name)
+        if self._needs_turn(owner, ctx, table):
+            # A request for the metadata lock would stop the table's clients until a running ALTER TABLE ends.
+            await locks.acquire(owner, ("schema", table.id), "S", timeout_s)
+            locks.release(owner, ("schema", table.id))
+        await locks.acquire(owner, ("m", table.id), "X", timeout_s)
+
+    def _require_current(self, table: Table) -> None:
+        if self._engine.catalog.tables_by_id.get(table.id) is not table:
+            raise StalePlanError(f"{table.database}.{table.name} has changed")

@@ -23,7 +23,7 @@ from aurora_mysql.core import _native
 from aurora_mysql.engine.client_session import ClientSession, NoSession
 from aurora_mysql.engine.columnstore.database import Bootstrap
 from aurora_mysql.engine.commit_log import CommitLog, InFlight, WritableVolume
-from aurora_mysql.engine.ddl_lock import DdlLock
+from aurora_mysql.engine.ddl_lock import AlterTurn, DdlLock
 from aurora_mysql.engine.native_commits import NativeCommits
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
@@ -192,6 +192,7 @@ class Engine(EngineState):
                 self.auto_increment.record_commit(commit)
             self.apply_queue.add(commit)
         self.row_store.install([item.commit for item in items])
+        self.change_logs.add(items)
         self._make_visible(items[-1].commit)
         if self.on_durable is not None:
             self.on_durable(items)
@@ -214,6 +215,26 @@ class Engine(EngineState):
         if not self.is_writer:
             raise mysql_error(1836)
         return self._ddl_lock.hold(ctx, tables, self.get_metadata_timeout_s(ctx))
+
+    def with_names_exclusive(
+        self, ctx: ClientSession, names: Sequence[tuple[str, str]], later_names: Sequence[tuple[str, str]]
+    ) -> contextlib.AbstractAsyncContextManager[None]:
+        """Return a context like :meth:`with_table_exclusive` for the tables that have these names once it is entered.
+
+        Sessions that wait for one of `names` can't get in between if one of `later_names` is dropped.
+        """
+        if not self.is_writer:
+            raise mysql_error(1836)
+        return self._ddl_lock.hold_names(ctx, names, later_names, self.get_metadata_timeout_s(ctx))
+
+    def with_alter_turn(self, ctx: ClientSession, table: Table) -> contextlib.AbstractAsyncContextManager[AlterTurn]:
+        """Return a context that other schema changes of `table` wait for, while its readers and writers continue.
+
+        It raises the errors of :meth:`with_table_exclusive`.
+        """
+        if not self.is_writer:
+            raise mysql_error(1836)
+        return self._ddl_lock.hold_turn(ctx, table, self.get_metadata_timeout_s(ctx))
 
     def with_internal_change(
         self, ctx: ClientSession, *, ignores_read_lock: bool = False

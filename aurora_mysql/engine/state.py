@@ -14,6 +14,7 @@ from aurora_mysql.core._native import Core
 from aurora_mysql.core._native import Table as NativeTable
 from aurora_mysql.core._native import Transaction as NativeTransaction
 from aurora_mysql.engine.auto_increment import AutoIncrement
+from aurora_mysql.engine.change_log import ChangeLogs
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
 from aurora_mysql.engine.columnstore.admission import AdmissionControl
@@ -93,6 +94,7 @@ class EngineState:
         self.native = NativeSessions(Core(self.auto_increment.counters, threads), self._handle_failure)
         self.locks = LockManager(self.native.core)
         self.global_read_lock = GlobalReadLock(self.locks)
+        self.change_logs = ChangeLogs()
         self._keys: dict[int, TableKeys] = {}
         self._layouts: dict[int, ArrowLayout] = {}
         self._log: CommitLog | None = None

@@ -61,7 +61,7 @@ class Variables:
         return dict(self.all("SESSION", ctx)).get(name)
 
     def global_value(self, name: str) -> Any:
-        return {"performance_schema": True}[name]
+        return {"performance_schema": True, "innodb_online_alter_log_max_size": 1 << 20}[name]
 
 
 class Services(InstanceServices):

@@ -2,9 +2,7 @@
 
 They differ from `converters` in five ways: numbers and dates may have Unicode digits, spaces and punctuation, a CHAR is
 not trimmed again after it is cut, a latin1 TEXT is measured in UTF-8, a FLOAT(M,D) may overflow to infinity, and JSON
-keys have no limit. A new schema change avoids these cases through the SQL that
-:func:`aurora_mysql.catalog.column_conversion.build_conversion_sql` writes around its call, so that appliers of every
-release compute the same rows from it.
+keys have no limit.
 """
 
 from __future__ import annotations
@@ -22,10 +20,11 @@ from aurora_mysql.catalog.values.string_converters import TEXT_BYTES, json_conve
 from aurora_mysql.catalog.values.text_format import to_text
 
 #: The types for which a string is parsed as a number, a date or a time.
-PARSED_TYPES = frozenset((*INTEGER_BITS, "decimal", "float", "double", "year", "date", "datetime", "timestamp", "time"))
-#: Matches a character that is neither printable ASCII nor an ASCII space, in Python and in DuckDB.
-UNUSUAL_CHARACTER = r"[^\t-\r -~]"
-_UNUSUAL = re.compile(UNUSUAL_CHARACTER)
+_PARSED_TYPES = frozenset(
+    (*INTEGER_BITS, "decimal", "float", "double", "year", "date", "datetime", "timestamp", "time")
+)
+#: Matches a character that is neither printable ASCII nor an ASCII space.
+_UNUSUAL = re.compile(r"[^\t-\r -~]")
 
 
 def logged_converter(column: Column, **options: Any) -> Converter:
@@ -37,13 +36,13 @@ def logged_converter(column: Column, **options: Any) -> Converter:
         to_string = converter(replace(column, type=replace(kind, name="longtext")), **options)
         length = 1 if kind.length is None else kind.length
         return lambda value, row, warn: to_string(value, row, warn).rstrip(" ")[:length]
-    if is_latin1_text(kind):
+    if _is_latin1_text(kind):
         unlimited, size = (
             converter(replace(column, type=replace(kind, name="longtext")), **options),
             TEXT_BYTES[kind.name],
         )
         return lambda value, row, warn: unlimited(value, row, warn).encode()[:size].decode(errors="ignore")
-    if kind.name not in PARSED_TYPES:
+    if kind.name not in _PARSED_TYPES:
         return converter(column, **options)
     is_sized_float = kind.name == "float" and kind.length is not None and kind.scale is not None
     convert = converter(replace(column, type=replace(kind, name="double")) if is_sized_float else column, **options)
@@ -57,7 +56,7 @@ def logged_converter(column: Column, **options: Any) -> Converter:
     return parse
 
 
-def is_latin1_text(kind: ColumnType) -> bool:
+def _is_latin1_text(kind: ColumnType) -> bool:
     return kind.charset == "latin1" and kind.name in ("tinytext", "text", "mediumtext")
 
 

@@ -23,6 +23,7 @@ from aurora_mysql.redo.stream import RedoStreamServer
 from aurora_mysql.sql.access.privileges import BUILT_IN_ROLES, INTERNAL_USER
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.ddl.rows.hidden_table import drop_hidden_tables
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubber
 from aurora_mysql.storage.io.ballast import Ballast
 from aurora_mysql.storage.io.disk import LocalDisk
@@ -138,12 +139,15 @@ class WriterTerm:
             AuroraError: the promotion is incomplete and can't be finished.
         """
         instance = self._instance
+        interrupted = [table for table in instance.engine.catalog.tables.values() if table.is_rebuild]
         await self.record_data_size(await instance.data_bytes())
         instance.engine.on_durable = self._publish
         self.stream_port = await self.stream.start()
         if not instance.engine.catalog.users:
             await self.reset_administrator()
         await self._create_built_in_roles()
+        if interrupted:
+            await drop_hidden_tables(instance.engine, interrupted)
         if instance.replication is not None:
             instance.replication.start(self.volume.read)
         self.chunk_scrubber.start()

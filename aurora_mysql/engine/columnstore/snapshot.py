@@ -126,7 +126,7 @@ class Snapshot:
             return
         same_rows = (old for old in self.catalog.tables_by_id.values() if old.storage_name == table.storage_name)
         old = next(same_rows, None)
-        if old is None or not set(table.stored_columns) <= set(old.stored_columns):
+        if old is None or old.is_rebuild or not set(table.stored_columns) <= set(old.stored_columns):
             return
         pick = make_picker([old.stored_columns.index(name) for name in table.stored_columns])
         images = {key: row and pick(row) for key, row in self.images(TableKeys(old)).items()}

@@ -8,6 +8,7 @@
 | `("u", table id, index name, values)` | A normalized value of a unique index |
 | `("t", table id)`, `("m", table id)` | A table's rows, and its definition |
 | `("q", table id)` | A turn among the statements that read the table and then insert into it |
+| `("schema", table id)` | A turn among the schema changes of one table |
 | `("n", name)`, `("global",)`, `("schema",)` | GET_LOCK, the global read lock, and a turn among schema changes |
 """
 

@@ -85,7 +85,8 @@ class StoreLayout:
     by all its columns, which end with those of the primary key.
     """
 
-    def __init__(self, keys: TableKeys) -> None:
+    def __init__(self, keys: TableKeys, more_indexes: Sequence[Index] = ()) -> None:
+        """`more_indexes` are numbered after the table's own, so they don't affect its plans."""
         self.keys = keys
         table = self.table = keys.table
         self.kinds = [get_kind(column) for column in table.columns]
@@ -95,7 +96,7 @@ class StoreLayout:
         self.by_values = {key[:count]: StoredIndex(0, True) for count in range(1, len(key) + 1)}
         self.in_order: dict[Positions, int] = {}
         self._add_ordered(key)
-        for index in table.indexes:
+        for index in (*table.indexes, *more_indexes):
             if positions := list_stored_columns(table, index):
                 self._add_by_values(positions, self._add_ordered(positions))
 
@@ -178,7 +179,7 @@ class StoreLayout:
 
     def build_select(self, source: str = "") -> str:
         """Return the DuckDB query, of the table or of `source`, whose result :meth:`convert` accepts."""
-        items = ", ".join(map(_select_column, self.table.columns))
+        items = ", ".join(map(select_column, self.table.columns))
         return f"SELECT {items} FROM {source or 'vol.main.' + self.table.physical_name}"
 
     def convert(self, batches: list[pa.RecordBatch]) -> list[Batch]:
@@ -197,7 +198,8 @@ class StoreLayout:
         return rows.num_rows, [_copy_buffers(array, kind) for array, kind in zip(arrays, self.kinds, strict=True)]
 
 
-def _select_column(column: Column) -> str:
+def select_column(column: Column) -> str:
+    """Return the DuckDB expression whose Arrow result can be cast to the column's storage type."""
     name = quote(column.name)
     if is_wide(column.type):
         return f"CAST({name} AS VARCHAR)"

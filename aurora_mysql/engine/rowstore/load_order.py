@@ -21,6 +21,21 @@ _SAMPLE_ROWS = 2000
 _MIN_SCATTERED_SHARE = 0.05
 #: Each range may need a scan of the whole table.
 _MAX_RANGES = 64
+#: The sizes of strings are measured unless their declared length is at most this.
+_SHORT_LENGTH = 255
+
+
+def measure_largest_row(cursor: duckdb.DuckDBPyConnection, table: Table) -> int:
+    """Return an upper bound of the bytes that the long strings of one row take."""
+    sizes = [
+        f"coalesce(max({function}({quote(column.name)})), 0)"
+        for column in table.columns
+        if (function := SIZE_FUNCTIONS.get(duckdb_type(column.type)))
+        and not 0 < (column.type.length or 0) <= _SHORT_LENGTH
+    ]
+    if not sizes:
+        return 0
+    return int(sum(cursor.execute(f"SELECT {', '.join(sizes)} FROM vol.main.{table.physical_name}").fetchall()[0]))
 
 
 def plan_ranges(cursor: duckdb.DuckDBPyConnection, table: Table, rows: int, range_bytes: int) -> list[str]:

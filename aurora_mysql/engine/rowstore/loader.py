@@ -14,10 +14,9 @@ from contextlib import closing
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.catalog.duckdb_schema import duckdb_type, quote
 from aurora_mysql.core._native import LoadedRows, Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
-from aurora_mysql.engine.rowstore.load_order import SIZE_FUNCTIONS, plan_ranges
+from aurora_mysql.engine.rowstore.load_order import measure_largest_row, plan_ranges
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_copy import STORE_ERRORS, TableCopy, count_rows
 from aurora_mysql.engine.rowstore.table_rows import TableRows
@@ -27,8 +26,6 @@ from aurora_mysql.engine.rowstore.workers import Workers
 _LOAD_BYTES = 8 << 20
 #: The largest batches that are fetched from DuckDB.
 _FETCH_ROWS = 4096
-#: The sizes of strings are measured unless their declared length is at most this.
-_SHORT_LENGTH = 255
 #: A load sorts at most 1/N of DuckDB's memory limit at a time.
 _SORT_MEMORY_DIVISOR = 16
 
@@ -125,7 +122,9 @@ class TableLoader:
     def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:
         cursor, is_complete = self._column_store.borrow(), False
         try:
-            batch_rows = _choose_batch_rows(cursor, stored)
+            # The copies of a batch don't count towards DuckDB's memory limit.
+            row_bytes = measure_largest_row(cursor, stored.keys.table) if stored.policy.rows else 0
+            batch_rows = min(_LOAD_BYTES // (1 + row_bytes) + 1, _FETCH_ROWS)
             ranges = [""]
             if stored.keys.is_integer and not stored.policy.is_small and batch_rows == _FETCH_ROWS:
                 range_bytes = self._column_store.memory.normal_bytes // _SORT_MEMORY_DIVISOR
@@ -136,18 +135,3 @@ class TableLoader:
             is_complete = True
         finally:
             self._column_store.release(cursor, reusable=is_complete)
-
-
-def _choose_batch_rows(cursor: duckdb.DuckDBPyConnection, stored: TableRows) -> int:
-    """Return how many of the table's largest rows fit in a batch. Its copies don't count towards DuckDB's limit."""
-    table = stored.keys.table
-    sizes = [
-        f"coalesce(max({function}({quote(column.name)})), 0)"
-        for column in table.columns
-        if (function := SIZE_FUNCTIONS.get(duckdb_type(column.type)))
-        and not 0 < (column.type.length or 0) <= _SHORT_LENGTH
-    ]
-    if not sizes or not stored.policy.rows:
-        return _FETCH_ROWS
-    (largest,) = cursor.execute(f"SELECT {', '.join(sizes)} FROM vol.main.{table.physical_name}").fetchall()
-    return min(_LOAD_BYTES // (1 + int(sum(largest))) + 1, _FETCH_ROWS)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.duckdb_schema import duckdb_type, find_added_value, quote, view_statement
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import Index, IndexPart, Table
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
 from aurora_mysql.redo.record import Commit
@@ -50,6 +50,16 @@ def plan_redefinition(old: StoreLayout, commit: Commit) -> Redefinition | None:
         items.append(f"CAST({added.get(name, 'NULL')} AS {kind}) AS {quote(column.name)}")
     indexes = [old_names.index(name, 1) if name in old_names[1:] else None for name in names[1:]]
     return Redefinition(layout, columns, indexes, layout.build_select(f"(SELECT {', '.join(items)})") if added else "")
+
+
+def plan_more_indexes(old: StoreLayout, indexes: Sequence[Sequence[str]]) -> Redefinition | None:
+    """Return the table's own layout with indexes of these columns, or None if that changes nothing or the records."""
+    layout = StoreLayout(old.keys, [Index("", tuple(map(IndexPart, columns))) for columns in indexes])
+    names, old_names = layout.name_indexes(), old.name_indexes()
+    if names == old_names or layout.kinds != old.kinds:
+        return None
+    numbers = [old_names.index(name, 1) if name in old_names[1:] else None for name in names[1:]]
+    return Redefinition(layout, list(range(len(old.table.columns))), numbers, "")
 
 
 def _find_added_values(table: Table, old: Table, statements: Sequence[str]) -> dict[str, str] | None:

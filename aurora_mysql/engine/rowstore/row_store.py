@@ -20,7 +20,7 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
 from aurora_mysql.engine.rowstore.load_policy import is_like_dump
 from aurora_mysql.engine.rowstore.loader import TableLoader
-from aurora_mysql.engine.rowstore.redefinition import plan_redefinition
+from aurora_mysql.engine.rowstore.redefinition import plan_more_indexes, plan_redefinition
 from aurora_mysql.engine.rowstore.saved_state import Saver, open_saved_state
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_changes import TableChanges
@@ -156,7 +156,9 @@ class RowStore:
 
     def list_loaded(self) -> list[tuple[int, int]]:
         """Return the id and the approximate number of rows of each table that readers should have too."""
-        return [(copy.last_layout.table.id, copy.rows) for copy in self._list_used()]
+        # Readers need the copy of an ALTER TABLE as soon as the writer does.
+        rebuilds = [one.copy for one in self._tables.values() if one.copy and one.loading and one.keys.table.is_rebuild]
+        return [(copy.last_layout.table.id, copy.rows) for copy in (*self._list_used(), *rebuilds)]
 
     def _list_used(self) -> list[TableCopy]:
         self._collect_hits()
@@ -231,6 +233,34 @@ class RowStore:
         if (wait_s := self._catch_up_wait_until_s - time.monotonic()) > 0:
             await asyncio.wait((task,), timeout=wait_s)
 
+    def may_hold(self, table: TableDefinition) -> bool:
+        """Return False if the table has lately failed to fit in the store."""
+        stored = self.table(table.id)
+        return stored is not None and not stored.policy.is_suspended(time.monotonic())
+
+    def prepare_successor(self, table: TableDefinition, successor: TableDefinition) -> Callable[[], bool]:
+        """Load `successor` if `table` is in use. Return a function that says whether nothing is left to wait for."""
+        self._collect_hits()
+        old, new = self.table(table.id), self.table(successor.id)
+        if old is None or new is None or old.copy is None or old.policy.is_provisional(old.hits):
+            return lambda: True
+        new.policy.want()
+        self.loader.request(new)
+        return lambda: new.loading is None and (new.copy is None or new.copy.is_idle)
+
+    def prepare_indexes(self, table: TableDefinition, indexes: Sequence[Sequence[str]]) -> Callable[[], bool]:
+        """Build indexes of these columns for the table's next definition, in place of those prepared before.
+
+        Return a function that says whether nothing is left to wait for.
+        """
+        stored = self.table(table.id)
+        if stored is None or stored.keys.table is not table or (copy := stored.copy) is None or not copy.is_complete:
+            return lambda: True
+        if (redefinition := plan_more_indexes(copy.last_layout, indexes)) is not None:
+            copy.add_redefinition(self.file.position[0], redefinition)
+            stored.refresh()
+        return lambda: copy.is_dropped or (copy.layout is copy.last_layout and not copy.native.has_unbuilt_indexes)
+
     def change_schema(self, commit: Commit, replaced: Sequence[TableDefinition]) -> None:
         """Pass on the rows of the definitions that the catalog has `replaced`, or else the demand for them."""
         self.changes.schema_lsn = commit.lsn
@@ -248,7 +278,7 @@ class RowStore:
             self._earlier_hits += old.hits
             old.unload()
             successor = self._get_catalog().tables.get((old.keys.table.database, old.keys.table.name))
-            if successor is not None and (stored := self.table(successor.id)):
+            if successor is not None and (stored := self.table(successor.id)) and stored.copy is None:
                 stored.policy.misses += old.policy.misses
                 self.warming.watch(successor.id)
         if self._catch_up is not None:
@@ -291,7 +321,10 @@ class RowStore:
             self._shed_load()
 
     def _record_bulk_change(self, stored: TableRows, commit: Commit, change: TableChange) -> None:
-        stored.bulk_lsn = self.bulk_lsn = commit.lsn
+        stored.bulk_lsn = commit.lsn
+        if stored.keys.table.is_rebuild:
+            return  # No read view needs these rows, and ALTER TABLE decides about the load.
+        self.bulk_lsn = commit.lsn
         if stored.duplicates:
             stored.duplicates, stored.duplicates_searched = {}, False
         if self._is_writer and is_like_dump(stored.keys.table, commit):

@@ -243,7 +243,7 @@ async def query_projected(
         except StopIteration:
             return None
         except OSError as error:
-            raise _duckdb_error(str(error)) from None
+            raise rebuild_duckdb_error(str(error)) from None
         return finish(batch.column(0)) if batch.num_rows else step(reader)
 
     def start(cursor: duckdb.DuckDBPyConnection) -> tuple[Any, _T | None, _T | None] | None:
@@ -463,7 +463,7 @@ def _relation(cursor: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]
     return cursor.sql(query, params=unbound)
 
 
-def _duckdb_error(text: str) -> duckdb.Error:
+def rebuild_duckdb_error(text: str) -> duckdb.Error:
     """Rebuild the DuckDB exception from the message that Arrow passed on."""
     for prefix, kind in _ARROW_ERRORS.items():
         if text.startswith(prefix):

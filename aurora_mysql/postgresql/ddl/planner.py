@@ -21,7 +21,7 @@ from aurora_mysql.postgresql.statement import Outcome, Plan, Session, Statement
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.ddl.plan import DdlRun
-from aurora_mysql.sql.ddl.rows.rebuild import run_on_column_store
+from aurora_mysql.sql.ddl.rows.batches import run_on_column_store
 from aurora_mysql.sql.parse.ddl.printer import backtick
 
 

@@ -9,7 +9,7 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from aurora_mysql.catalog.model import INTERNAL_DATABASE, CatalogDelta, User
+from aurora_mysql.catalog.model import INTERNAL_DATABASE, REBUILD_PREFIX, CatalogDelta, User
 from aurora_mysql.replication.source.layout import Annotation
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import quote_string
@@ -45,7 +45,9 @@ def describe_schema_change(ctx: SessionContext, delta: CatalogDelta, *, has_rows
     words = [token.upper for token in tokens if token.kind == "word"]
     if not words or words[0] not in _LOGGED_VERBS or delta.globals:
         return None
-    if any(database == INTERNAL_DATABASE for database, _ in delta.tables):
+    internal = [name for database, name in delta.tables if database == INTERNAL_DATABASE]
+    ends_rebuild = len(internal) < len(delta.tables) and all(name.startswith(REBUILD_PREFIX) for name in internal)
+    if internal and not ends_rebuild:
         return None
     settings = _capture_settings(ctx) | {"sql_mode": str(mode), "changes_database": bool(delta.databases)}
     statements = _generate_statements(ctx, words, delta, has_rows=has_rows)

@@ -81,6 +81,7 @@ class Connection(Channel):
         self._attach(transport)
         firewall = self.server.firewall
         port = self._find_dialled_port(transport)
+        self.dialled_port = port or 0
         if port is None or firewall.is_allowed(self.peer_host, port):
             self._greet()
             return

@@ -69,6 +69,7 @@ class PacketChannel(asyncio.Protocol, ABC):
         self.phase = Phase.GREETED
         self.scramble = b""
         self.peer_host, self._proxied = "", proxied
+        self.dialled_port = 0
         self.opened_s = self.idle_since_s = self.loop.time()
         self.write_paused_since_s: float | None = None
         self.max_packet_bytes = settings.max_login_packet_bytes

@@ -65,6 +65,7 @@ def new_context(connection: Channel, user: User, request: LoginRequest) -> Sessi
         multi_statements=bool(request.capabilities & constants.CLIENT_MULTI_STATEMENTS),
         local_infile=bool(request.capabilities & constants.CLIENT_LOCAL_FILES),
         tls=connection.secure,
+        dialled_port=connection.dialled_port,
         program_name=request.attributes.get("program_name", ""),
         client_library=request.attributes.get("_client_name", ""),
     )

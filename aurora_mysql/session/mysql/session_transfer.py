@@ -138,6 +138,7 @@ def _restore_context(connection: Channel, session: dict[str, Any]) -> SessionCon
         # Earlier releases don't send these values, and empty ones would tell the client that it has no TLS.
         fields.setdefault("status", {"Ssl_version": "unknown", "Ssl_cipher": "unknown"})
     active, mandatory = ([(role, host) for role, host in roles] for roles in session["roles"])
+    fields["dialled_port"] = connection.dialled_port
     return SessionContext(
         connection.connection_id, user, roles=tuple(active), mandatory_roles=frozenset(mandatory), **fields
     )

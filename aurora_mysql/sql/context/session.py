@@ -44,6 +44,14 @@ class Warning_:
     message: str
 
 
+@dataclass(slots=True)
+class StageProgress:
+    """The rows that a running ALTER TABLE has processed, and an estimate of all."""
+
+    completed: int
+    estimated: int
+
+
 @dataclass
 class SessionContext:
     """One session. Owned by the event loop; never touched from another thread.
@@ -124,11 +132,14 @@ class SessionContext:
     local_infile: bool = False
     wire_format: Literal["", "text", "binary"] = ""
     tls: bool = False
+    #: The port that the client has connected to, or 0 if that is unknown.
+    dialled_port: int = field(default=0, kw_only=True)
     program_name: str = ""
     client_library: str = ""
     connected_at_s: float = field(default_factory=time.time)
     command: str = "Sleep"
     state: str = ""
+    stage: StageProgress | None = field(default=None, kw_only=True)
     info: str | None = None
     command_started_s: float = field(default_factory=time.time)
     killed: bool = False

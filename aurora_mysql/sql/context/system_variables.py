@@ -217,7 +217,7 @@ class SystemVariables:
 
     def _value(self, name: str, ctx: SessionContext, scope: str | None) -> Value:
         if name in self._computed:
-            return self._computed[name]()
+            return ctx.dialled_port if name == "port" and ctx.dialled_port else self._computed[name]()
         variable = VARIABLES.get(name)
         if variable is None:
             raise mysql_error(1193, name)
@@ -249,8 +249,8 @@ class SystemVariables:
     def all(self, scope: str, ctx: SessionContext) -> Iterator[tuple[str, Value]]:
         """Yield (name, value) for every variable that has `scope` ('GLOBAL' or 'SESSION')."""
         self._load_persisted()
-        for name, compute in self._computed.items():
-            yield name, compute()
+        for name in self._computed:
+            yield name, self._value(name, ctx, None)
         for name, variable in VARIABLES.items():
             if name in self._computed:
                 continue

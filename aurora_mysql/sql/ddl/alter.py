@@ -1,51 +1,50 @@
-"""Execute ALTER TABLE: validate the data, then log a catalog-only change, an in-place change or a rebuild."""
+"""Execute ALTER TABLE: validate or copy the rows, and then commit the new definition under a short lock."""
 
 from __future__ import annotations
 
 import asyncio
-import time
-from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from aurora_mysql.catalog.duckdb_schema import drop_table_statements, has_old_keys, with_current_keys
-from aurora_mysql.catalog.model import CatalogDelta, Table
-from aurora_mysql.engine.rows.changes import insertion
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
-from aurora_mysql.redo.record import Row
+from aurora_mysql.catalog.duckdb_schema import has_old_keys, quote, with_current_keys
+from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, CatalogDelta, Table
+from aurora_mysql.engine.ddl_lock import AlterTurn
+from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error, unsupported
 from aurora_mysql.sql.ddl.alter_definition import AlteredTable, alter_definition
 from aurora_mysql.sql.ddl.definition_warnings import warn_about_definition
 from aurora_mysql.sql.ddl.functional_indexes import expand_functional_keys
+from aurora_mysql.sql.ddl.partition_exchange import exchange_partition
 from aurora_mysql.sql.ddl.partitions import alter_partitions
 from aurora_mysql.sql.ddl.plan import DdlRun
-from aurora_mysql.sql.ddl.rows.constraint_validation import refuse_orphans, select_checks_to_validate
-from aurora_mysql.sql.ddl.rows.generated import fill_generated, refuse_duplicates, validate_checks
-from aurora_mysql.sql.ddl.rows.in_place import alter_in_place, can_alter_in_place
-from aurora_mysql.sql.ddl.rows.rebuild import (
-    Rebuild,
-    changes_auto_increment,
+from aurora_mysql.sql.ddl.rows import batches
+from aurora_mysql.sql.ddl.rows.classification import (
+    adds_unique_index,
+    find_origin,
+    must_block_writes,
     needs_rebuild,
-    run_on_column_store,
     would_mysql_copy,
 )
+from aurora_mysql.sql.ddl.rows.in_place import can_alter_in_place
+from aurora_mysql.sql.ddl.rows.online import process_rows
+from aurora_mysql.sql.ddl.rows.rebuild import Rebuild, Validation
 from aurora_mysql.sql.ddl.session_rules import apply_implicit_timestamps, require_primary_key, substitute_engine
 from aurora_mysql.sql.ddl.spatial_indexes import warn_about_missing_srids
 from aurora_mysql.sql.ddl.table_builder import refuse_zero_defaults
-from aurora_mysql.sql.ddl.tables import THREAD_PARTS_THRESHOLD, build_create_statements, build_rename_delta
+from aurora_mysql.sql.ddl.tables import THREAD_PARTS_THRESHOLD, build_rename_delta
 from aurora_mysql.sql.ddl.temporary import alter_temporary, find_temporary_table
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.result import Ok, Result
 
-_DUPLICATE_ENTRY = 1062
+_DUPLICATE_ENTRY, _LOG_TOO_BIG = 1062, 1799
 
 
 async def alter_table(run: DdlRun, spec: AlterSpec) -> Result:
     temporary = find_temporary_table(run, (spec.database, spec.name))
     if temporary is not None:
         return await alter_temporary(run, temporary, spec)
-    table = run.get_table(spec.database, spec.name)
-    async with run.engine.with_table_exclusive(run.ctx, [table]):
-        if table.id in run.engine.crashed:
+    engine, table = run.engine, run.get_table(spec.database, spec.name)
+    async with engine.with_alter_turn(run.ctx, table) as turn:
+        if table.id in engine.crashed:
             raise mysql_error(1194, table.name)
         if spec.keys_switched:
             run.ctx.warn("Note", 1031, mysql_error(1031, table.name).message)
@@ -54,102 +53,135 @@ async def alter_table(run: DdlRun, spec: AlterSpec) -> Result:
         if spec.partitions is not None:
             if spec.actions or spec.options:
                 raise unsupported("ALTER TABLE of partitions together with other changes")
-            return await alter_partitions(run, table, spec.partitions)
-        if not spec.actions and not spec.options and not spec.force_rebuild:
-            # DISABLE KEYS: nothing to change, and no other table to lock.
-            return Ok(info=f"Records: 0  Duplicates: 0  Warnings: {len(run.ctx.warnings)}")
-        engine = run.engine
-        catalog = engine.catalog
-        substitute_engine(run, spec.options)
-        apply_implicit_timestamps(run, spec.columns, table)
-        spec = expand_functional_keys(run, table, spec)
-        define = partial(alter_definition, table, spec, catalog, run.zone, fk_checked=run.foreign_key_checks)
-        altered = await asyncio.to_thread(define) if len(spec.actions) > THREAD_PARTS_THRESHOLD else define()
+            if spec.partitions.kind == "EXCHANGE":
+                return await exchange_partition(run, table, spec.partitions)
+            async with engine.with_table_exclusive(run.ctx, [table]):
+                return await alter_partitions(run, table, spec.partitions)
+        row_count = 0
+        if spec.actions or spec.options or spec.force_rebuild:
+            substitute_engine(run, spec.options)
+            apply_implicit_timestamps(run, spec.columns, table)
+            row_count = await _alter(run, turn, table, expand_functional_keys(run, table, spec))
+    return Ok(affected_rows=row_count, info=f"Records: {row_count}  Duplicates: 0  Warnings: {len(run.ctx.warnings)}")
+
+
+async def _alter(run: DdlRun, turn: AlterTurn, table: Table, spec: AlterSpec) -> int:
+    warning_count = len(run.ctx.warnings)
+    try:
+        return await _Alteration(run, turn, table, spec).run()
+    except MySQLError as error:
+        if error.errno != _LOG_TOO_BIG or "LOCK=NONE" in spec.online_clauses:
+            raise
+    del run.ctx.warnings[warning_count:]
+    run.ctx.warn("Warning", _LOG_TOO_BIG, "The table was locked, because its changes exceeded the modification log.")
+    await turn.lock_table()
+    return await _Alteration(run, turn, table, spec).run()
+
+
+class _Alteration:
+    """One execution of an ALTER TABLE that has its turn on the table."""
+
+    def __init__(self, run: DdlRun, turn: AlterTurn, table: Table, spec: AlterSpec) -> None:
+        self._run, self._turn, self._table, self._spec = run, turn, table, spec
+        self._catalog = run.engine.catalog
+
+    async def run(self) -> int:
+        """Alter the table, and return the number of rows that MySQL would report."""
+        run, table, spec = self._run, self._table, self._spec
+        altered = self._altered = await self._define(self._catalog)
         require_primary_key(run, altered.table, spec)
         refuse_zero_defaults(run, [c for c in altered.table.columns if c not in table.columns])
         warn_about_missing_srids(run, altered.table, (index.name for index in table.indexes))
         warn_about_definition(run, spec.options, altered.table, table, _find_renames(altered).values())
-        parents = [
-            p for fk in altered.table.foreign_keys if (p := catalog.table(fk.ref_database, fk.ref_table)) is not None
-        ]
-        await engine.apply_queue.wait(engine.visible_lsn)
-        # A table's counter never decreases on any instance, so lowering it requires a new table.
-        lowers = altered.auto_increment is not None and altered.auto_increment < engine.auto_increment.peek(table)
-        rebuild = (
-            spec.force_rebuild or needs_rebuild(table, altered) or (lowers and table.auto_increment_column is not None)
-        )
-        reports_rows = would_mysql_copy(table, altered, strict=run.strict, foreign_key_checks=run.foreign_key_checks)
-        row_count = (
-            await run_on_column_store(run, Rebuild(run, table, altered).count_rows) if rebuild or reports_rows else 0
-        )
-        statements: list[str] = []
-        computed: list[Row] | None = None
-        new = altered.table
-        if rebuild:
-            new, statements, computed = await _plan_data_change(run, table, altered, spec)
-        if rebuild or altered.auto_increment is not None:
-            new = await _set_counter(run, table, new, altered, computed)
-        changes = insertion(new, computed or ())
-        if run.foreign_key_checks and altered.new_foreign_keys:
-            await refuse_orphans(run, table, altered, computed)
-        if checks := select_checks_to_validate(table, altered):
-            if computed is None:
-                computed = await fill_generated(
-                    run, new, await run_on_column_store(run, Rebuild(run, table, altered).fetch)
-                )
-            await validate_checks(run, new, checks, computed)
-        delta = _build_delta(run, table, new, altered)
-        if rebuild:
-            delta = replace(delta, next_table_id=new.id + 1)
-        if delta.tables:
-            await run.commit(delta, statements, [table, *(p for p in parents if p is not table)], changes)
-    if not reports_rows:
-        row_count = 0
-    return Ok(affected_rows=row_count, info=f"Records: {row_count}  Duplicates: 0  Warnings: {len(run.ctx.warnings)}")
+        _build_delta(run, table, altered.table, altered)  # A taken name is reported before the rows are read.
+        # A table's counter never decreases on any instance, so lowering it requires a new id.
+        lowers = altered.auto_increment is not None and altered.auto_increment < run.engine.auto_increment.peek(table)
+        is_redefined = needs_rebuild(table, altered) or (lowers and table.auto_increment_column is not None)
+        has_row_work = is_redefined or spec.force_rebuild or self._reports_rows
+        row_count = await batches.count_rows(run, table) if has_row_work else 0
+        is_large = row_count > batches.BATCH_ROWS
+        blocks = must_block_writes(table, altered) or spec.blocks_writes or self._turn.has_table
+        if blocks or not is_large:
+            await self._turn.lock_table()
+        if spec.force_rebuild or (is_redefined and not await self._can_keep_rows(is_large)):
+            return await self._rebuild(row_count, is_large=is_large, blocks=blocks)
+        work = Validation(run, table, altered, is_online=is_large and not blocks, is_redefined=is_redefined)
+        return await self._execute(work, row_count)
 
+    async def _define(self, catalog: Catalog) -> AlteredTable:
+        run, spec = self._run, self._spec
+        define = partial(alter_definition, self._table, spec, catalog, run.zone, fk_checked=run.foreign_key_checks)
+        return await asyncio.to_thread(define) if len(spec.actions) > THREAD_PARTS_THRESHOLD else define()
 
-async def _plan_data_change(
-    run: DdlRun, table: Table, altered: AlteredTable, spec: AlterSpec
-) -> tuple[Table, list[str], list[Row] | None]:
-    """Return the table under a new id, the applier's statements and any computed rows."""
-    plan = Rebuild(run, table, altered)
-    new = replace(
-        altered.table.with_new_storage(run.engine.catalog.next_table_id), create_time_us=time.time_ns() // 1000
-    )
-    is_in_place = can_alter_in_place(table, altered) and not spec.force_rebuild
-    if is_in_place and changes_auto_increment(table, altered):
-        await run_on_column_store(run, plan.inspect)
-    if is_in_place and not plan.fills_numbers:
-        await run_on_column_store(run, plan.refuse_implicit_defaults)
-        return *alter_in_place(table, new, altered, plan.build_value_sql), None
-    for clause in spec.online_clauses:
-        run.ctx.warn("Warning", 1846, f"{clause} was not followed: the table is copied under an exclusive lock.")
-    if has_old_keys(new):
-        warning_count = len(run.ctx.warnings)
+    @property
+    def _reports_rows(self) -> bool:
+        run = self._run
+        return would_mysql_copy(
+            self._table, self._altered, strict=run.strict, foreign_key_checks=run.foreign_key_checks
+        )
+
+    async def _can_keep_rows(self, is_large: bool) -> bool:
+        run, table, altered = self._run, self._table, self._altered
+        if not can_alter_in_place(table, altered):
+            return False
+        # Only a copy gets an index in DuckDB, which writes need if the row store can't hold the table.
+        if adds_unique_index(table, altered) and not (is_large and run.engine.row_store.may_hold(table)):
+            return False
+        column = altered.table.auto_increment_column
+        source = None if column is None else find_origin(column.name, table, altered)
+        if source is None or source.auto_increment:
+            return True
+        name = quote(source.name)
+        missing = f"coalesce({name}, 0) = 0" if run.ctx.settings.zero_generates_id else f"{name} IS NULL"
+        return not await batches.query(run, f"SELECT 1 FROM vol.main.{table.physical_name} WHERE {missing} LIMIT 1")
+
+    async def _rebuild(self, row_count: int, *, is_large: bool, blocks: bool) -> int:
+        run, table, altered = self._run, self._table, self._altered
+        if is_large and not blocks and HIDDEN_KEY in table.position:
+            # Duplicate hidden keys, which earlier releases could store, are repaired by numbering all rows again.
+            sql = f"SELECT count(*) > count(DISTINCT {HIDDEN_KEY}) FROM vol.main.{table.physical_name}"
+            ((blocks,),) = await batches.query(run, sql)
+        for clause in self._spec.online_clauses:
+            if clause == "ALGORITHM=INSTANT" or must_block_writes(table, altered):
+                run.ctx.warn("Warning", 1846, f"{clause} was not followed: the table is copied.")
+        is_online = is_large and not blocks
+        if has_old_keys(altered.table):
+            warning_count = len(run.ctx.warnings)
+            try:
+                upgraded = replace(altered, table=with_current_keys(altered.table))
+                return await self._execute(Rebuild(run, table, upgraded, is_online=is_online), row_count)
+            except MySQLError as error:
+                if error.errno != _DUPLICATE_ENTRY or not has_old_keys(table):
+                    raise
+                # The new keys may make two rows equal that the old ones tell apart. The table then keeps both.
+                del run.ctx.warnings[warning_count:]
+                run.ctx.warn("Warning", _DUPLICATE_ENTRY, f"{error.message}; the table keeps its old collation keys")
+        return await self._execute(Rebuild(run, table, altered, is_online=is_online), row_count)
+
+    async def _execute(self, work: Validation, row_count: int) -> int:
         try:
-            upgraded = replace(altered, table=with_current_keys(altered.table))
-            return await _plan_copy(run, table, upgraded, with_current_keys(new))
-        except MySQLError as error:
-            if error.errno != _DUPLICATE_ENTRY or not has_old_keys(table):
-                raise
-            # The new keys may make two rows equal that the old ones tell apart. The table then keeps both.
-            del run.ctx.warnings[warning_count:]
-            run.ctx.warn("Warning", _DUPLICATE_ENTRY, f"{error.message}; the table keeps its old collation keys")
-    return await _plan_copy(run, table, altered, new)
+            await process_rows(self._run, self._turn, work, row_count)
+            reported = await batches.count_rows(self._run, self._table) if self._reports_rows else 0
+            await self._commit(work)
+            return reported
+        finally:
+            await work.close()
 
-
-async def _plan_copy(
-    run: DdlRun, table: Table, altered: AlteredTable, new: Table
-) -> tuple[Table, list[str], list[Row] | None]:
-    """Plan to copy the rows of `table` into `new`."""
-    plan = Rebuild(run, table, altered)
-    await run_on_column_store(run, plan.validate)
-    creates, drops = build_create_statements(new), drop_table_statements([table])
-    if not plan.needs_python:
-        return new, [*creates, plan.build_copy_statement(new), *drops], None
-    rows = await fill_generated(run, new, await plan.compute_rows())
-    await asyncio.to_thread(refuse_duplicates, new, rows)
-    return new, [*creates, *drops], rows
+    async def _commit(self, work: Validation) -> None:
+        run, table, altered, engine = self._run, self._table, self._altered, self._run.engine
+        parents = (engine.catalog.table(fk.ref_database, fk.ref_table) for fk in altered.table.foreign_keys)
+        locked = [table, *(parent for parent in parents if parent is not None and parent is not table)]
+        async with engine.with_table_exclusive(run.ctx, locked):
+            # Other tables may have changed meanwhile, and with them what the definition may refer to.
+            if engine.catalog is not self._catalog and await self._define(engine.catalog) != altered:
+                raise StalePlanError("the schema has changed")
+            outcome = await work.finish()
+            delta = _build_delta(run, table, outcome.table, altered)
+            if outcome.hidden is not None:
+                delta = replace(delta, tables={**delta.tables, (outcome.hidden.database, outcome.hidden.name): None})
+            if outcome.table.id != table.id:
+                delta = replace(delta, next_table_id=outcome.table.id + 1)
+            await run.commit(delta, outcome.statements, locked, outcome.changes)
 
 
 def _build_delta(run: DdlRun, table: Table, new: Table, altered: AlteredTable) -> CatalogDelta:
@@ -186,9 +218,3 @@ def _find_renames(altered: AlteredTable) -> dict[str, str]:
         if old is not None and old != column.name:
             renames[column.name] = old
     return renames
-
-
-async def _set_counter(run: DdlRun, old: Table, new: Table, altered: AlteredTable, rows: Sequence[Row] | None) -> Table:
-    """Return `new` with the next value of its AUTO_INCREMENT column, or else of its hidden key."""
-    plan = Rebuild(run, old, altered)
-    return replace(new, auto_increment=await run_on_column_store(run, partial(plan.compute_counter, rows=rows)))

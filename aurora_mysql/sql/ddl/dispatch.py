@@ -180,6 +180,10 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         plan_ctx.require_on_table("ALTER", spec.database or plan_ctx.database, spec.name)
         if spec.partitions is not None and spec.partitions.kind in ("DROP", "TRUNCATE"):
             plan_ctx.require("DROP", spec.database or plan_ctx.database, spec.name)  # deletes rows
+        if spec.partitions is not None and spec.partitions.kind == "EXCHANGE":
+            for database, name in ((spec.database, spec.name), spec.partitions.other):
+                for privilege in ("ALTER", "CREATE", "INSERT", "DROP"):
+                    plan_ctx.require(privilege, database or plan_ctx.database, name)
         for action in spec.actions:
             if action.kind == "rename table":
                 plan_ctx.require_on_table("DROP", spec.database or plan_ctx.database, spec.name)

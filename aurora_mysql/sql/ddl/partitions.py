@@ -166,7 +166,7 @@ async def _check_rows_fit(run: DdlRun, table: Table) -> None:
     rule = table.partitioning.row_condition()
     if rule is None:
         return
-    unmatched = await _select_rows(run, table, f"NOT ({rule}) LIMIT 1", table.partitioning.expression)
+    unmatched = await select_rows(run, table, f"NOT ({rule}) LIMIT 1", table.partitioning.expression)
     if unmatched:
         values = unmatched[0][len(table.columns) :]
         raise mysql_error(1526, values[0] if len(values) == 1 else "from column_list")
@@ -179,10 +179,10 @@ async def _build_deletion(
     conditions = [partitioning.partition_condition(position) for position in positions]
     if any(condition is None for condition in conditions):
         raise unsupported(f"removing rows of {partitioning.method} partitions")
-    return deletion(table, await _select_rows(run, table, " OR ".join(f"({c})" for c in conditions)))
+    return deletion(table, await select_rows(run, table, " OR ".join(f"({c})" for c in conditions)))
 
 
-async def _select_rows(run: DdlRun, table: Table, condition: str, items: str = "1") -> list[Row]:
+async def select_rows(run: DdlRun, table: Table, condition: str, items: str = "1") -> list[Row]:
     """Return the storage rows that match `condition` (which may end in LIMIT), each followed by `items`."""
     name = f"{backtick(table.database)}.{backtick(table.name)}"
     sql = f"SELECT {items} FROM {name} WHERE {condition}"

@@ -175,7 +175,10 @@ async def truncate_together(run: DdlRun, tables: Sequence[Table]) -> Result:
 
 
 async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Result:
-    async with run.engine.with_table_exclusive(run.ctx, ()):
+    sources, targets = (
+        [(run.resolve_schema(database), name) for database, name in side] for side in zip(*pairs, strict=True)
+    )
+    async with run.engine.with_names_exclusive(run.ctx, sources, targets):
         before = run.engine.catalog
         catalog = before
         touched: dict[int, Table] = {}

@@ -19,9 +19,11 @@ from aurora_mysql.sql.ddl.definition_warnings import warn_about_definition
 from aurora_mysql.sql.ddl.functional_indexes import add_functional_columns, expand_functional_keys
 from aurora_mysql.sql.ddl.plan import DdlRun, ok_with_note
 from aurora_mysql.sql.ddl.populate import add_selected_columns, insert_selected, run_select
-from aurora_mysql.sql.ddl.rows.constraint_validation import select_checks_to_validate
-from aurora_mysql.sql.ddl.rows.generated import fill_generated, refuse_duplicates, validate_checks
-from aurora_mysql.sql.ddl.rows.rebuild import Rebuild, run_on_column_store
+from aurora_mysql.sql.ddl.rows.auto_increment import compute_counter
+from aurora_mysql.sql.ddl.rows.batches import build_batch, register, run_on_column_store, to_rows
+from aurora_mysql.sql.ddl.rows.constraint_validation import refuse_duplicates, select_checks_to_validate
+from aurora_mysql.sql.ddl.rows.conversion import RowConverter
+from aurora_mysql.sql.ddl.rows.generated import validate_checks
 from aurora_mysql.sql.ddl.session_rules import (
     add_generated_key,
     apply_implicit_timestamps,
@@ -129,25 +131,20 @@ async def alter_temporary(run: DdlRun, table: Table, spec: AlterSpec) -> Result:
         raise mysql_error(1050, target[1])
     old = run.ctx.temporary.rows_of(table.id)
     assert old is not None, "a temporary table has rows"
-    source = f"aurora_alter_{table.id}"
-    plan = Rebuild(run, table, altered, source=source)
-
-    def convert(cursor: duckdb.DuckDBPyConnection) -> tuple[int, list[Row], int]:
-        cursor.register(source, old.arrow())
-        try:
-            row_count = plan.count_rows(cursor)
-            plan.validate(cursor)
-            rows = plan.fetch(cursor)
-            return row_count, rows, plan.compute_counter(cursor, rows)
-        finally:
-            cursor.unregister(source)
-
-    row_count, rows, counter = await run_on_column_store(run, convert)
+    by_key = await asyncio.to_thread(lambda: [old.rows[key] for key in sorted(old.rows)])
+    converter = RowConverter(run, table, altered)
+    batch = await converter.convert(await asyncio.to_thread(build_batch, table, by_key))
+    counter = compute_counter(table, altered, run.engine.auto_increment.peek(table), converter.highest)
     new = dataclasses.replace(
         altered.table, id=next_temporary_id(), database=target[0], name=target[1], auto_increment=counter
     )
-    rows = await fill_generated(run, new, await plan.fill_defaults(rows))
-    await asyncio.to_thread(refuse_duplicates, new, rows)
+
+    def check(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
+        with register(cursor, new, batch) as relation:
+            refuse_duplicates(cursor, new, [index for index in new.indexes if index.declared_unique], relation)
+        return to_rows(new, batch)
+
+    rows, row_count = await run_on_column_store(run, check), converter.rows
     await validate_checks(run, new, select_checks_to_validate(table, altered), rows)
     run.ctx.temporary.remove(key)
     _add(run, new)

@@ -65,15 +65,6 @@ class MultiValuedKey:
         values = self.index.truncate_to_prefixes([row[at] for at in self._positions])
         return mysql_error(1062, render_key(values), f"{self._table.name}.{self.index.name}")
 
-    def refuse_duplicates(self, rows: Sequence[Row]) -> None:
-        """Raise 1062 if two of `rows` share an entry."""
-        seen: set[Key] = set()
-        for row in rows:
-            entries = self.entries(row)
-            if not seen.isdisjoint(entries):
-                raise self.duplicate_error(row)
-            seen.update(entries)
-
 
 def multi_valued_keys(table: Table) -> list[MultiValuedKey]:
     return [MultiValuedKey(table, index) for index in table.indexes if index.kind == UNIQUE_MULTI_VALUED]

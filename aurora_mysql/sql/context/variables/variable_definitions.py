@@ -176,6 +176,7 @@ VARIABLES: dict[str, Variable] = {
     "innodb_flush_log_at_trx_commit": _number(IGNORED, 1, 0, 2, "global"),
     "innodb_deadlock_detect": Variable(APPLIED, True, "global"),
     "innodb_lock_wait_timeout": _number(APPLIED, 50, 1, 1073741824),
+    "innodb_online_alter_log_max_size": _number(APPLIED, 128 << 20, 65536, scope="global"),
     "innodb_read_only": _fixed(False),
     "innodb_rollback_on_timeout": _fixed(False),
     "innodb_stats_auto_recalc": Variable(HARMLESS, True, "global"),

@@ -1,24 +1,27 @@
-"""Validate CHECK constraints and new foreign keys against the rows that an ALTER TABLE produces."""
+"""Validate unique indexes, CHECK constraints and new foreign keys against the rows that an ALTER TABLE produces."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
 import duckdb
 
-from aurora_mysql.catalog.duckdb_schema import key_expression, needs_collation_key, quote
-from aurora_mysql.catalog.model import Check, ForeignKey, Table
+from aurora_mysql.catalog.duckdb_schema import (
+    key_column_name,
+    key_expression,
+    needs_collation_key,
+    prefix_expression,
+    quote,
+)
+from aurora_mysql.catalog.model import Catalog, Check, ForeignKey, Index, IndexPart, Table
+from aurora_mysql.catalog.values.converters import render_key
+from aurora_mysql.catalog.values.multi_valued import is_multi_valued
+from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.ddl.alter_definition import AlteredTable
-from aurora_mysql.sql.ddl.plan import DdlRun
-from aurora_mysql.sql.ddl.populate import open_scratch_table
-from aurora_mysql.sql.ddl.rows.rebuild import Rebuild, run_on_column_store, values_may_change
+from aurora_mysql.sql.ddl.rows.classification import values_may_change
 from aurora_mysql.sql.parse.ddl.printer import format_foreign_key
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
-
-_COMPUTED = "aurora_altered_rows"
 
 
 def select_checks_to_validate(old: Table, altered: AlteredTable) -> list[Check]:
@@ -38,27 +41,53 @@ def select_checks_to_validate(old: Table, altered: AlteredTable) -> list[Check]:
     ]
 
 
-async def refuse_orphans(run: DdlRun, old: Table, altered: AlteredTable, computed: Sequence[Row] | None) -> None:
-    """Raise 1452 if a row has no parent under a new foreign key. `computed` has the rows if Python built them."""
-    if computed is None:
-        source = f"({Rebuild(run, old, altered).build_select(keeps_generated=True)})"
-        await run_on_column_store(run, partial(_check_new_keys, run, altered, source))
-        return
-    async with open_scratch_table(run, altered.table) as memory:
-        await run.ctx.temporary.apply([TableChange(memory.table.id, upserts=computed)])
+def refuse_duplicates(
+    cursor: duckdb.DuckDBPyConnection, table: Table, indexes: Sequence[Index], relation: str, among: str = ""
+) -> None:
+    """Raise 1062 if two rows of `relation` have the same entry in one of `indexes`.
 
-        def check(cursor: duckdb.DuckDBPyConnection) -> None:
-            cursor.register(_COMPUTED, memory.arrow())
-            _check_new_keys(run, altered, _COMPUTED, cursor)
+    With the relation `among`, only its entries are searched for. Both relations have the table's physical columns.
+    """
+    for index in indexes:
+        keys = [f"k{number}" for number in range(len(index.parts))]
+        entries, wanted = (_select_entries(table, index, one) for one in (relation, among))
+        if among:
+            entries += f" SEMI JOIN {wanted} USING ({', '.join(keys)})"
+        groups, present = ", ".join(keys), " AND ".join(f"{key} IS NOT NULL" for key in keys)
+        # The values for the message would double the memory that the grouping needs, so they are fetched afterwards.
+        repeated = (
+            f"SELECT {groups} FROM {entries} WHERE {present} GROUP BY ALL HAVING count(*) > 1 ORDER BY ALL LIMIT 1"
+        )
+        values = ", ".join(f"v{number}" for number in range(len(keys)))
+        sql = f"SELECT {values} FROM {_select_entries(table, index, relation)} SEMI JOIN ({repeated}) USING ({groups})"
+        if found := fetch_all(cursor.execute(f"{sql} LIMIT 2")):
+            raise mysql_error(1062, render_key(index.truncate_to_prefixes(found[0])), f"{table.name}.{index.name}")
 
-        await run_on_column_store(run, check)
+
+def _select_entries(table: Table, index: Index, relation: str) -> str:
+    items = (
+        f"t.{quote(part.column)} AS v{number}, {_build_key_sql(table, index, part)} AS k{number}"
+        for number, part in enumerate(index.parts)
+    )
+    return f"(SELECT {', '.join(items)} FROM {relation} t)"
 
 
-def _check_new_keys(run: DdlRun, altered: AlteredTable, source: str, cursor: duckdb.DuckDBPyConnection) -> None:
+def _build_key_sql(table: Table, index: Index, part: IndexPart) -> str:
+    column = table.columns[table.position[part.column.lower()]]
+    if is_multi_valued(column.type):
+        return f"unnest(json_extract_string(t.{quote(column.name)}, '$[*]'))"
+    if part.length is None and index.unique:
+        return f"t.{quote(key_column_name(table, column.name))}"
+    value = f"t.{quote(column.name)}" if part.length is None else prefix_expression(column, part.length, "t")
+    return key_expression(table, column, value) if needs_collation_key(column) else value
+
+
+def refuse_orphans(cursor: duckdb.DuckDBPyConnection, catalog: Catalog, altered: AlteredTable, source: str) -> None:
+    """Raise 1452 if a row of the relation `source` has no parent under a new foreign key."""
     table = altered.table
     for fk in table.foreign_keys:
         is_own = (fk.ref_database, fk.ref_table) == (table.database, table.name)
-        parent = table if is_own else run.engine.catalog.table(fk.ref_database, fk.ref_table)
+        parent = table if is_own else catalog.table(fk.ref_database, fk.ref_table)
         if fk.name in altered.new_foreign_keys and parent is not None:
             parents = source if is_own else f"vol.main.{parent.physical_name}"
             if cursor.execute(_build_orphan_query(table, fk, source, parents)).fetchall():

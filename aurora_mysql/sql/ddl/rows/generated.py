@@ -11,8 +11,7 @@ import dataclasses
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import Catalog, Check, Column, ColumnType, Index, IndexPart, Table
-from aurora_mysql.catalog.values.converters import converter, render_key
-from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error
@@ -29,7 +28,6 @@ from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.values.truth import is_true
-from aurora_mysql.sql.write.multi_valued_keys import multi_valued_keys
 
 _ROW_NUMBER = "#n"
 
@@ -83,8 +81,12 @@ def _replace_booleans(rows: Sequence[Row]) -> list[tuple[Value, ...]]:
     return [tuple(int(v) if isinstance(v, bool) else v for v in row) for row in rows]
 
 
-async def fill_generated(run: DdlRun, table: Table, rows: Sequence[Row], *, before: int | None = None) -> list[Row]:
+async def fill_generated(
+    run: DdlRun, table: Table, rows: Sequence[Row], *, rows_before: int, before: int | None = None
+) -> list[Row]:
     """Return `rows` with the generated columns computed: all of them, or those `before` a position.
+
+    `rows_before` is added to the row numbers in messages.
 
     Raises:
         MySQLError: 1048 and conversion errors.
@@ -96,18 +98,20 @@ async def fill_generated(run: DdlRun, table: Table, rows: Sequence[Row], *, befo
         column = table.columns[position]
         assert column.generated is not None, "only generated columns are asked for"
         values = await evaluate(run, table, filled, [column.generated], [column])
-        await asyncio.to_thread(_store_values, run, table, position, values, filled)
+        await asyncio.to_thread(_store_values, run, table, position, values, filled, rows_before)
     return filled
 
 
-def _store_values(run: DdlRun, table: Table, position: int, values: Sequence[Row], rows: list[Row]) -> None:
+def _store_values(
+    run: DdlRun, table: Table, position: int, values: Sequence[Row], rows: list[Row], rows_before: int
+) -> None:
     """Convert `values`, and put them into one column of `rows`."""
     column = table.columns[position]
     convert = converter(column, strict=run.strict, zone=run.ctx.settings.tzinfo, table=table.name, dates=run.dates)
     for at, (row, (value,)) in enumerate(zip(rows, values, strict=True)):
         if value is None and not column.nullable:
             raise mysql_error(1048, column.name)
-        stored = None if value is None else convert(value, at + 1, run.ctx.warn)
+        stored = None if value is None else convert(value, rows_before + at + 1, run.ctx.warn)
         rows[at] = (*row[:position], stored, *row[position + 1 :])
 
 
@@ -123,26 +127,3 @@ async def validate_checks(run: DdlRun, table: Table, checks: Sequence[Check], ro
         for check, value in zip(enforced, row, strict=True):
             if value is not None and not is_true(value):
                 raise mysql_error(3819, check.name)
-
-
-def refuse_duplicates(table: Table, rows: Sequence[Row]) -> None:
-    """Raise 1062 if two of `rows` have the same value in a unique key."""
-    for key in multi_valued_keys(table):
-        key.refuse_duplicates(rows)
-    keys = TableKeys(table)
-    functions = dict(keys.unique)
-    if table.key_index is not None:
-        functions[table.key_index.name] = keys.row_key
-    for index in table.indexes:
-        unique_of = functions.get(index.name)
-        if unique_of is None:
-            continue
-        seen = set()
-        for row in rows:
-            value = unique_of(row)
-            if value is None:
-                continue
-            if value in seen:
-                entry = render_key(index.truncate_to_prefixes([row[table.position[c.lower()]] for c in index.columns]))
-                raise mysql_error(1062, entry, f"{table.name}.{index.name}")
-            seen.add(value)

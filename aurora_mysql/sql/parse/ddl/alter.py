@@ -50,6 +50,8 @@ class AlterSpec:
     partitions: PartitionAction | None = None
     #: The ALGORITHM and LOCK clauses that ask not to copy the table or not to block writes.
     online_clauses: list[str] = field(default_factory=list)
+    #: The statement has LOCK=SHARED or LOCK=EXCLUSIVE.
+    blocks_writes: bool = False
     has_order: bool = False
 
     @property
@@ -221,5 +223,6 @@ def parse_algorithm_or_lock(cur: TokenCursor, spec: AlterSpec) -> None:
     name = cur.expect_ident()
     if name.upper() not in _ALGORITHM_AND_LOCK_VALUES[word]:
         raise mysql_error(1801, name) if word == "LOCK" else mysql_error(1800, name)
+    spec.blocks_writes |= name.upper() in ("SHARED", "EXCLUSIVE")
     if name.upper() in ("INSTANT", "INPLACE", "NOCOPY", "NONE"):
         spec.online_clauses.append(f"{word}={name.upper()}")

@@ -18,9 +18,9 @@ _NO_OP_ACTIONS = ("REBUILD", "ANALYZE", "CHECK", "OPTIMIZE")
 class PartitionAction:
     """A partition clause of ALTER TABLE.
 
-    `kind` is BY, REMOVE, ADD, DROP, TRUNCATE, REORGANIZE, COALESCE or REBUILD. `names` is None for ALL. `values` is the
-    VALUES form of `new_partitions` (see :func:`check_values_clause`). `count` belongs to ADD PARTITION PARTITIONS and
-    COALESCE.
+    `kind` is BY, REMOVE, ADD, DROP, TRUNCATE, REORGANIZE, COALESCE, EXCHANGE or REBUILD. `names` is None for ALL.
+    `values` is the VALUES form of `new_partitions` (see :func:`check_values_clause`).
+    `count` belongs to ADD PARTITION PARTITIONS and COALESCE, and the table `other` to EXCHANGE.
     """
 
     kind: str
@@ -29,6 +29,7 @@ class PartitionAction:
     values: str = ""
     count: int = 0
     partitioning: Partitioning | None = None
+    other: tuple[str, str] = ("", "")
 
 
 def parse_partition_by(cur: TokenCursor) -> Partitioning:
@@ -142,7 +143,7 @@ def parse_partition_action(cur: TokenCursor) -> PartitionAction | None:
     """Parse a partition clause of ALTER TABLE. Return None, consuming nothing, if another clause follows.
 
     Raises:
-        MySQLError: 1064; 1235 for EXCHANGE, DISCARD and IMPORT.
+        MySQLError: 1064; 1235 for DISCARD and IMPORT.
     """
     if cur.peek_word("PARTITION", "BY"):
         return PartitionAction("BY", partitioning=parse_partition_by(cur))
@@ -151,9 +152,16 @@ def parse_partition_action(cur: TokenCursor) -> PartitionAction | None:
     following = cur.peek(1)
     if following is None or following.upper != "PARTITION":
         return None
+    if cur.accept_word("EXCHANGE", "PARTITION"):
+        name = cur.expect_ident()
+        cur.expect_word("WITH", "TABLE")
+        action = PartitionAction("EXCHANGE", [name], other=cur.expect_name())
+        if cur.accept_any("WITH", "WITHOUT"):
+            cur.expect_word("VALIDATION")
+        return action
     word = cur.accept_any("ADD", "DROP", "TRUNCATE", "REORGANIZE", "COALESCE", *_NO_OP_ACTIONS)
     if word is None:
-        if cur.peek_any("EXCHANGE", "DISCARD", "IMPORT", "REPAIR"):
+        if cur.peek_any("DISCARD", "IMPORT", "REPAIR"):
             raise unsupported(f"ALTER TABLE ... {cur.next().upper} PARTITION")
         return None
     cur.expect_word("PARTITION")

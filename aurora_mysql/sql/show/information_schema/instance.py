@@ -9,7 +9,7 @@ from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
 from aurora_mysql.sql.access.visibility import can_see_sessions
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.show.information_schema.locks import INNODB_TRX
+from aurora_mysql.sql.show.information_schema.locks import INNODB_TRX, list_waiting_states
 from aurora_mysql.sql.show.system_table_builders import bigint, columns_of, integer, longtext, text
 
 Row = tuple[Any, ...]
@@ -22,7 +22,7 @@ ENGINES: list[Row] = [
 def process_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     """Return (id, user, host, db, command, time_s, state, info) for each session that the user may see."""
     sees_all = can_see_sessions(services.engine.catalog, ctx)
-    now = time.time()
+    now, waiting = time.time(), list_waiting_states(services.engine)
     rows: list[Row] = []
     for session in services.processes:
         if not sees_all and session.user.user != ctx.user.user:
@@ -30,7 +30,8 @@ def process_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         seconds = max(int(now - session.command_started_s), 0)
         rows.append(
             (session.connection_id, session.login_user or session.user.user, session.login_host,
-             session.database or None, session.command, seconds, session.state, session.shown_info)
+             session.database or None, session.command, seconds, waiting.get(session.session_id, session.state),
+             session.shown_info)
         )  # fmt: skip
     return rows
 

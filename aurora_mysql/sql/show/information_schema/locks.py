@@ -28,6 +28,17 @@ from aurora_mysql.sql.show.system_table_builders import (
 Row = tuple[Any, ...]
 
 _GAP_MODES = {"G": "X,GAP", "I": "X,INSERT_INTENTION"}
+_METADATA_WAIT = "Waiting for table metadata lock"
+#: MySQL's process list state for a wait, by the kind of the resource.
+_WAITING_STATES = {
+    "m": _METADATA_WAIT, "schema": _METADATA_WAIT, "global": "Waiting for global read lock", "n": "User lock",
+}  # fmt: skip
+
+
+def list_waiting_states(engine: Engine) -> dict[int, str]:
+    """Return the state of each session that waits for a lock other than InnoDB's, by session id."""
+    requests = (wait.request for wait in list_waits(engine.locks))
+    return {one.session_id: state for one in requests if (state := _WAITING_STATES.get(one.resource[0]))}
 
 
 def _to_datetime(seconds: float) -> dt.datetime:
@@ -68,7 +79,7 @@ def describe_resource(resource: Resource, catalog: Catalog) -> tuple[Table | Non
     if len(resource) < 2:
         return None, "RECORD", None, None
     table = catalog.tables_by_id.get(resource[1]) if isinstance(resource[1], int) else None
-    if resource[0] in ("t", "m") or table is None:
+    if resource[0] in ("t", "m", "schema") or table is None:
         return table, "TABLE", None, None
     if resource[0] == "u":
         return table, "RECORD", str(resource[2]), _format_key(resource[3])
@@ -84,7 +95,7 @@ def _format_key(values: Any) -> str:
 
 def _is_data_lock(entry: LockEntry, catalog: Catalog) -> bool:
     """Return True for a lock that MySQL would keep in InnoDB: one on the rows, keys or gaps of a table."""
-    return entry.resource[0] != "m" and describe_resource(entry.resource, catalog)[0] is not None
+    return entry.resource[0] not in ("m", "schema") and describe_resource(entry.resource, catalog)[0] is not None
 
 
 def name_mode(entry: LockEntry) -> str:
@@ -98,7 +109,7 @@ def _data_locks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     engine, rows = services.engine, list[Row]()
     for entry in list_locks(engine.locks):
         table, kind, index, data = describe_resource(entry.resource, engine.catalog)
-        if table is None or entry.resource[0] == "m":
+        if table is None or not _is_data_lock(entry, engine.catalog):
             continue
         mode = name_mode(entry)
         mode = mode if kind == "TABLE" or entry.mode in _GAP_MODES else f"{mode},REC_NOT_GAP"
@@ -131,6 +142,8 @@ def _metadata_locks(ctx: SessionContext, services: InstanceServices) -> list[Row
         if entry.resource[0] == "n":
             kind, database, name, duration = "USER LEVEL LOCK", None, entry.resource[1], "EXPLICIT"
         elif entry.resource[0] == "m" and (table := engine.catalog.tables_by_id.get(entry.resource[1])) is not None:
+            if table.is_rebuild:
+                continue
             kind, database, name, duration = "TABLE", table.database, table.name, "TRANSACTION"
         else:
             continue

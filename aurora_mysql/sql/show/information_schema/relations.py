@@ -17,6 +17,7 @@ from aurora_mysql.sql.show.information_schema import (
     language,
     objects,
     spatial,
+    stages,
     system,
     usage,
 )
@@ -66,7 +67,7 @@ _BY_DATABASE: dict[str, dict[str, SystemTable]] = {
             innodb.ROW_SOURCES | innodb_metrics.ROW_SOURCES | usage.ROW_SOURCES,
         ).items()
     },
-    "performance_schema": empty.add_missing_tables("performance_schema", system.PERFORMANCE_SCHEMA, {}),
+    "performance_schema": empty.add_missing_tables("performance_schema", system.PERFORMANCE_SCHEMA, stages.ROW_SOURCES),
     "mysql": system.MYSQL | aurora.MYSQL,
     "sys": system.SYS,
 }

@@ -1,12 +1,13 @@
 """Test that logged schema changes keep their meaning, and that the rows which they stored stay usable."""
 
-import datetime as dt
+import json
+from functools import partial
 
 import pytest
 
-from aurora_mysql.catalog.column_conversion import conversion_spec, mysql_convert
-from aurora_mysql.catalog.model import Column, ColumnType
-from aurora_mysql.sql.ddl.rows import rebuild
+from aurora_mysql.catalog.column_conversion import mysql_convert
+from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.sql.ddl.rows import conversion
 from tests.support.outcomes import outcomes_of
 
 TEXT = ColumnType("text", charset="utf8mb4", collation="utf8mb4_0900_ai_ci")
@@ -27,15 +28,12 @@ LONG_KEY = f'{{"{"k" * 65536}": 1}}'
     ],
 )
 def test_logged_call_gives_the_value_of_the_release_that_logged_it(text, new, stored):
-    assert mysql_convert(text, conversion_spec(TEXT, Column("v", new), "UTC", dt.date(2024, 1, 1))) == stored
+    types = [[t.name, t.length, t.scale, t.unsigned, t.zerofill, t.values, t.charset, t.collation] for t in (TEXT, new)]
+    assert mysql_convert(text, json.dumps([*types, "v", "UTC", "2024-01-01"])) == stored
 
 
 def test_rows_with_infinity_or_trailing_spaces_can_be_read_and_corrected(tmp_path, monkeypatch):
-    def build_bare_call(old, new, zone, today):
-        call = f"mysql_convert(\"{old.name}\", '{conversion_spec(old.type, new, zone, today)}')"
-        return f"CAST({call} AS FLOAT)" if new.type.name == "float" else call
-
-    monkeypatch.setattr(rebuild, "build_conversion_sql", build_bare_call)
+    monkeypatch.setattr(conversion, "make_column_converter", partial(conversion.make_column_converter, is_logged=True))
     statements = [
         "SET sql_mode = ''",
         "CREATE TABLE t (c VARCHAR(9) PRIMARY KEY, f VARCHAR(9), n INT)",

@@ -35,7 +35,7 @@ impl ModeCounts {
 pub struct SharedLock {
     holders: BTreeMap<OwnerId, Holding>,
     held: ModeCounts,
-    /// The upgrades, and then the other requests, each in the order of their arrival.
+    /// The upgrades, the requests with priority and the other requests, each in the order of their arrival.
     queue: VecDeque<Request>,
     wanted: ModeCounts,
 }
@@ -47,9 +47,11 @@ impl SharedLock {
         }
     }
 
-    pub fn enqueue(&mut self, request: Request) {
-        let upgrades = self.queue.iter().take_while(|other| other.is_upgrade);
-        let position = if request.is_upgrade { upgrades.count() } else { self.queue.len() };
+    /// With `has_priority`, the request goes ahead of those for other modes.
+    pub fn enqueue(&mut self, request: Request, has_priority: bool) {
+        let stays_ahead = |other: &&Request| other.is_upgrade || (!request.is_upgrade && other.mode == request.mode);
+        let is_last = !request.is_upgrade && !has_priority;
+        let position = if is_last { self.queue.len() } else { self.queue.iter().take_while(stays_ahead).count() };
         self.queue.insert(position, request);
         self.wanted.0[request.mode as usize] += 1;
     }

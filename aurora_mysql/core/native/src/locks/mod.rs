@@ -7,6 +7,7 @@
 //! - A request is granted as soon as it is compatible with the holders and with the requests ahead of it.
 //! - A request of a session that already holds the lock goes ahead of the others, which may be waiting for that session.
 //!   It waits only for holders.
+//! - An exclusive request for a definition goes ahead of the shared ones, as in MySQL. gh-ost's cut-over relies on that.
 //! - Gap locks conflict only with insertions. An insertion that has waited holds nothing afterwards.
 //! - A wait that closes a cycle ends the wait of the cycle's lightest owner, and on a tie its own.
 //! - A session requests nothing while one of its owners waits. Otherwise a grant could close a cycle unnoticed.

@@ -68,7 +68,7 @@ impl LockManager {
         let held = lock.get(owner.id).map(|holding| holding.mode);
         let mode = held.map_or(mode, |held| held.join(mode));
         let request = Request { owner, mode, is_upgrade: lock.is_held_by(&self.owners, owner.session) };
-        lock.make_shared().enqueue(request);
+        lock.make_shared().enqueue(request, name.kind() == Kind::Metadata && mode == Mode::Exclusive);
         self.begin_wait(waiter, name.clone(), Target::Lock(request, held));
         false
     }
