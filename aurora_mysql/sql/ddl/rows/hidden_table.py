@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import deque
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -17,6 +18,9 @@ from aurora_mysql.sql.ddl.plan import DdlRun
 
 log = logging.getLogger(__name__)
 
+#: The applier is cheaper with several batches at a time, but a longer backlog would delay the clients' queries.
+_MAX_UNAPPLIED_COMMITS = 4
+
 
 class HiddenTable:
     """Belongs to one ALTER TABLE, which must call :meth:`drop` in the end. `table` is None until it is created."""
@@ -25,6 +29,7 @@ class HiddenTable:
         self._run, self._engine = run, run.engine
         self._owner = run.engine.locks.create_owner(run.ctx)
         self.table: Table | None = None
+        self._lsns: deque[int] = deque()
 
     async def create(self, definition: Table) -> Table:
         engine, ctx = self._engine, self._run.ctx
@@ -52,12 +57,12 @@ class HiddenTable:
         """Commit one of the two. Equal keys are all inserted, so that the caller can find duplicates."""
         engine, table = self._engine, self.table
         assert table is not None
-        # The applier works on the previous batch while the caller prepares this one, and never has a backlog of them.
-        await engine.apply_queue.wait(engine.row_store.changes.last_lsn(table.id))
+        if len(self._lsns) == _MAX_UNAPPLIED_COMMITS:
+            await engine.apply_queue.wait(self._lsns.popleft())
         if not engine.is_current(table):
             raise StalePlanError("the hidden table is gone")
         change = TableChange(table.id, inserts, deletes, None if deletes else RowsBefore())
-        await engine.commit_log.commit(Commit(changes=[change]))
+        self._lsns.append(await engine.commit_log.commit(Commit(changes=[change])))
 
     def hand_over(self, new: Table) -> tuple[Table, list[str]]:
         """Return `new`, which has a new id, backed by this table's rows, and the applier's statements."""
