@@ -73,8 +73,13 @@ class HiddenTable:
     async def drop(self) -> None:
         """Drop the table, unless it was handed over. This continues if the statement is killed or cancelled."""
         self._engine.locks.release_all(self._owner)
-        if self.table is not None and self.table.id in self._engine.catalog.tables_by_id:
+        if self.table is not None and _exists(self._engine, self.table):
             await asyncio.shield(drop_hidden_tables(self._engine, [self.table]))
+
+
+def _exists(engine: Engine, table: Table) -> bool:
+    """Look the table up by its name. If its creation has failed, a user's table may have its id."""
+    return (table.database, table.name) in engine.catalog.tables
 
 
 async def drop_hidden_tables(engine: Engine, tables: Sequence[Table]) -> None:
@@ -82,7 +87,7 @@ async def drop_hidden_tables(engine: Engine, tables: Sequence[Table]) -> None:
     session = NoSession()
     try:
         async with engine.with_internal_change(session, ignores_read_lock=True):
-            if present := [table for table in tables if table.id in engine.catalog.tables_by_id]:
+            if present := [table for table in tables if _exists(engine, table)]:
                 delta = CatalogDelta(tables={(table.database, table.name): None for table in present})
                 await engine.commit_schema(session, delta, drop_table_statements(present))
                 log.info("dropped the copy of an interrupted ALTER TABLE")

@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pymysql
 import pytest
 
-from aurora_mysql.sql.ddl.rows import batches, online
+from aurora_mysql.errors import StorageError
+from aurora_mysql.sql.ddl.rows import batches, online, rebuild
 from tests.support.cluster import wait_for
 from tests.support.local_server import in_duckdb, query, run_local_server
 
@@ -254,3 +255,20 @@ def test_waiting_rename_checks_its_names_after_the_wait_and_goes_first(local, cl
         query(client, "UNLOCK TABLES")
         assert [one.result(20) for one in waiting] == [[], []]
     assert query(client, "SELECT (SELECT COUNT(*) FROM t), COUNT(*) FROM t_old") == [(1, 0)]
+
+
+def test_copy_that_was_never_created_leaves_the_table_that_got_its_id(local, client, monkeypatch):
+    create(client)
+    close = rebuild.Rebuild.close
+
+    async def create_other_and_close(work):
+        local.volume.refuse = None
+        await asyncio.to_thread(create, client, name="other")
+        await close(work)
+
+    monkeypatch.setattr(rebuild.Rebuild, "close", create_other_and_close)
+    with local.connect() as altering, pytest.raises(pymysql.MySQLError) as caught:
+        local.volume.refuse = StorageError("full")
+        query(altering, "ALTER TABLE t FORCE")
+    assert caught.value.args[0] == 1114
+    assert query(client, in_duckdb("SELECT COUNT(*) FROM other")) == [(ROWS,)]
