@@ -228,7 +228,7 @@ class CommitLog:
         return self._fenced is None and self._writable.is_set() and self._volume.may_grow
 
     def submit(self, commit: Commit, finish: Callable[[], None] | None, done: Done) -> None:
-        """As :meth:`commit`, for a commit that is not large while :attr:`accepts_without_waiting`; it never waits.
+        """Queue a commit without waiting. The commit must not be large, and :attr:`accepts_without_waiting` true.
 
         `done` is called in a later iteration of the event loop. Except after error 1180, all commits that became
         durable with this one are then visible, and their `finish` callbacks have run.

@@ -21,7 +21,7 @@ from aurora_mysql.sql.ddl.rows.classification import (
     adds_unique_index,
     find_origin,
     must_block_writes,
-    needs_rebuild,
+    needs_new_id,
     would_mysql_copy,
 )
 from aurora_mysql.sql.ddl.rows.in_place import can_alter_in_place
@@ -79,7 +79,7 @@ async def _alter(run: DdlRun, turn: AlterTurn, table: Table, spec: AlterSpec) ->
 
 
 class _Alteration:
-    """One execution of an ALTER TABLE that has its turn on the table."""
+    """Runs one attempt of an ALTER TABLE, for which the other schema changes of the table wait."""
 
     def __init__(self, run: DdlRun, turn: AlterTurn, table: Table, spec: AlterSpec) -> None:
         self._run, self._turn, self._table, self._spec = run, turn, table, spec
@@ -96,7 +96,7 @@ class _Alteration:
         _build_delta(run, table, altered.table, altered)  # A taken name is reported before the rows are read.
         # A table's counter never decreases on any instance, so lowering it requires a new id.
         lowers = altered.auto_increment is not None and altered.auto_increment < run.engine.auto_increment.peek(table)
-        is_redefined = needs_rebuild(table, altered) or (lowers and table.auto_increment_column is not None)
+        is_redefined = needs_new_id(table, altered) or (lowers and table.auto_increment_column is not None)
         has_row_work = is_redefined or spec.force_rebuild or self._reports_rows
         row_count = await batches.count_rows(run, table) if has_row_work else 0
         is_large = row_count > batches.BATCH_ROWS
@@ -141,10 +141,11 @@ class _Alteration:
             # Duplicate hidden keys, which earlier releases could store, are repaired by numbering all rows again.
             sql = f"SELECT count(*) > count(DISTINCT {HIDDEN_KEY}) FROM vol.main.{table.physical_name}"
             ((blocks,),) = await batches.query(run, sql)
+        is_online = is_large and not blocks
         for clause in self._spec.online_clauses:
             if clause == "ALGORITHM=INSTANT" or must_block_writes(table, altered):
-                run.ctx.warn("Warning", 1846, f"{clause} was not followed: the table is copied.")
-        is_online = is_large and not blocks
+                how = "online" if is_online else "under an exclusive lock"
+                run.ctx.warn("Warning", 1846, f"{clause} was not followed: the table is copied {how}.")
         if has_old_keys(altered.table):
             warning_count = len(run.ctx.warnings)
             try:

@@ -43,16 +43,6 @@ Name = tuple[str, str]
 THREAD_PARTS_THRESHOLD = 100
 
 
-def build_create_statements(table: Table) -> list[str]:
-    """Return the applier's statements that create an empty `table`."""
-    return [
-        s.replace(f"CREATE TABLE {table.physical_name} ", f"CREATE TABLE vol.main.{table.physical_name} ", 1)
-        if s.startswith("CREATE TABLE ")
-        else s.replace(f" ON {table.physical_name} ", f" ON vol.main.{table.physical_name} ", 1)
-        for s in create_table_statements(table)
-    ]
-
-
 async def create_table(run: DdlRun, spec: TableSpec) -> Result:
     selected = None
     async with run.engine.with_table_exclusive(run.ctx, ()):
@@ -88,14 +78,14 @@ async def create_table(run: DdlRun, spec: TableSpec) -> Result:
         delta = CatalogDelta(tables={key: table}, next_table_id=table.id + 1)
         parents = [p for fk in table.foreign_keys if (p := catalog.table(fk.ref_database, fk.ref_table)) is not None]
         if selected is None:
-            await run.commit(delta, build_create_statements(table), parents)
+            await run.commit(delta, create_table_statements(table), parents)
             return Ok()
         async with open_scratch_table(run, table) as rows:
             result, columns = await insert_selected(run, spec, rows, selected, columns=True)
             table = dataclasses.replace(table, auto_increment=run.engine.auto_increment.peek(rows.table))
             delta = dataclasses.replace(delta, tables={key: table})
             await run.commit(
-                delta, build_create_statements(table), parents, changes=to_table_changes(rows, columns, table)
+                delta, create_table_statements(table), parents, changes=to_table_changes(rows, columns, table)
             )
         return result
 
@@ -169,7 +159,7 @@ async def truncate_together(run: DdlRun, tables: Sequence[Table]) -> Result:
             for table_id, table in enumerate(tables, catalog.next_table_id)
         }
         delta = CatalogDelta(tables=empty, next_table_id=catalog.next_table_id + len(tables))
-        creates = [statement for table in empty.values() for statement in build_create_statements(table)]
+        creates = [statement for table in empty.values() for statement in create_table_statements(table)]
         await run.commit(delta, [*creates, *drop_table_statements(tables)], tables)
     return Ok()
 

@@ -1,7 +1,7 @@
 """Run scheduled events on the writer.
 
 A one-time event that became due while there was no writer runs late. So does a recurring event, once, unless that was
-long ago. Its start is stored before it runs, so that no execution runs twice.
+long ago. Its start is stored before it runs, so that the next writer doesn't repeat the execution.
 """
 
 from __future__ import annotations
@@ -114,7 +114,8 @@ class EventScheduler:
         get = self._services.variables.global_value
         if get("event_scheduler") != "ON" or get("super_read_only") or not self._services.engine.is_writer:
             self._planned.clear()
-            self._history = None if self._history is None else {}
+            if self._history:
+                self._history.clear()  # Executions that are due while the scheduler is off are skipped.
             return
         if self._history is None:
             self._history = await load_history(self._services.engine)

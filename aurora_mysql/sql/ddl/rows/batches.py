@@ -33,6 +33,8 @@ _T = TypeVar("_T")
 
 #: The size of a batch. A table with no more rows is altered under its lock, in one commit.
 BATCH_ROWS, BATCH_BYTES = 20_000, 16 << 20
+#: The row store applies a smaller commit at once, if it is not columnar.
+_MIN_COLUMNAR_ROWS = 500
 _DAY_US = 86_400_000_000
 _EPOCH = dt.datetime(1970, 1, 1)
 _REGISTERED = "aurora_altered_rows"
@@ -73,7 +75,8 @@ def to_rows(table: Table, batch: pa.Table) -> list[Row]:
 
 def to_logged_rows(table: Table, batch: pa.Table) -> Sequence[Row]:
     """Return the rows for the redo, whose columnar form has neither zero dates nor wide decimals."""
-    if any(is_wide(column.type) for column in table.columns) or any(map(_has_zero_dates, batch.columns)):
+    has_wide = any(is_wide(column.type) for column in table.columns)
+    if batch.num_rows < _MIN_COLUMNAR_ROWS or has_wide or any(map(_has_zero_dates, batch.columns)):
         return to_rows(table, batch)
     return ColumnRows(batch)
 

@@ -89,7 +89,7 @@ def adds_unique_index(old: Table, altered: AlteredTable) -> bool:
     )
 
 
-def needs_rebuild(old: Table, altered: AlteredTable) -> bool:
+def needs_new_id(old: Table, altered: AlteredTable) -> bool:
     """Return True if stored data, key lookups or row identity change, so that a catalog change is not enough."""
     new = altered.table
     if changes_auto_increment(old, altered):

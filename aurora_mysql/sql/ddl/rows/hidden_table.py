@@ -1,4 +1,4 @@
-"""The internal table that a rebuild fills in ordinary commits, and whose rows the altered table then takes over."""
+"""The internal table that a rebuild fills in ordinary commits, and that then stores the altered table's rows."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class HiddenTable:
         return table
 
     async def write(self, *, inserts: Sequence[Row] = (), deletes: Sequence[KeyValues] = ()) -> None:
-        """Commit one of the two. Equal keys are all inserted, so that the caller can find duplicates."""
+        """Commit either `inserts` or `deletes`. Equal keys are all inserted, for the caller to find."""
         engine, table = self._engine, self.table
         assert table is not None
         if len(self._lsns) == _MAX_UNAPPLIED_COMMITS:
@@ -64,14 +64,14 @@ class HiddenTable:
         change = TableChange(table.id, inserts, deletes, None if deletes else RowsBefore())
         self._lsns.append(await engine.commit_log.commit(Commit(changes=[change])))
 
-    def hand_over(self, new: Table) -> tuple[Table, list[str]]:
+    def attach_rows(self, new: Table) -> tuple[Table, list[str]]:
         """Return `new`, which has a new id, backed by this table's rows, and the applier's statements."""
         assert self.table is not None
         new = replace(new, stored=StoredIn(self.table.id, self.table.stored_columns))
         return new, [view_statement(new)]
 
     async def drop(self) -> None:
-        """Drop the table, unless it was handed over. This continues if the statement is killed or cancelled."""
+        """Drop the table if the statement has failed. This continues if the statement is killed or cancelled."""
         self._engine.locks.release_all(self._owner)
         if self.table is not None and _exists(self._engine, self.table):
             await asyncio.shield(drop_hidden_tables(self._engine, [self.table]))

@@ -17,18 +17,17 @@ from aurora_mysql.sql.ddl.rows.rebuild import Validation
 
 #: The table is locked after a round that was this short, because the last round takes about as long.
 _SHORT_ROUND_S = 0.2
-#: It is also locked after this many rounds in a row that were no shorter than the one before.
-_MAX_SLOW_ROUNDS = 5
+#: It is also locked after this many rounds in a row that each took at least this share of the shortest one.
+_MAX_SLOW_ROUNDS, _PROGRESS_RATIO = 5, 0.9
 _WARMING_POLL_S = 0.02
 _DEADLOCK = 1213
 
 
 async def process_rows(run: DdlRun, turn: AlterTurn, work: Validation, row_count: int) -> None:
     """Give `work` all rows of the table, which has about `row_count`. The table is locked when this returns."""
-    if not work.is_online:
+    if not (work.is_online and work.has_work):
         await turn.lock_table()
     if not work.has_work:
-        await turn.lock_table()
         return
     ctx = run.ctx
     max_bytes = int(str(run.services.variables.global_value("innodb_online_alter_log_max_size")))
@@ -56,7 +55,7 @@ async def _scan(run: DdlRun, work: Validation, log: ChangeLog, *, is_ordered: bo
 
 async def _catch_up(run: DdlRun, turn: AlterTurn, work: Validation, log: ChangeLog) -> None:
     is_warm = work.start_warming()
-    last_round_s, slow_rounds = float("inf"), 0
+    shortest_s, slow_rounds = float("inf"), 0
     while True:
         # A round makes the applier work in small batches, so none runs meanwhile unless the log needs it.
         while not is_warm() and not log.is_filling:
@@ -67,7 +66,8 @@ async def _catch_up(run: DdlRun, turn: AlterTurn, work: Validation, log: ChangeL
         round_s = time.monotonic() - began_s
         if not is_warm():
             continue
-        slow_rounds, last_round_s = slow_rounds + 1 if round_s >= 0.9 * last_round_s else 0, min(round_s, last_round_s)
+        slow_rounds = 0 if round_s < _PROGRESS_RATIO * shortest_s else slow_rounds + 1
+        shortest_s = min(round_s, shortest_s)
         if round_s < _SHORT_ROUND_S or slow_rounds >= _MAX_SLOW_ROUNDS:
             try:
                 await turn.lock_table()
@@ -80,7 +80,7 @@ async def _catch_up(run: DdlRun, turn: AlterTurn, work: Validation, log: ChangeL
 
 
 async def _run_round(run: DdlRun, work: Validation, log: ChangeLog) -> None:
-    """Process the commits that the log has now. Each part ends with a commit, so its duplicates really existed."""
+    """Process the commits that the log has now. Parts end at commits, so no duplicate is spurious."""
     _check_can_continue(run, work, log)
     end_lsn = run.engine.visible_lsn
     while (change := await log.take(end_lsn)) is not None:

@@ -38,13 +38,10 @@ from aurora_mysql.sql.ddl.rows.generated import validate_checks
 from aurora_mysql.sql.ddl.rows.hidden_table import HiddenTable
 from aurora_mysql.sql.ddl.rows.in_place import alter_in_place, build_relation
 
-#: The row store applies a smaller commit at once, if it is not columnar.
-_MIN_COLUMNAR_ROWS = 500
-
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What the commit of the ALTER TABLE contains. `hidden` is the table whose rows `table` takes over."""
+    """Describes the last commit of an ALTER TABLE. `hidden` is the internal table that stores the rows of `table`."""
 
     table: Table
     statements: Sequence[str] = ()
@@ -156,7 +153,7 @@ class Validation:
         return replace(new, auto_increment=compute_counter(self.old, self._altered, counter, highest))
 
     async def close(self) -> None:
-        """Discard what the table has not taken over."""
+        """Discard the copy or the prepared indexes if the statement has failed."""
         if self.is_online and self._indexes:
             self._run.engine.row_store.prepare_indexes(self.old, [])
 
@@ -199,8 +196,7 @@ class Rebuild(Validation):
         return converted
 
     async def _insert(self, batch: pa.Table) -> None:
-        convert = to_logged_rows if batch.num_rows >= _MIN_COLUMNAR_ROWS else to_rows
-        await self._hidden.write(inserts=await asyncio.to_thread(convert, self._new, batch))
+        await self._hidden.write(inserts=await asyncio.to_thread(to_logged_rows, self._new, batch))
 
     async def remove(self, batch: pa.Table) -> None:
         rows = await asyncio.to_thread(to_rows, self._new, await self._converter.convert_again(batch))
@@ -233,10 +229,9 @@ class Rebuild(Validation):
         await self._refuse_orphans()
         new, drops = self._set_counter(self._assign_id(), self._converter.highest), drop_table_statements([self.old])
         if self._hidden.table is not None:
-            new, statements = self._hidden.hand_over(new)
+            new, statements = self._hidden.attach_rows(new)
             return Outcome(new, [*statements, *drops], hidden=self._hidden.table)
-        convert = to_logged_rows if self._only_batch.num_rows >= _MIN_COLUMNAR_ROWS else to_rows
-        rows = await asyncio.to_thread(convert, new, self._only_batch)
+        rows = await asyncio.to_thread(to_logged_rows, new, self._only_batch)
         return Outcome(new, [*create_table_statements(new), *drops], insertion(new, rows))
 
     async def close(self) -> None:
