@@ -163,6 +163,16 @@ class RowConverter:
                 text = f"Incorrect {column.type.name} value: '{zero}' for column '{column.name}' at row 1"
                 raise MySQLError(1292, "22007", text)
 
+    def measure_growth_bytes(self) -> int:
+        """Return how much a row can grow through the constants of added columns and the padding of BINARY."""
+        growth_bytes = 0
+        for column in self._altered.table.columns:
+            if find_origin(column.name, self._old, self._altered) is not None:
+                growth_bytes += (column.type.length or 1) if column.type.name == "binary" else 0
+            elif column.generated is None and column.name != HIDDEN_KEY:
+                growth_bytes += arrow_array([self.get_added_value(column)], arrow_type(column.type)).nbytes
+        return growth_bytes
+
     def get_added_value(self, column: Column) -> Any:
         """Return the value that all rows have in an added column, or None if an expression computes it."""
         if column.name not in self._constants:

@@ -5,6 +5,9 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterator, Sequence
+from typing import Any
+
+import pyarrow as pa
 
 from aurora_mysql.engine.change_log import ChangeLog
 from aurora_mysql.engine.ddl_lock import AlterTurn
@@ -48,9 +51,10 @@ async def _scan(run: DdlRun, work: Validation, log: ChangeLog, *, is_ordered: bo
     async with batches.open_scan(run, work.old, is_ordered=is_ordered) as scan:
         log.discard_up_to(scan.lsn)
         while (batch := await scan.read()) is not None:
-            _check_can_continue(run, work, log)
-            await work.add(batch)
-            _add_progress(run, batch.num_rows, 0)
+            for part in _split(batch, work.batch_rows):
+                _check_can_continue(run, work, log)
+                await work.add(part)
+                _add_progress(run, len(part), 0)
 
 
 async def _catch_up(run: DdlRun, turn: AlterTurn, work: Validation, log: ChangeLog) -> None:
@@ -84,17 +88,17 @@ async def _run_round(run: DdlRun, work: Validation, log: ChangeLog) -> None:
     _check_can_continue(run, work, log)
     end_lsn = run.engine.visible_lsn
     while (change := await log.take(end_lsn)) is not None:
-        for rows in _split(change.old_rows):
+        for rows in _split(change.old_rows, work.batch_rows):
             await work.remove(await asyncio.to_thread(batches.build_batch, work.old, rows))
-        for rows in _split(change.new_rows):
+        for rows in _split(change.new_rows, work.batch_rows):
             await work.check_added(await work.add(await asyncio.to_thread(batches.build_batch, work.old, rows)))
             _add_progress(run, len(rows), len(rows))
         _check_can_continue(run, work, log)
     await run.engine.apply_queue.wait(run.engine.visible_lsn)
 
 
-def _split(rows: Sequence[Row]) -> Iterator[Sequence[Row]]:
-    return (rows[start : start + batches.BATCH_ROWS] for start in range(0, len(rows), batches.BATCH_ROWS))
+def _split(rows: Sequence[Row] | pa.Table, size: int) -> Iterator[Any]:
+    return (rows[start : start + size] for start in range(0, len(rows), size))
 
 
 def _add_progress(run: DdlRun, completed: int, estimated: int) -> None:

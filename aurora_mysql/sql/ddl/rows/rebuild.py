@@ -21,6 +21,7 @@ from aurora_mysql.engine.rows.changes import insertion
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.ddl.alter_definition import AlteredTable
 from aurora_mysql.sql.ddl.plan import DdlRun
+from aurora_mysql.sql.ddl.rows import batches
 from aurora_mysql.sql.ddl.rows.auto_increment import compute_counter
 from aurora_mysql.sql.ddl.rows.batches import (
     build_batch,
@@ -75,6 +76,11 @@ class Validation:
     @property
     def needs_order(self) -> bool:
         return False
+
+    @property
+    def batch_rows(self) -> int:
+        """The most rows that :meth:`add` and :meth:`remove` may get, so that their results stay small."""
+        return min(batches.BATCH_ROWS, batches.BATCH_BYTES // (1 + self._converter.measure_growth_bytes()) + 1)
 
     async def begin(self) -> None:
         """Prepare for the snapshot."""

@@ -272,3 +272,17 @@ def test_copy_that_was_never_created_leaves_the_table_that_got_its_id(local, cli
         query(altering, "ALTER TABLE t FORCE")
     assert caught.value.args[0] == 1114
     assert query(client, in_duckdb("SELECT COUNT(*) FROM other")) == [(ROWS,)]
+
+
+def test_long_default_makes_the_batches_shorter(client, monkeypatch):
+    create(client)
+    monkeypatch.setattr(batches, "BATCH_BYTES", 20_000)
+    write, sizes = rebuild.HiddenTable.write, []
+
+    async def measure(table, *, inserts):
+        sizes.append(sum(len(row[-1]) for row in inserts))
+        await write(table, inserts=inserts)
+
+    monkeypatch.setattr(rebuild.HiddenTable, "write", measure)
+    query(client, f"ALTER TABLE t ADD big VARCHAR(5000) DEFAULT '{'x' * 5000}', FORCE")
+    assert sum(sizes) == 5000 * ROWS and max(sizes) <= 25_000
