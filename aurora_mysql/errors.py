@@ -80,6 +80,8 @@ class ProgramError(MySQLError):
 #: number -> (SQLSTATE, message template with %-placeholders)
 ERRORS: dict[int, tuple[str, str]] = {
     13: ("HY000", "Can't get stat of '%s' (OS errno %d - %s)"),
+    191: ("HY000", "Too many words in a FTS phrase or proximity search"),
+    209: ("HY000", "Too many nested sub-expressions in a full-text search"),
     1005: ("HY000", "Can't create table '%s' (errno: %s)"),
     1006: ("HY000", "Can't create database '%s' (errno: %s)"),
     1007: ("HY000", "Can't create database '%s'; database exists"),

@@ -14,11 +14,17 @@ _NetChanges: TypeAlias = tuple[list[_Row], list[_Row | None], list[_Row]]
 #: None for the text itself; a weight table, whether it pads and has plain ASCII; `TableCollation.describe`; or the
 #: replacement of each character.
 _Rules: TypeAlias = tuple[WeightTable, bool, bool] | _Row | dict[str, str] | None
-#: A row count, and each column's Arrow buffers: validity, fixed-width values or offsets, and string data.
+#: How an inverted index splits a row. See `engine/inverted_indexes.py`.
+_Splitter: TypeAlias = Tokenizer | str | None
 #: See `StoreLayout.schema`.
 _Schema: TypeAlias = tuple[
-    Sequence[str], int, Sequence[tuple[int, Collation] | None], Sequence[Sequence[tuple[int, Collation | None]]]
+    Sequence[str],
+    int,
+    Sequence[tuple[int, Collation] | None],
+    Sequence[Sequence[tuple[int, Collation | None]]],
+    Sequence[_Splitter],
 ]
+#: A row count, and each column's Arrow buffers: validity, fixed-width values or offsets, and string data.
 _Batch: TypeAlias = tuple[int, list[tuple[bytes, bytes, bytes]]]
 
 FIRST_TEMPORARY_TABLE_ID: int
@@ -381,6 +387,27 @@ class Collation:
     ) -> None: ...
     def compute_equality_key(self, text: str) -> str: ...
     def compute_sort_key(self, text: str) -> bytes: ...
+
+@final
+class Tokenizer:
+    """Splits text into words or ngrams. A token's key is its equality key in `collation`, or else its text."""
+
+    def __init__(
+        self, ngram_size: int | None, folds_case: bool, collation: Collation | None, stopwords: Sequence[str]
+    ) -> None: ...
+    def list_words(self, texts: Sequence[str]) -> list[list[str]]:
+        """Return the keys of the indexed tokens of each text."""
+    def parse(self, mode: str, text: bytes) -> TextQuery:
+        """Parse a search string. Raises ValueError with MySQL's error number and message."""
+
+@final
+class TextQuery:
+    """Holds a parsed search string, whose terms are numbered."""
+
+    def list_counted(self, texts: Sequence[str]) -> list[list[int]]:
+        """Return the terms of each text, as often as it counts for them. In an expansion, it must match."""
+    def rank(self, rows: int, counts: Sequence[tuple[int, int]], texts: Sequence[str]) -> list[float]:
+        """Return the relevance of each text, given the table's number of rows and the count of each term."""
 
 @final
 class Program:

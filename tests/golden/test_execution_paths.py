@@ -35,6 +35,7 @@ FILES_FOR_PATH = {
     "known": ("applications/settings_again", "mysql/kept_plans", "mysql/one_answer"),
     "own_rows": ("applications/views_beside_writes",),
     "duckdb": (
+        "applications/indexed_searches",
         "expressions/conversion",
         "expressions/numeric_functions",
         "expressions/over_columns",

@@ -20,9 +20,9 @@ from aurora_mysql.engine.keys import make_normalizer
 from aurora_mysql.engine.locks.manager import LockManager, LockOwner, Resource
 from aurora_mysql.engine.locks.report import list_held, list_waits
 from aurora_mysql.engine.options import EngineOptions
-from aurora_mysql.engine.transaction.locking import get_for_update, lock_keys
+from aurora_mysql.engine.transaction.locking import acquire_lock, get_for_update, lock_keys, lock_table
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_values import find_unique, lock_unique_values
+from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.redo.record import Commit, Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.bootstrap import bootstrap
@@ -232,7 +232,8 @@ def refuse_rows_with(patch: pytest.MonkeyPatch, value: str) -> None:
 async def find_by_code(tx: Transaction, code: str) -> Row | None:
     """Lock a value of the unique index of `ITEMS`, and return the row that has it."""
     index, value = ITEMS.indexes[1], make_normalizer(ITEMS, ["code"])((code,))
-    await lock_unique_values(tx, ITEMS, index, [value])
+    await lock_table(tx, ITEMS, "IX")
+    await acquire_lock(tx, ("u", ITEMS.id, index.name, value), "X")
     while (row := await find_unique(tx, ITEMS, index, value)) is not None:
         if await get_for_update(tx, ITEMS, row[:1]) == row:
             break

@@ -76,6 +76,11 @@ class Restartable:
             async for _ in self._executor.execute(self.session.ctx, sql):
                 pass
 
+    async def fetch(self, sql: str) -> list[tuple[Any, ...]]:
+        """Return the rows of a query with a short result."""
+        (result,) = [one async for one in self._executor.execute(self.session.ctx, sql)]
+        return list(result.rows)
+
     async def settle(self) -> None:
         await self.engine.row_store.loader.wait_until_idle()
 

@@ -51,13 +51,35 @@ def element_type_text(array: ColumnType) -> str:
     return f"{array.values[0]}({sizes})" if sizes else array.values[0]
 
 
-def multi_valued_converter(column: Column, convert_element: _Converter) -> _Converter:
-    """Return the converter for a document. `convert_element` is the strict converter of :func:`element_column`.
+def describe_element_type(array: ColumnType) -> Any:
+    """Return the `ElementType` of `core/native/src/inverted/elements.rs`."""
+    kind = array.values[0]
+    return {kind: array.length or 1} if kind == "char" else kind if kind in ("signed", "unsigned") else "other"
 
-    The converter raises 3141, 3751, 3752, 3903, 3904, 3907, 3908 or 1235, also without strict mode.
-    """
-    index = column.name.removeprefix(FUNCTIONAL_PREFIX).rsplit("!", 2)[0]
-    kind = column.type.values[0]
+
+def multi_valued_search_converter(column: Column, convert_element: _Converter) -> Callable[[str], str]:
+    """Return a function that lists those elements of a document that `column` could store. It raises JsonError."""
+    to_element = _make_element_converter(column, convert_element)
+
+    def list_storable(item: Any) -> list[int | str]:
+        try:
+            return [to_element(item, 1, lambda *_: None)]
+        except MySQLError:
+            return []  # no row has it
+
+    def convert(text: str) -> str:
+        items = document if isinstance(document := parse_json(text), list) else [document]
+        return dump_json([element for item in items for element in list_storable(item)])
+
+    return convert
+
+
+def _get_index_name(column: Column) -> str:
+    return column.name.removeprefix(FUNCTIONAL_PREFIX).rsplit("!", 2)[0]
+
+
+def _make_element_converter(column: Column, convert_element: _Converter) -> Callable[[Any, int, _Warn], int | str]:
+    index, kind = _get_index_name(column), column.type.values[0]
 
     def to_element(item: Any, row: int, warn: _Warn) -> int | str:
         if isinstance(item, dict | list):
@@ -76,6 +98,16 @@ def multi_valued_converter(column: Column, convert_element: _Converter) -> _Conv
             errno = _INDEX_ERRORS.get(error.errno, 3751)
             raise (mysql_error(errno, index) if errno == 3907 else mysql_error(errno, index, row)) from None
         return stored if isinstance(stored, int) else to_text(stored)
+
+    return to_element
+
+
+def multi_valued_converter(column: Column, convert_element: _Converter) -> _Converter:
+    """Return the converter for a document. `convert_element` is the strict converter of :func:`element_column`.
+
+    The converter raises 3141, 3751, 3752, 3903, 3904, 3907, 3908 or 1235, also without strict mode.
+    """
+    to_element = _make_element_converter(column, convert_element)
 
     def convert(value: Any, row: int, warn: _Warn) -> str | None:
         if value is None:

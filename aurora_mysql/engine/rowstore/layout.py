@@ -6,7 +6,7 @@ derived values after a row's own. The store computes sort keys itself.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import takewhile
@@ -19,6 +19,7 @@ from aurora_mysql.catalog.model import Column, Index, Table
 from aurora_mysql.catalog.values.wide_decimal import from_bignum, is_wide
 from aurora_mysql.catalog.values.zero_date import ZeroDate, decode_day_number
 from aurora_mysql.core._native import Collation, register_zero_dates
+from aurora_mysql.engine.inverted_indexes import Inversion, find_inversion
 from aurora_mysql.engine.keys import HASHED_TYPES, TableKeys
 from aurora_mysql.engine.ordering import find_sort_collation, get_kind, load_collation
 from aurora_mysql.engine.rows.arrow_rows import arrow_type, collation_keys
@@ -41,6 +42,7 @@ _BUFFER_TYPES = {
 #: Arrow prints small decimals of a larger scale with an exponent.
 _MAX_PLAIN_SCALE = 6
 _CONVERT_ROWS = 16_384
+_TEXT_ROW_COST = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +84,8 @@ class StoreLayout:
     """Describes one table in the native store.
 
     `by_values` has the index that finds the equality keys of some columns. `in_order` has each index in InnoDB's order,
-    by all its columns, which end with those of the primary key.
+    by all its columns, which end with those of the primary key. `inverted` has the number of each inverted index by
+    its name, and `inversions` how the indexes with these numbers split their rows.
     """
 
     def __init__(self, keys: TableKeys, more_indexes: Sequence[Index] = ()) -> None:
@@ -95,15 +98,33 @@ class StoreLayout:
         self.indexes: list[Parts] = [tuple((self._add_normalized(at), None) for at in key)]
         self.by_values = {key[:count]: StoredIndex(0, True) for count in range(1, len(key) + 1)}
         self.in_order: dict[Positions, int] = {}
+        self.inverted: dict[str, int] = {}
+        self.inversions: dict[int, Inversion] = {}
+        self._numbers: dict[tuple[Parts, str], int] = {(self.indexes[0], ""): 0}
         self._add_ordered(key)
         for index in (*table.indexes, *more_indexes):
             if positions := list_stored_columns(table, index):
                 self._add_by_values(positions, self._add_ordered(positions))
+            elif (inversion := find_inversion(table, index)) is not None:
+                self.inverted[index.name] = self._add_inverted(inversion)
 
-    def _find_or_add(self, parts: Parts) -> int:
-        if parts not in self.indexes:
-            self.indexes.append(parts)
-        return self.indexes.index(parts)
+    def _find_or_add(self, parts: Parts, splitting: str = "") -> int:
+        number = self._numbers.setdefault((parts, splitting), len(self.indexes))
+        self.indexes[number : number + 1] = [parts]
+        return number
+
+    def _order_by(self, positions: Iterable[int]) -> Parts:
+        columns = self.table.columns
+        return tuple(
+            (at, find_sort_collation(columns[at]) if needs_collation_key(columns[at]) else None) for at in positions
+        )
+
+    def _add_inverted(self, inversion: Inversion) -> int:
+        split, columns = inversion.positions[: 1 if inversion.name == "elements" else None], self.table.columns
+        following = takewhile(lambda at: _is_indexable(columns[at]), inversion.positions[len(split) :])
+        number = self._find_or_add((*((at, None) for at in split), *self._order_by(following)), inversion.name)
+        self.inversions[number] = inversion
+        return number
 
     def _add_ordered(self, declared: Positions) -> int:
         columns, key = self.table.columns, self.table.key_positions
@@ -112,10 +133,7 @@ class StoreLayout:
         # equality key of a string, or starts with a declared column and so repeats it.
         is_implied = positions == (*declared, *key)[: len(positions)]
         stored = declared if is_implied and not any(needs_collation_key(columns[at]) for at in key) else positions
-        parts = tuple(
-            (at, find_sort_collation(columns[at]) if needs_collation_key(columns[at]) else None) for at in stored
-        )
-        self.in_order.setdefault(positions, number := self._find_or_add(parts))
+        self.in_order.setdefault(positions, number := self._find_or_add(self._order_by(stored)))
         return number
 
     def _add_by_values(self, declared: Positions, ordered: int) -> None:
@@ -146,8 +164,8 @@ class StoreLayout:
         return len(self.table.columns) + list(self._derived).index(position)
 
     @property
-    def schema(self) -> tuple[list[str], int, list[tuple[int, Collation] | None], list[Parts]]:
-        """The values' kinds, the number of columns, how the store can compute each derived value, and the indexes."""
+    def schema(self) -> tuple[list[str], int, list[tuple[int, Collation] | None], list[Parts], list[Any]]:
+        """The values' kinds, the number of columns, how to compute derived values, the indexes and their splitters."""
         columns = self.table.columns
         derived = [
             (at, load_collation(one.collation))
@@ -155,7 +173,8 @@ class StoreLayout:
             else None
             for at, one in self._derived.items()
         ]
-        return self.kinds, len(columns), derived, self.indexes
+        splitters = [one and one.splitter for one in map(self.inversions.get, range(len(self.indexes)))]
+        return self.kinds, len(columns), derived, self.indexes, splitters
 
     def name_indexes(self) -> list[list[tuple[str, str]]]:
         """Describe each index by what stays the same when the table is altered: its stored columns, and their keys."""
@@ -168,7 +187,15 @@ class StoreLayout:
             key = "value" if order is None else f"order in {table.columns[position].type.collation}"
             return table.stored_columns[position], key
 
-        return [[name_part(*part) for part in parts] for parts in self.indexes]
+        names = [[name_part(*part) for part in parts] for parts in self.indexes]
+        for number, inversion in self.inversions.items():
+            names[number].append(("", inversion.name))
+        return names
+
+    @property
+    def row_cost(self) -> int:
+        """How many rows of an ordinary table take about as long to store as one of this table."""
+        return _TEXT_ROW_COST if any(one.name.startswith("words") for one in self.inversions.values()) else 1
 
     def extend(self, rows: Sequence[Row]) -> Sequence[Row]:
         """Append the derived values to each row."""

@@ -20,8 +20,6 @@ from aurora_mysql.engine.rowstore.lookup import (
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
 from aurora_mysql.engine.transaction.locking import (
-    acquire_lock,
-    check_writer,
     has_whole_table,
     lock_table,
     try_lock_whole_table,
@@ -68,17 +66,6 @@ async def find_unique(
     return next(
         (row for row in candidates if keys.row_key(row) not in own and keys.unique[index.name](row) == value), None
     )
-
-
-async def lock_unique_values(tx: Transaction, table: Table, index: Index, values: Sequence[Key]) -> None:
-    """X-lock normalized values of an index whose uniqueness the caller checks itself."""
-    await tx.use_table(table)
-    if table.temporary:
-        return
-    check_writer(tx, table, "X")
-    await acquire_lock(tx, ("t", table.id), "IX")
-    for value in values:
-        await acquire_lock(tx, ("u", table.id, index.name, value), "X")
 
 
 async def check_counters(tx: Transaction, table: Table) -> None:

@@ -650,6 +650,7 @@ def translate_select(
     """
     selects = new_translator(ast, plan_ctx, optimistic=optimistic)
     selects.builder.found_names, selects.translator.state = names, state
+    selects.planner.uses_inverted_indexes = locks is None
     selects.builder.runs_calls_first = for_rows and locks is None and state is None
     selects.top = unwrap(ast)
     query = selects.query(ast, None)
@@ -660,9 +661,12 @@ def translate_select(
     return finish_translation(selects, query, for_rows=for_rows, locks=locks)
 
 
-def translate_for_explain(ast: exp.Expression, plan_ctx: PlanContext) -> tuple[SelectSql, tree.Query, AccessPlanner]:
+def translate_for_explain(
+    ast: exp.Expression, plan_ctx: PlanContext, *, takes_locks: bool
+) -> tuple[SelectSql, tree.Query, AccessPlanner]:
     """Return a query with its bound tree, and the planner that has chosen its indexes."""
     selects = new_translator(ast, plan_ctx)
+    selects.planner.uses_inverted_indexes = not takes_locks
     selects.top = unwrap(ast)
     query = selects.query(ast, None)
     return finish_translation(selects, query, for_rows=True), query.bound, selects.planner

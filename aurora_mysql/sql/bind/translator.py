@@ -18,7 +18,6 @@ from aurora_mysql.sql.bind import in_lists, long_conditions, nested_calls, predi
 from aurora_mysql.sql.bind.clauses.grouping import check_grouping
 from aurora_mysql.sql.bind.column_names import named_part, unparenthesized_name
 from aurora_mysql.sql.bind.common_subexpressions import Subexpressions, takes_placeholders
-from aurora_mysql.sql.bind.constant_values import compute_constant
 from aurora_mysql.sql.bind.metadata.terms import TermBuilder
 from aurora_mysql.sql.bind.operations.binder import bind_node
 from aurora_mysql.sql.bind.operations.conversions import to_condition
@@ -192,9 +191,6 @@ class Translator:
         """Translate the condition of IF or CASE. Unlike other conditions, it converts a JSON value to a number."""
         e = self.expr(node, scope)
         return as_boolean(as_number(e) if e.type.kind == "json" else e)
-
-    def compute_constant(self, e: TypedSql, place: str) -> Any:
-        return compute_constant(self.builder, e, place)
 
     def constant(self, e: TypedSql) -> Any:
         """Return the value of a literal and pin it in the plan. Return None if `e` is not a literal."""

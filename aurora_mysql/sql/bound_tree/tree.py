@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
@@ -234,6 +234,40 @@ class InQuery(Expr):
     subject: Expr
     values: Query
     collation: str | None
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class TextSearch(Expr):
+    """Prepares the search of a full-text index for its operand. `refusal` raises the error of an invalid one."""
+
+    table: Table
+    index: Index
+    mode: str
+    refusal: PythonFunction
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Relevance(Expr):
+    """Ranks a row. Its operands are a `TextSearch` and the indexed columns."""
+
+
+class IndexLookup(NamedTuple):
+    """A search for `value` in an inverted index of the table that has `column`.
+
+    `terms` is one of the `Terms` of `core/native/src/exec/plan.rs`.
+    """
+
+    column: Expr
+    inverted: Index
+    terms: Opcode
+    value: Expr
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class Indexable(Expr):
+    """The value of its operand, which is 0 or NULL for the rows that one of `lookups` doesn't find."""
+
+    lookups: tuple[IndexLookup, ...]
 
 
 class OrderTerm(NamedTuple):

@@ -50,7 +50,6 @@ def build_command(
     require(program is None or not program.needs_python, PythonReason.FUNCTION)
     pinned, sized = set[int](), set[int]()
     for write in writes:
-        require(not write.writer.multi_valued, PythonReason.INDEX)
         require(not any(one.needs_python for one in write.calls), PythonReason.FUNCTION)
         for expression in write.list_expressions():
             pinned |= expression.pinned

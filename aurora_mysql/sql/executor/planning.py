@@ -91,6 +91,7 @@ class Planning:
             (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None,
             statements.reads_lock(self._services, ctx),
             ctx.locks_program_reads,
+            self._services.variables.global_value("ngram_token_size"),
         )
 
     def _invalidate(self) -> None:

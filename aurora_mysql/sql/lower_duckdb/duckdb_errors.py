@@ -17,7 +17,7 @@ _OVERFLOW = re.compile(
 )
 _ARGUMENT = re.compile(r"Argument for (\w+) must be")
 #: A MySQLError that a Python function raised inside DuckDB prints as "(number, 'state', ...)" or with its text.
-_RAISED = re.compile(r"MySQLError: (?:ERROR )?\(?(\d{4})[^:]*:? ?(.*)")
+_RAISED = re.compile(r"MySQLError: (?:ERROR )?\(?(\d{3,4})[^:]*:? ?(.*)")
 
 
 def error_expression(error: MySQLError) -> str:

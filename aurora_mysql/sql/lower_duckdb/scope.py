@@ -61,6 +61,12 @@ class RelationColumn:
     #: The table column that it selects unchanged, if MySQL merges its view or derived table.
     merged_from: tuple[Column, Table] | None = None
 
+    def find_stored(self) -> tuple[Column, Table] | None:
+        """Return the stored column and its table, also through a view or derived table that MySQL merges."""
+        if self.relation is not None and self.relation.table is not None and self.column is not None:
+            return self.column, self.relation.table
+        return self.merged_from
+
 
 @dataclass(slots=True)
 class Relation:
@@ -222,8 +228,8 @@ class Scope:
     barrier: bool = False
     #: The sort keys of the last ordered window, which order the result if there is no ORDER BY.
     window_order: list[str] = field(default_factory=list)
-    #: The sort keys that return full-text matches by relevance.
-    relevance: list[str] = field(default_factory=list)
+    #: The first MATCH in WHERE, by which the rows are sorted unless the query says otherwise.
+    relevance: TypedSql | None = None
     joins: list[JoinCondition] = field(default_factory=list)
     #: The parts of the SELECT's bound tree that its clauses have produced so far.
     block: Block = field(default_factory=Block)

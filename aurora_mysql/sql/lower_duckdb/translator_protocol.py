@@ -24,10 +24,6 @@ class ExpressionTranslator(Protocol):
         """Resolve and translate a column reference."""
         ...
 
-    def compute_constant(self, e: TypedSql, place: str) -> Any:
-        """Return the value of an expression without columns. `place` names its clause in error 1235."""
-        ...
-
     def constant(self, e: TypedSql) -> Any:
         """Return the value of a literal and pin it in the plan, or None if `e` is not a literal."""
         ...

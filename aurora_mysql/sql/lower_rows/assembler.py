@@ -13,7 +13,6 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
 from aurora_mysql.engine.ordering import load_collation
 from aurora_mysql.sql.bound_tree.tree import PythonFunction
@@ -145,9 +144,14 @@ class Assembler:
         self._calls.append(target)
         return len(self._calls) - 1
 
-    def use_table(self, table: Table, *, is_scanned: bool, is_fetched: bool) -> None:
-        earlier = self._tables.get(table.id, TableUse(table))
-        self._tables[table.id] = TableUse(table, earlier.is_scanned or is_scanned, earlier.is_fetched and is_fetched)
+    def use_table(self, use: TableUse) -> None:
+        earlier = self._tables.get(use.table.id, use)
+        self._tables[use.table.id] = TableUse(
+            use.table,
+            earlier.is_scanned or use.is_scanned,
+            earlier.is_fetched and use.is_fetched,
+            earlier.has_terms or use.has_terms,
+        )
 
     def finish(self) -> RowProgram:
         instructions, labels = list[Data](), [0] * self.make_label()

@@ -16,7 +16,8 @@ from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Query, Run, Source
 from aurora_mysql.sql.lower_duckdb.parameters import Now, bind_sources
 from aurora_mysql.sql.lower_rows.assembler import Assembler, Buffer, Label, Register
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
+from aurora_mysql.sql.lower_rows.program import NeedsDuckDB, TableUse
+from aurora_mysql.sql.plan.indexes import describe_indexes
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
 
@@ -160,6 +161,16 @@ class ExpressionCompiler(ABC):
     def request(self, function: PythonFunction, arguments: Sequence[Register] = ()) -> Register:
         return self.code.compute("Request", self.code.add_call(function), arguments)
 
+    def _compile_text_search(self, expr: tree.TextSearch) -> Register:
+        code, number = self.code, describe_indexes(expr.table).inverted[expr.index.name].number
+        code.use_table(TableUse(expr.table, is_fetched=False, has_terms=True))
+        index = {"table": expr.table.id, "number": number, "parts": [], "is_whole_key": False}
+        return code.compute("TextSearch", index, expr.mode, self.compile(expr.operands[0]), code.add_call(expr.refusal))
+
+    def _compile_relevance(self, expr: tree.Relevance) -> Register:
+        search, *columns = self.compile_all(expr.operands)
+        return self.code.compute("Relevance", search, columns)
+
     def _compile_current_time(self, expr: tree.CurrentTime) -> Register:
         digits = expr.type.scale
         return self.code.compute("Now", digits, self.code.add_call(PythonFunction(partial(_read_fixed_time, digits))))
@@ -300,7 +311,8 @@ _HANDLERS: dict[type, Callable[[ExpressionCompiler, Any], Register]] = {
         (tree.Call, tree.Cast, tree.LocalTime, tree.PrefixMatch, tree.RoundedVariable), ExpressionCompiler._compile_call
     ),
     **dict.fromkeys(
-        (tree.Relabel, tree.DateString, tree.InQuery), lambda compiler, expr: compiler.compile(expr.operands[0])
+        (tree.Relabel, tree.DateString, tree.InQuery, tree.Indexable),
+        lambda compiler, expr: compiler.compile(expr.operands[0]),
     ),
     **dict.fromkeys((tree.And, tree.Or), ExpressionCompiler._compile_connective),
     tree.Constant: lambda compiler, expr: compiler.code.add_constant(expr.value),
@@ -309,6 +321,8 @@ _HANDLERS: dict[type, Callable[[ExpressionCompiler, Any], Register]] = {
     tree.ColumnRef: ExpressionCompiler._compile_column,
     tree.RollupKey: ExpressionCompiler._compile_rollup_key,
     tree.PythonCall: ExpressionCompiler._compile_python_call,
+    tree.TextSearch: ExpressionCompiler._compile_text_search,
+    tree.Relevance: ExpressionCompiler._compile_relevance,
     tree.CurrentTime: ExpressionCompiler._compile_current_time,
     tree.CollationKey: ExpressionCompiler._compile_collation_key,
     tree.Comparison: ExpressionCompiler._compile_comparison,

@@ -9,11 +9,11 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.sql.bound_tree.tree import TableSource
 from aurora_mysql.sql.lower_rows.assembler import Assembler, Data, Register
 from aurora_mysql.sql.lower_rows.expressions import ExpressionCompiler
-from aurora_mysql.sql.lower_rows.program import SuppliedSearch
+from aurora_mysql.sql.lower_rows.program import SuppliedSearch, TableUse
 from aurora_mysql.sql.plan.indexes import TableIndex, describe_indexes
 from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.plan.restrictions import Restriction
-from aurora_mysql.sql.plan.searches import Range, Search
+from aurora_mysql.sql.plan.searches import InvertedScan, Range, Search
 
 
 def describe_parts(code: Assembler, table: Table, positions: Iterable[int], *, is_sorted: bool) -> Data:
@@ -67,6 +67,18 @@ def _compile_scan(compiler: ExpressionCompiler, table: Table, index: TableIndex,
     }
 
 
+def _compile_inverted(compiler: ExpressionCompiler, table: Table, scan: InvertedScan) -> Data:
+    assert scan.terms.lookup is not None
+    value, *guard = compiler.compile_all(scan.terms.values)
+    return {
+        "index": describe_index(compiler.code, table, scan.index.number, scan.index.positions, is_sorted=True),
+        "terms": scan.terms.lookup.terms,
+        "value": value,
+        "prefix": [_compile_choices(compiler, one) for one in scan.prefix],
+        "guard": next(iter(guard), None),
+    }
+
+
 def is_key_lookup(search: Search) -> bool:
     """Return True if the search gives one primary key, in values that have the types of its columns."""
     if not (search.is_one_row and search.index.is_primary and search.only_range):
@@ -82,8 +94,9 @@ def compile_search(
     """Emit the instructions for the searched values, and return the operand of `Seek`. `width` columns are read."""
     code, is_fetched = compiler.code, is_key_lookup(search)
     scans = [_compile_scan(compiler, search.table, *scan) for scan in search.scans]
-    code.use_table(search.table, is_scanned=not search.is_restricted and wanted is None, is_fetched=is_fetched)
-    described = {"scans": scans, "backwards": search.backwards, "wanted": wanted}
+    inverted = [_compile_inverted(compiler, search.table, scan) for scan in search.inverted]
+    code.use_table(TableUse(search.table, not search.is_restricted and wanted is None, is_fetched, bool(inverted)))
+    described = {"scans": scans, "inverted": inverted, "backwards": search.backwards, "wanted": wanted}
     if compiler.locks is not None:
         supplied = SuppliedSearch(search, width, is_fetched)
         return {**described, "locking": _describe_locking(compiler, compiler.locks[source], supplied, scans[0])}

@@ -37,6 +37,8 @@ class TableIndexes:
     layout: StoreLayout
     ordered: tuple[TableIndex, ...]
     key: TableIndex | None
+    #: The inverted indexes by name. Their `positions` are those of the columns that follow the term.
+    inverted: dict[str, TableIndex]
 
 
 @identity_cache(entries=256)
@@ -51,10 +53,17 @@ def describe_indexes(table: Table) -> TableIndexes:
             ordered.append(
                 TableIndex(index.name, layout.in_order[positions], positions, len(declared), is_unique, False)
             )
+    inverted = {}
+    for own_name, number in layout.inverted.items():
+        following = layout.indexes[number][1:] if layout.inversions[number].name == "elements" else ()
+        inverted[own_name] = TableIndex(
+            own_name, number, tuple(at for at, _ in following), len(following), False, False
+        )
     needs_python = has_old_keys(table) and any(needs_collation_key(table.columns[at]) for at in key)
     if needs_python or any(is_wide(table.columns[at].type) for at in key):
-        return TableIndexes(layout, tuple(ordered), None)
-    return TableIndexes(layout, tuple(ordered), TableIndex(name, 0, key, len(key), is_unique=True, is_primary=True))
+        return TableIndexes(layout, tuple(ordered), None, inverted)
+    by_key = TableIndex(name, 0, key, len(key), is_unique=True, is_primary=True)
+    return TableIndexes(layout, tuple(ordered), by_key, inverted)
 
 
 def has_stored_order(table: Table, position: int) -> bool:

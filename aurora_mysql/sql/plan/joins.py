@@ -57,7 +57,7 @@ class Loops:
                 yield loop.source.query
             if isinstance(loop.source, SuppliedSource):
                 yield from loop.source.arguments
-            for one in (one for each in (loop.search.ranges if loop.search else ()) for one in each.restrictions):
+            for one in loop.search.list_restrictions() if loop.search else ():
                 yield from one.values if one.query is None else (one.query,)
 
 
@@ -124,10 +124,15 @@ def covers(order: Sequence[OrderTerm], values: Sequence[OrderTerm]) -> bool:
 
 
 class AccessPlanner:
-    """Plans the blocks of one statement, each of them once."""
+    """Plans the blocks of one statement, each of them once.
+
+    Attributes:
+        uses_inverted_indexes: the statement takes no locks. Only an ordinary index has gaps that can be locked.
+    """
 
     def __init__(self, dependencies: Dependencies | None = None) -> None:
         self.dependencies = dependencies or Dependencies()
+        self.uses_inverted_indexes = False
         self._plans: dict[tuple[tree.Block, tuple[Expr, ...]], BlockPlan] = {}
 
     def plan(self, select: Select) -> BlockPlan:
@@ -136,7 +141,7 @@ class AccessPlanner:
         if key not in self._plans:
             flattener = Flattener(self.dependencies)
             nest = flattener.flatten(select)
-            orderer = _LoopOrderer(self.dependencies, flattener, *_find_wanted_order(select, flattener.merged))
+            orderer = _LoopOrderer(self, flattener, *_find_wanted_order(select, flattener.merged))
             loops = orderer.order(nest, set(nest.list_sources()))
             self._plans[key] = BlockPlan(loops, flattener.merged, flattener.roots)
         return self._plans[key]
@@ -184,9 +189,10 @@ def _find_wanted_order(select: Select, merged: Merged) -> tuple[Sequence[OrderTe
 
 class _LoopOrderer:
     def __init__(
-        self, dependencies: Dependencies, flattener: Flattener, order: Sequence[OrderTerm], wanted_order: WantedOrder
+        self, planner: AccessPlanner, flattener: Flattener, order: Sequence[OrderTerm], wanted_order: WantedOrder
     ) -> None:
-        self._dependencies, self._merged, self._follows = dependencies, flattener.merged, flattener.follows
+        self._dependencies, self._merged, self._follows = planner.dependencies, flattener.merged, flattener.follows
+        self._finds_terms = planner.uses_inverted_indexes
         self._order = [(find_column(term.value, self._merged), term.descends) for term in order]
         self._wanted_order = wanted_order
         self._owners: dict[Expr | Query, frozenset[object]] = {}
@@ -244,7 +250,9 @@ class _LoopOrderer:
             return (0,), None
         if not isinstance(member, TableSource):
             return (5 if isinstance(member, CurrentRow) else 2,), None
-        finder = RestrictionFinder(member, self._merged, lambda node: self._is_known(node, pending))
+        finder = RestrictionFinder(
+            member, self._merged, lambda node: self._is_known(node, pending), finds_terms=self._finds_terms
+        )
         own = [one for one in untested if member in self._find_owners(one)]
         count = sum(self._find_owners(one).isdisjoint(pending - {member}) for one in own)
         columns = []
@@ -255,7 +263,7 @@ class _LoopOrderer:
         wanted_order = replace(self._wanted_order, order=columns)
         conditions = [one for one in searchable if member in self._find_owners(one)]
         search = choose_search(member, *finder.list_alternatives(conditions), count, wanted_order)
-        rank, is_narrow = rank_search(search, count, wanted_order), all(one.is_narrow for one in search.ranges)
+        rank, is_narrow = rank_search(search, count, wanted_order), search.is_narrow
         # A table that no other table helps to search would be scanned again and again in an inner loop.
         is_always_scanned = not is_narrow and len(pending) > 1 and not self._can_search_last(member, conditions)
         return (
@@ -267,9 +275,11 @@ class _LoopOrderer:
         ), search
 
     def _can_search_last(self, table: TableSource, conditions: Sequence[Expr]) -> bool:
-        finder = RestrictionFinder(table, self._merged, lambda node: self._is_known(node, (table,)))
+        finder = RestrictionFinder(
+            table, self._merged, lambda node: self._is_known(node, (table,)), finds_terms=self._finds_terms
+        )
         search = choose_search(table, *finder.list_alternatives(conditions), 0, WantedOrder())
-        return all(one.is_narrow for one in search.ranges)
+        return search.is_narrow
 
     def _list_implied(self, conditions: Sequence[Expr]) -> list[Expr]:
         """Conclude `a = 1` from `a = b AND b = 1`. The conclusions are searched for, but never tested."""

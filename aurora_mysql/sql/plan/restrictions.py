@@ -16,9 +16,10 @@ from aurora_mysql.sql.plan.indexes import has_stored_order
 _MAX_ALTERNATIVES = 128
 #: A double identifies a decimal of this many digits.
 _DOUBLE_DIGITS = 15
-_MEMBER_NUMBER = {"convert": "member_number"}
+_MEMBER_NUMBER, _TRUTH = {"convert": "member_number"}, {"convert": "bool"}
+_NO_COLUMN = -1
 
-Role = Literal["equal", "null_safe", "low", "high", "prefix"]
+Role = Literal["equal", "null_safe", "low", "high", "prefix", "terms"]
 _ROLES: dict[str, tuple[Role, Role]] = {
     "=": ("equal", "equal"),
     "<=>": ("null_safe", "null_safe"),
@@ -34,6 +35,8 @@ class Restriction:
     """Limits a column. It is "equal" to one of `values`, of the first column of `query`, or of a list parameter.
 
     `condition` is set if a search for exactly these values makes that condition true.
+
+    With the role "terms", `lookup` finds the rows instead. Its value may be followed by a condition for that.
     """
 
     position: int
@@ -43,6 +46,7 @@ class Restriction:
     query: Query | None = None
     list_index: int | None = None
     condition: Expr | None = None
+    lookup: tree.IndexLookup | None = None
 
     @property
     def is_one_value(self) -> bool:
@@ -97,8 +101,10 @@ def _select_member(number: Expr, members: Sequence[Expr]) -> Expr:
 class RestrictionFinder:
     """Analyses conditions for one table. `is_known` says whether a value can be computed before the table is read."""
 
-    def __init__(self, source: TableSource, merged: Merged, is_known: Callable[[Expr | Query], bool]) -> None:
-        self._source, self._merged, self._is_known = source, merged, is_known
+    def __init__(
+        self, source: TableSource, merged: Merged, is_known: Callable[[Expr | Query], bool], *, finds_terms: bool
+    ) -> None:
+        self._source, self._merged, self._is_known, self._finds_terms = source, merged, is_known, finds_terms
 
     def list_alternatives(self, conditions: Sequence[Expr]) -> tuple[Alternative, list[Alternative]]:
         """Return the restrictions of every row, and alternatives of which one holds too, if OR offers any."""
@@ -124,9 +130,14 @@ class RestrictionFinder:
         return options
 
     def _restrict(self, expr: Expr, condition: Expr) -> Iterator[Restriction]:
+        yield from self._list_lookups(expr)
         if isinstance(expr, tree.Comparison) and expr.operator in _ROLES:
             left, right = expr.operands
             for role, (column, value) in zip(_ROLES[expr.operator], ((left, right), (right, left)), strict=True):
+                if role in ("equal", "low") and isinstance(resolve(column, self._merged), tree.Indexable):
+                    # The comparison must reject the 0 of the rows that the index doesn't find.
+                    sides, operator = (value, tree.Constant(types.INT, value=0)), ">" + "=" * ("=" not in expr.operator)
+                    yield from self._list_lookups(column, tree.Comparison(types.BOOL, sides, operator=operator))
                 template = Restriction(0, role, (value,), "=" in expr.operator, condition=condition)
                 yield from self._apply(template, column, expr.collation)
         elif isinstance(expr, tree.InList):
@@ -138,6 +149,15 @@ class RestrictionFinder:
         elif isinstance(expr, tree.PrefixMatch):
             prefix = tree.Call(expr.operands[1].type, expr.operands[1:], opcode={"string": "like_prefix"})
             yield from self._apply(Restriction(0, "prefix", (prefix,)), expr.operands[0], expr.collation)
+
+    def _list_lookups(self, expr: Expr, *guard: Expr) -> Iterator[Restriction]:
+        expr = resolve(expr, self._merged)
+        if isinstance(expr, tree.Cast) and expr.opcode == _TRUTH:
+            expr = resolve(expr.operands[0], self._merged)
+        for lookup in expr.lookups if isinstance(expr, tree.Indexable) and self._finds_terms else ():
+            column, values = resolve(lookup.column, self._merged), (lookup.value, *guard)
+            if isinstance(column, ColumnRef) and column.source is self._source and all(map(self._is_known, values)):
+                yield Restriction(_NO_COLUMN, "terms", values, lookup=lookup)
 
     def _apply(self, template: Restriction, operand: Expr, collation: str | None) -> Iterator[Restriction]:
         """Yield `template` for the column that `operand` reads, if an index compares its values in the same way."""

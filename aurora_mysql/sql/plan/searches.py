@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import islice
 
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.sql.bound_tree.tree import Expr, TableSource
@@ -36,6 +37,19 @@ class Range:
 
 
 @dataclass(frozen=True, slots=True)
+class InvertedScan:
+    """Finds the rows with some terms, and with the values of `prefix` in the columns that follow the term."""
+
+    index: TableIndex
+    terms: Restriction
+    prefix: tuple[Restriction, ...]
+
+    @property
+    def is_full_text(self) -> bool:
+        return self.terms.lookup is not None and self.terms.lookup.terms == "words"
+
+
+@dataclass(frozen=True, slots=True)
 class WantedOrder:
     """The order in which a query wants a table's rows. `is_limited` means that it may stop after a few.
 
@@ -58,6 +72,8 @@ class Search:
     is_ordered: bool = False
     #: The names of the indexes that the conditions could use.
     usable: tuple[str, ...] = ()
+    #: If there are any, `scans` has the whole primary key, of which only the rows that one of these finds are read.
+    inverted: tuple[InvertedScan, ...] = ()
 
     @property
     def index(self) -> TableIndex:
@@ -73,7 +89,20 @@ class Search:
 
     @property
     def is_restricted(self) -> bool:
-        return all(one.restrictions for one in self.ranges)
+        return bool(self.inverted) or all(one.restrictions for one in self.ranges)
+
+    @property
+    def is_narrow(self) -> bool:
+        return bool(self.inverted) or all(one.is_narrow for one in self.ranges)
+
+    @property
+    def index_names(self) -> list[str]:
+        indexes = [one.index for one in self.inverted] or [index for index, _ in self.scans]
+        return list(dict.fromkeys(index.name for index in indexes))
+
+    def list_restrictions(self) -> Iterator[Restriction]:
+        yield from (one for each in self.ranges for one in each.restrictions)
+        yield from (one for each in self.inverted for one in (each.terms, *each.prefix))
 
     @property
     def has_unique_keys(self) -> bool:
@@ -110,7 +139,7 @@ class Search:
             return [], True
         index = self.index if len(self.scans) == 1 else describe_indexes(self.table).ordered[0]
         has_equality_keys = describe_indexes(self.table).ordered[0].number != 0
-        if has_equality_keys and (len(self.scans) > 1 or index.number == 0):
+        if has_equality_keys and (len(self.scans) > 1 or index.number == 0 or self.inverted):
             return [], False
         order, fixed = list[tuple[int, bool]](), self.fixed
         for position in (at for at in index.positions if at not in fixed):
@@ -139,7 +168,8 @@ def choose_search(
     searches = [Search(table, ((index, (_match(index, common),)),)) for index in indexes]
     if alternatives:
         searches += _list_unions(table, indexes, [[*common, *more] for more in alternatives])
-    usable = tuple(dict.fromkeys(index.name for one in searches if one.is_restricted for index, _ in one.scans))
+    searches += _list_inverted(source, common, alternatives)
+    usable = tuple(dict.fromkeys(name for one in searches if one.is_restricted for name in one.index_names))
     searches = [_apply_order(search, wanted_order) for search in searches]
     may_scan = wanted_order.is_limited or wanted_order.for_groups
     searches = [one for one in searches if one.is_restricted or (one.is_ordered and (may_scan or one.index.is_primary))]
@@ -160,14 +190,22 @@ def rank_search(search: Search, condition_count: int, wanted_order: WantedOrder)
         search.is_one_row,
         search.has_unique_keys,
         stops_early and len(used) >= condition_count,
-        all(one.is_narrow for one in ranges),
+        search.is_narrow,
         stops_early,
-        min(_weigh(search.table, one) for one in ranges),
+        min(
+            [_weigh_inverted(search.table, one) for one in search.inverted]
+            or [_weigh(search.table, one) for one in ranges]
+        ),
         -len(ranges),
         search.is_ordered,
         search.index.is_primary,
         len(search.fixed) - search.index.declared,
     )
+
+
+def _weigh_inverted(table: Table, scan: InvertedScan) -> float:
+    """Weigh a term a little less than a value of a column. A full-text search reads its words' entries anyway."""
+    return (1.5 if scan.is_full_text else 0.9) + _weigh(table, Range(scan.prefix))
 
 
 def _weigh(table: Table, searched: Range) -> float:
@@ -210,6 +248,23 @@ def _list_unions(table: Table, indexes: Sequence[TableIndex], alternatives: Sequ
         chosen.setdefault(index, []).append(matches[index][number])
     if len(chosen) > 1:
         yield Search(table, tuple((index, tuple(ranges)) for index, ranges in chosen.items()))
+
+
+def _list_inverted(source: TableSource, common: Alternative, alternatives: Sequence[Alternative]) -> Iterator[Search]:
+    """Yield a search for each lookup that every row passes, and one for a lookup from each alternative."""
+    known = describe_indexes(source.table)
+
+    def list_scans(restrictions: Alternative) -> Iterator[InvertedScan]:
+        for one in restrictions:
+            declared = one.lookup and one.lookup.inverted
+            if declared and declared.visible and declared.name.lower() not in source.ignored_indexes:
+                index = known.inverted[declared.name]
+                yield InvertedScan(index, one, _match(index, [*restrictions, *common]).prefix)
+
+    choices = [(scan,) for scan in list_scans(common)]
+    union = tuple(scan for one in alternatives for scan in islice(list_scans(one), 1))
+    for scans in [*choices, union] if union and len(union) == len(alternatives) else choices:
+        yield Search(source.table, ((known.ordered[0], (Range(),)),), inverted=scans)
 
 
 def _apply_order(search: Search, wanted_order: WantedOrder) -> Search:

@@ -25,6 +25,8 @@ from aurora_mysql.sql.result import Value
 
 #: DuckDB scans a larger table faster.
 MAX_SCANNED_ROWS = 3000
+#: A query with an inverted index may do this much work, which is enough for about 100,000 short rows.
+_MAX_TERM_WORK = 30_000_000
 
 
 async def try_run(
@@ -38,7 +40,8 @@ async def try_run(
     """Run a program as a plain read, or with `latest` on the newest rows."""
     if program is None:
         return None
-    if program.native.should_skip():
+    has_terms = any([use.has_terms for use in program.tables])
+    if not has_terms and program.native.should_skip():
         note_duckdb_reason(ctx, DuckDbReason.MANY_ROWS)
         return None
     views: list[TableView | None] = []
@@ -51,6 +54,8 @@ async def try_run(
         Attempt(program, Run(ctx, tx, params), list_literals(params), views, start_lsn),
         TimeSlice(ctx),
     )
+    if has_terms:
+        attempt.execution.set_work_limit(_MAX_TERM_WORK)
     try:
         while (request := attempt.step()) is not None:
             target, arguments = request
@@ -119,6 +124,8 @@ def list_literals(params: Sequence[Value]) -> Row:
 async def open_for_program(tx: Transaction, use: TableUse, *, latest: bool, may_scan: bool = False) -> TableView | None:
     """Return a table of a program, unless the row store lacks it. Without `may_scan`, only a small one is scanned."""
     is_scanned = use.is_scanned and not may_scan
+    if use.has_terms and not use.is_scanned and (stored := tx.engine.row_store.table(use.table.id)) is not None:
+        stored.policy.want()  # a few scans cost as much as the load
     try:
         view = await open_table(tx, use.table, latest=latest, only_if_small=use.is_scanned)
     except NotLoadedError:

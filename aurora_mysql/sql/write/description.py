@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import json
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from aurora_mysql.catalog.duckdb_schema import has_old_keys, key_collation, key_collations, needs_collation_key
-from aurora_mysql.catalog.model import HIDDEN_KEY, ColumnType, ForeignKey, Index, Table
+from aurora_mysql.catalog.duckdb_schema import has_old_keys, key_collation, key_collations, needs_collation_key, quote
+from aurora_mysql.catalog.model import HIDDEN_KEY, UNIQUE_MULTI_VALUED, ColumnType, ForeignKey, Index, Table
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES, TEXT_BYTES
-from aurora_mysql.catalog.values.multi_valued import is_multi_valued
+from aurora_mysql.catalog.values.multi_valued import describe_element_type, is_multi_valued
 from aurora_mysql.catalog.values.wide_decimal import is_wide
 from aurora_mysql.core import _native
 from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.keys import Key, make_normalizer
 from aurora_mysql.engine.ordering import MAX_BYTES
-from aurora_mysql.engine.transaction.queries import find_by_columns
+from aurora_mysql.engine.transaction.queries import find_by_columns, run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
@@ -62,8 +63,7 @@ class TableDescription:
             ],
             "has_hidden_key": table.key_columns == (HIDDEN_KEY,),
             "auto_increment": auto,
-            "unique": list(map(self._describe_unique, writer.unique)),
-            "has_multi_valued": bool(writer.multi_valued),
+            "unique": list(map(self._describe_unique, writer.claimed)),
             "checks": [
                 {"condition": condition.describe(self._programs), "accepts_null": errno != 1369}
                 for _, errno, condition in writer.checks
@@ -112,10 +112,24 @@ class TableDescription:
         return {"index": index, "call": len(self.searches) - 1}
 
     def _describe_unique(self, index: Index) -> Data:
+        if index.kind == UNIQUE_MULTI_VALUED:
+            return self._describe_unique_elements(index)
         table, is_primary = self._table, index is self._table.key_index
         key = self._describe_key(table, index.columns, None if is_primary else index)
         lookup = self._describe_lookup(table, index.columns, index, is_native=key["call"] is None and not is_primary)
-        return {"name": None if is_primary else index.name, "key": key, "lookup": lookup}
+        return {"name": None if is_primary else index.name, "key": key, "lookup": lookup, "is_multi_valued": False}
+
+    def _describe_unique_elements(self, index: Index) -> Data:
+        """Describe a multi-valued index, whose array is the first column of its key."""
+        table, layout = self._table, describe_indexes(self._table).layout
+        number, by_name = layout.inverted[index.name], {part.column.lower(): part for part in index.parts}
+        positions = layout.inversions[number].positions
+        index = replace(index, parts=tuple(by_name[table.columns[at].name.lower()] for at in positions))
+        searched = 1 if any(part.length for part in index.parts) else len(layout.indexes[number])
+        self.searches.append(partial(_find_by_element, table, positions[0]))
+        stored = describe_index(self._code, table, number, positions[:searched], is_sorted=True)
+        key, lookup = self._describe_key(table, index.columns, index), {"index": stored, "call": len(self.searches) - 1}
+        return {"name": index.name, "key": key, "lookup": lookup, "is_multi_valued": True}
 
     def _describe_parent(self, key: ForeignKey, parent: Table | None) -> Data:
         names, own = list(key.ref_columns), list(key.columns)
@@ -190,6 +204,16 @@ async def _find_by_columns(
     return await find_by_columns(tx, table, names, values, collations)
 
 
+async def _find_by_element(table: Table, position: int, tx: Transaction, values: Row) -> Sequence[Row]:
+    """Find the rows with an element in DuckDB, as all searches do until the row store has the table."""
+    if (stored := tx.engine.row_store.table(table.id)) is not None:
+        stored.policy.want()
+        await tx.engine.row_store.load(stored)
+    names, array = ", ".join(quote(column.name) for column in table.columns), quote(table.columns[position].name)
+    sql = f"SELECT {names} FROM {table.physical_name} WHERE json_contains({array}, CAST($1 AS VARCHAR))"
+    return (await run_query(tx, sql, values[:1], tables=[table], latest=True)).rows
+
+
 def _describe_storage(declared: ColumnType, settings: SessionSettings) -> Data:
     """Return the `Storage` with which the core converts the usual values of a column."""
     name, scale = declared.name, declared.scale or 0
@@ -211,7 +235,11 @@ def _describe_storage(declared: ColumnType, settings: SessionSettings) -> Data:
         storage = {"Enum": [one for one in declared.values if one.encode(errors="replace").decode() == one]}
     elif name == "bit":
         storage = {"Bit": length}
-    elif name == "date" or (name == "json" and not is_multi_valued(declared)):
+    elif is_multi_valued(declared):
+        storage = {"Elements": describe_element_type(declared)}
+    elif name in ("point", "geometry"):
+        storage = {"Point": declared.srid}
+    elif name in ("date", "json"):
         storage = name.title()
     elif name in ("datetime", "timestamp"):
         rounds = not settings.date_rules.truncates_fractions

@@ -27,7 +27,6 @@ from aurora_mysql.sql.row_expressions.row_expression import RowExpression, set_l
 from aurora_mysql.sql.write import cascaded_rows, foreign_keys
 from aurora_mysql.sql.write.description import describe_table
 from aurora_mysql.sql.write.large_json import is_large_json, parse_json_in_thread
-from aurora_mysql.sql.write.multi_valued_keys import refuse_shared_elements
 from aurora_mysql.sql.write.plan import WritePlan
 from aurora_mysql.sql.write.table_writer import TableWriter, is_ignorable
 
@@ -159,12 +158,6 @@ class RowWriter:
         row = await find_unique(self.tx, table, index, value, is_only_own=is_free)
         return () if row is None else (row,)
 
-    async def _on_find_shared_element(self, writer: TableWriter, row: Row) -> Rows:
-        for number, key in enumerate(writer.multi_valued, len(writer.unique)):
-            if (existing := await key.find_conflict(self.tx, row)) is not None:
-                return (number,), existing
-        return ()
-
     async def _on_require_single_row(self, writer: TableWriter, key: Key) -> None:
         await find_duplicated_keys(self.tx, writer.table)
         self.tx.refuse_duplicated(writer.table, key)
@@ -244,17 +237,16 @@ class RowWriter:
         elif not self.ctx.origin_server_id:  # The source of a replicated change has already accepted the row.
             await cascaded_rows.check(writer, number, row, self.ctx, self.tx)
 
-    async def _on_refuse_shared_elements(self, writer: TableWriter, old: Row, new: Row) -> None:
-        await refuse_shared_elements(writer.multi_valued, self.tx, old, new)
-
     async def _on_refuse_duplicate(self, writer: TableWriter, number: int, row: Row) -> NoReturn:
-        raise writer.build_duplicate_error([*writer.unique, *(key.index for key in writer.multi_valued)][number], row)
+        raise writer.build_duplicate_error(writer.claimed[number], row)
 
     async def _on_refuse_cascaded_duplicate(
         self, parent: TableWriter, number: int, unique: int, parent_row: Row, row: Row
     ) -> NoReturn:
         child, _ = describe_table(parent, self.ctx).children[number]
-        raise cascaded_rows.build_duplicate_error(parent.table, parent_row, child, child.unique_indexes[unique], row)
+        raise cascaded_rows.build_duplicate_error(
+            parent.table, parent_row, child, parent.get_child(child.id, self.ctx).claimed[unique], row
+        )
 
     async def _on_refuse_orphan(self, writer: TableWriter, number: int, row: Row) -> NoReturn:
         key = writer.table.foreign_keys[number]

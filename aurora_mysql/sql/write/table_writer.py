@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Index, Table
+from aurora_mysql.catalog.model import HIDDEN_KEY, UNIQUE_MULTI_VALUED, Column, Index, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.catalog.values.converters import Converter, converter, render_key
 from aurora_mysql.catalog.values.implicit_default import implicit_default, replace_null
@@ -31,7 +31,6 @@ from aurora_mysql.sql.routines.triggers import TableTriggers
 from aurora_mysql.sql.row_expressions.row_expression import PYTHON_ONLY, RowExpression
 from aurora_mysql.sql.row_expressions.stored_expressions import parse_default_literal, parse_stored_expression
 from aurora_mysql.sql.values.truth import is_true
-from aurora_mysql.sql.write.multi_valued_keys import multi_valued_keys
 
 #: IGNORE turns these into warnings and skips the row (or, for conversions, stores the nearest value).
 IGNORABLE = frozenset((1048, 1062, 1216, 1217, 1364, 1369, 1451, 1452, 1526, 1748, 3819))
@@ -64,7 +63,8 @@ class TableWriter:
         self.auto = table.auto_increment_column
         self.auto_position = None if self.auto is None else table.position[self.auto.name.lower()]
         self.unique = table.unique_indexes
-        self.multi_valued = multi_valued_keys(table)
+        #: The indexes whose values the row writer claims, in the order of their numbers.
+        self.claimed = (*self.unique, *(index for index in table.indexes if index.kind == UNIQUE_MULTI_VALUED))
         self._positions = {
             i.name: [table.position[c.lower()] for c in i.columns]
             for i in (*table.indexes, *self.unique)

@@ -15,6 +15,8 @@ from aurora_mysql.sql.bind.clauses.order import (
     order_terms,
 )
 from aurora_mysql.sql.bind.clauses.row_order import Order
+from aurora_mysql.sql.bind.operations.conversions import make_order_term
+from aurora_mysql.sql.bind.operations.nodes import get_bound
 from aurora_mysql.sql.bind.protocols import QueryTranslator
 from aurora_mysql.sql.bind.subqueries import NAMELESS
 from aurora_mysql.sql.bound_tree.query_tree import Select
@@ -70,7 +72,9 @@ def translate_order(
     if group is None and scope.window_order:
         return Order(scope.window_terms, tuple(scope.window_order))
     is_shown = not node.meta.get(NAMELESS) or node.args.get("limit")
-    return Order(terms=tuple(scope.relevance)) if group is None and is_shown else Order()
+    if scope.relevance is None or group is not None or not is_shown:
+        return Order()
+    return Order((make_order_term(get_bound(scope.relevance), descends=True),), (f"{scope.relevance.sql} DESC",))
 
 
 def break_ties(

@@ -8,7 +8,7 @@ from decimal import Decimal
 
 from sqlglot import exp
 
-from aurora_mysql.sql.bind.operations import aggregates, functions, operators, predicates
+from aurora_mysql.sql.bind.operations import aggregates, functions, index_lookups, operators, predicates
 from aurora_mysql.sql.bind.operations.nodes import NoRowFormError, constant, relabel, require
 from aurora_mysql.sql.bind.operations.site import Site
 from aurora_mysql.sql.bound_tree import tree
@@ -43,6 +43,7 @@ _RULES: dict[type, Callable[[Site], Expr]] = {
     exp.Between: predicates.bind_between,
     exp.In: predicates.bind_in,
     exp.Exists: predicates.bind_exists,
+    exp.MatchAgainst: index_lookups.bind_match,
     exp.Window: aggregates.bind_window,
     exp.Boolean: lambda site: constant(int(site.node.this)),
 }
@@ -90,7 +91,7 @@ def _apply_rule(site: Site) -> Expr:
             return tree.PythonCall(e.type, function=read)
     if site.function is None:
         raise NoRowFormError
-    return functions.bind_call(site, site.function)
+    return index_lookups.add_lookups(site, site.function.names[0], functions.bind_call(site, site.function))
 
 
 def is_volatile(site: Site) -> bool:

@@ -120,7 +120,7 @@ class ExplainPlan:
 
     async def _row(self, step: Step, tx: Transaction) -> tuple[Any, ...]:
         rows: int | None = None
-        if step.access in ("const", "eq_ref"):
+        if step.access in ("const", "eq_ref", "fulltext"):
             rows = 1
         elif step.table is not None and not step.writes_only:
             rows = await self._estimate_rows(step, step.table, tx)
@@ -186,7 +186,7 @@ def plan_explain(
     if not isinstance(ast, exp.Query):
         raise mysql_error(1064, "EXPLAIN", 1)
     ast = ast.transform(_without_assignment)
-    query = translate_for_explain(ast, plan_ctx)
+    query = translate_for_explain(ast, plan_ctx, takes_locks=ast.find(exp.Lock) is not None)
     if analyze and query[0].stored_calls:
         raise unsupported("EXPLAIN ANALYZE with stored functions")
     return ExplainPlan(plan_ctx.services, query, "TREE" if analyze and form == "TRADITIONAL" else form, analyze)
@@ -266,7 +266,7 @@ def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanC
             steps[0].name, steps[0].access, steps[0].extras = None, None, ["Deleting all rows"]
 
     title = f"-> {statement_type.capitalize()}{' into' if is_insert else ''} {name}"
-    query = None if read is None else translate_for_explain(read, plan_ctx)
+    query = None if read is None else translate_for_explain(read, plan_ctx, takes_locks=True)
     return ExplainPlan(plan_ctx.services, query, form, False, title, mark_write)
 
 

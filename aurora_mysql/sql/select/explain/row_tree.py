@@ -18,6 +18,7 @@ _READS = {
     "index": "Index scan",
     "range": "Index range scan",
     "index_merge": "Index merge",
+    "fulltext": "Full-text index search",
     "ref": "Index lookup",
     "eq_ref": "Single-row index lookup",
     "const": "Single-row index lookup",
@@ -98,8 +99,8 @@ class _TreeWriter:
             )
             return _nest(f"Table scan on {source.alias}", inner)
         names = [column.name for column in search.table.columns]
-        title = f"{_READS[access]} on {source.alias} using {', '.join(index.name for index, _ in search.scans)}"
-        if search.is_restricted:
+        title = f"{_READS[access]} on {source.alias} using {', '.join(search.index_names)}"
+        if search.is_restricted and not search.inverted:
             title += " " + " or ".join(f"({self._format_range(one, names)})" for one in search.ranges)
         return [f"-> {title}{' (reverse)' * (search.backwards and not search.is_one_row)}"]
 
@@ -139,7 +140,7 @@ class _TreeWriter:
                 return f"{source.alias}.#{position + 1}".lstrip(".")
             case tree.Cast(opcode={"arithmetic": "negate"}):
                 return f"-{self._join(expr.operands)}"
-            case tree.Cast() | tree.LocalTime() | tree.CollationKey() | tree.Let() | tree.InQuery():
+            case tree.Cast() | tree.LocalTime() | tree.CollationKey() | tree.Let() | tree.InQuery() | tree.Indexable():
                 return self._format(expr.operands[-1])
             case tree.Comparison(operator=operator):
                 return f"({self._join(expr.operands, f' {operator} ')})"
@@ -165,5 +166,12 @@ def _name_operation(expr: tree.Expr) -> str:
     if isinstance(expr, tree.Call):
         (operation,) = expr.opcode.values()
         return str(operation if isinstance(operation, str) else next(iter(operation)))
-    names = {tree.PythonCall: "function", tree.CurrentTime: "now", tree.Random: "rand", tree.RollupKey: "rollup"}
+    names = {
+        tree.PythonCall: "function",
+        tree.CurrentTime: "now",
+        tree.Random: "rand",
+        tree.RollupKey: "rollup",
+        tree.Relevance: "match",
+        tree.TextSearch: "against",
+    }
     return names.get(type(expr), type(expr).__name__.lower())

@@ -44,6 +44,10 @@ class Step:
 def classify_search(search: Search, plan: BlockPlan) -> str:
     """Return MySQL's name for the kind of a search."""
     searched = search.only_range
+    if search.inverted:
+        if len(search.index_names) > 1:
+            return "index_merge"
+        return "fulltext" if search.inverted[0].is_full_text else "range"
     if len(search.scans) > 1:
         return "index_merge"
     if not search.is_restricted:
@@ -151,7 +155,9 @@ class StepLister:
         search = loop.search
         if search is not None:
             step.table, step.possible = search.table, ",".join(search.usable) or None
-        if search is not None and self._uses_indexes and (access := classify_search(search, plan)) != "ALL":
+        if search is not None and self._uses_indexes and search.inverted:
+            step.access, step.key = classify_search(search, plan), ",".join(search.index_names)
+        elif search is not None and self._uses_indexes and (access := classify_search(search, plan)) != "ALL":
             step.access, step.first_position = access, search.index.positions[0]
             step.key = ",".join(index.name for index, _ in search.scans)
             lengths = []

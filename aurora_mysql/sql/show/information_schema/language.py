@@ -6,10 +6,10 @@ from functools import cache
 from typing import Any
 
 from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.engine.inverted_indexes import STOP_WORDS
 from aurora_mysql.sql.context.services import SystemTable
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES, Effect, Variable
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
-from aurora_mysql.sql.functions.fulltext_query import STOP_WORDS
 from aurora_mysql.sql.functions.registry import UNLIMITED, Function
 from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
 from aurora_mysql.sql.parse.tokens.keywords import RESERVED, RESERVED_BY_MYSQL

@@ -3,14 +3,15 @@
 use bumpalo::Bump;
 use bumpalo::collections::Vec as ArenaVec;
 
-use super::machine::{Cursor, Execution};
+use super::candidates::Step;
+use super::machine::{Cursor, Execution, State};
 use super::plan::{CursorId, Index, Search};
 use super::ranges::encode_key;
 use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, SEARCH_WORK};
 use crate::context::{Attempt, Declined, TableSnapshot, require};
 use crate::key;
 use crate::store::record::MAX_SORT_KEY_BYTES;
-use crate::store::scan::{KeyRange, Scan};
+use crate::store::scan::{KeyRange, Scan, ScanCost};
 use crate::transaction::context::Context;
 use crate::value::{Value, Values};
 
@@ -58,6 +59,19 @@ impl<'a> TableCursor<'a> {
     }
 }
 
+impl ScanCost {
+    pub fn count_read_work(&self) -> usize {
+        self.read_time.as_micros() as usize * READ_WORK_PER_US
+    }
+}
+
+impl State<'_> {
+    /// Returns what the store has found, or declines. After an error, the event loop repeats the read and replaces the store.
+    pub fn require_found<T>(&mut self, outcome: crate::error::Result<Option<T>>) -> Attempt<T> {
+        outcome.map_err(|error| self.failure = Some(error)).ok().flatten().ok_or(Declined::NotInRowStore)
+    }
+}
+
 impl<'a> Execution<'a, '_> {
     /// Starts a search. Returns `None` if its table is not in the row store.
     pub fn open_search(&mut self, search: &'a Search) -> Attempt<Option<TableCursor<'a>>> {
@@ -82,13 +96,21 @@ impl<'a> Execution<'a, '_> {
         Ok(Some(TableCursor { ranges, source: Some((search, snapshot)), wanted, ..TableCursor::default() }))
     }
 
-    pub fn next_row(&mut self, at: CursorId) -> Attempt<Option<StoredRow<'a>>> {
-        if matches!(self.state.cursors[at], Cursor::Locking(_)) {
-            let Cursor::Locking(mut cursor) = std::mem::take(&mut self.state.cursors[at]) else { return Ok(None) };
-            let row = self.next_locked(&mut cursor);
-            self.state.cursors[at] = Cursor::Locking(cursor);
-            return row;
+    pub fn next_row(&mut self, at: CursorId) -> Attempt<Step<Option<StoredRow<'a>>>> {
+        if let Cursor::Table(_) = self.state.cursors[at] {
+            return self.next_in_ranges(at).map(Step::Done);
         }
+        let mut cursor = std::mem::take(&mut self.state.cursors[at]);
+        let step = match &mut cursor {
+            Cursor::Locking(cursor) => self.next_locked(cursor).map(Step::Done),
+            Cursor::Candidates(cursor) => self.next_candidate(cursor),
+            _ => Err(Declined::Value),
+        };
+        self.state.cursors[at] = cursor;
+        step
+    }
+
+    fn next_in_ranges(&mut self, at: CursorId) -> Attempt<Option<StoredRow<'a>>> {
         loop {
             let Cursor::Table(cursor) = &mut self.state.cursors[at] else { return Err(Declined::Value) };
             if let Some(row) = cursor.rows.get(cursor.returned) {
@@ -153,7 +175,7 @@ impl<'a> Execution<'a, '_> {
         backwards: bool,
     ) -> Attempt<&'a [StoredRow<'a>]> {
         self.state.charge(SEARCH_WORK)?;
-        let own_index = self.update_own_index(index)?;
+        let own_index = self.update_own_index(snapshot, index)?;
         let (arena, max_work, mut work) = (self.state.arena, self.state.max_work, self.state.work);
         let transaction = self.context.map(Context::transaction);
         let writes = transaction.as_ref().and_then(|it| it.writes.get(index.table)).filter(|it| it.count_rows() > 0);
@@ -168,14 +190,8 @@ impl<'a> Execution<'a, '_> {
             }
             rows.len() < limit && work <= max_work
         });
-        // After a storage error, the event loop repeats the read and replaces the store.
-        let cost = cost.unwrap_or_else(|error| {
-            self.state.failure = Some(error);
-            None
-        });
-        let cost = cost.ok_or(Declined::NotInRowStore)?;
-        work +=
-            (cost.entries - rows.len()) * SKIPPED_ENTRY_WORK + cost.read_time.as_micros() as usize * READ_WORK_PER_US;
+        let cost = self.state.require_found(cost)?;
+        work += (cost.entries - rows.len()) * SKIPPED_ENTRY_WORK + cost.count_read_work();
         let committed = rows.len();
         if let Some(writes) = writes {
             let (low, high) = match range {
@@ -208,8 +224,10 @@ impl<'a> Execution<'a, '_> {
     /// Indexes the transaction's own rows for a search of a secondary index, and returns the name of that index.
     ///
     /// The rows stay indexed even if there are too many for this statement, so a later one can succeed.
-    fn update_own_index(&mut self, index: &Index) -> Attempt<Option<[u8; 3]>> {
-        let name = [0, index.number as u8, index.parts.len() as u8];
+    pub(super) fn update_own_index(&mut self, snapshot: &TableSnapshot, index: &Index) -> Attempt<Option<[u8; 3]>> {
+        let schema = snapshot.table.schema();
+        let is_inverted = schema.get_splitter(index.number).is_some();
+        let name = [0, index.number as u8, if is_inverted { 0 } else { index.parts.len() as u8 }];
         let Some(mut transaction) = self.context.filter(|_| index.number > 0).map(Context::transaction) else {
             return Ok(None);
         };
@@ -218,7 +236,16 @@ impl<'a> Execution<'a, '_> {
             let (mut keys, mut work) = (Vec::with_capacity(changes.len()), 0);
             for (slot, change) in &changes {
                 work += ROW_WORK + change.row.len() / BYTES_PER_WORK;
-                keys.push((*slot, change.after().map(|row| self.encode_entry(index, row)).transpose()?));
+                let own_keys = match change.after() {
+                    None => Vec::new(),
+                    Some(row) if is_inverted => {
+                        let terms = schema.compute_keys(index.number, row).map_err(|_| Declined::Value)?;
+                        work += terms.iter().count() * ROW_WORK;
+                        terms.iter().map(<[u8]>::to_vec).collect()
+                    }
+                    Some(row) => vec![self.encode_entry(index, row)?],
+                };
+                keys.push((*slot, own_keys));
                 if work > MAX_WORK {
                     break;
                 }

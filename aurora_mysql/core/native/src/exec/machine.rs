@@ -10,11 +10,13 @@ use bumpalo::Bump;
 
 use super::access::TableCursor;
 use super::buffer::Buffer;
+use super::candidates::{CandidateCursor, Step};
 use super::functions::{Environment, Zone};
 use super::locking::{LockingCursor, SuppliedRows};
 use super::plan::{
     BufferId, CallId, Code, CollationId, CursorId, Instruction, KeyPart, Label, RESULT, Register, Search, Test,
 };
+use super::text_search;
 use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, compare, temporal};
 use crate::collation::Collation;
 use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot, require};
@@ -87,6 +89,7 @@ pub enum Cursor<'a> {
     Closed,
     Table(TableCursor<'a>),
     Locking(Box<LockingCursor<'a>>),
+    Candidates(Box<CandidateCursor<'a>>),
     /// The number of the next row.
     Buffer(BufferId, usize),
 }
@@ -118,6 +121,7 @@ pub struct State<'a> {
     /// The snapshot of each table of the program, unless it is not in the row store.
     pub snapshots: Vec<Option<TableSnapshot>>,
     pub supplied: Option<SuppliedRows<'a>>,
+    pub text_searches: Vec<text_search::TextSearch<'a>>,
     position: usize,
     pub start_time_us: Option<i64>,
     pub work: usize,
@@ -154,6 +158,7 @@ impl<'a> State<'a> {
             buffers: std::iter::repeat_with(Buffer::default).take(code.buffer_count).collect(),
             snapshots,
             supplied: None,
+            text_searches: Vec::new(),
             position: code.labels[0],
             start_time_us: None,
             work: 0,
@@ -193,6 +198,12 @@ impl<'a> State<'a> {
     /// Continues at the label of `OnFailure`, and returns false if there is none.
     pub fn recover(&mut self) -> bool {
         self.on_failure.take().inspect(|&label| self.position = self.program.code.labels[label]).is_some()
+    }
+
+    /// Returns the request that lets other sessions run.
+    fn pause(&mut self) -> Request<'a> {
+        self.next_pause = self.work + MAX_WORK;
+        Request { call: None, arguments: &[], destination: Destination::Search }
     }
 
     pub fn decode(&self, data: &'a [u8]) -> Row<'a> {
@@ -290,7 +301,7 @@ impl<'a> Execution<'a, '_> {
             state.position += 1;
             let request =
                 |call: &CallId, arguments, destination| self::Request { call: Some(*call), arguments, destination };
-            let mut jump = None;
+            let (mut jump, mut is_unfinished) = (None, false);
             match instruction {
                 Copy(to, from) => state.registers[*to] = state.registers[*from],
                 Increment(to, step) => {
@@ -338,8 +349,8 @@ impl<'a> Execution<'a, '_> {
                 }
 
                 Jump(label) if state.work > state.next_pause => {
-                    (state.position, state.next_pause) = (code.labels[*label], state.work + MAX_WORK);
-                    return Ok(Some(self::Request { call: None, arguments: &[], destination: Destination::Search }));
+                    state.position = code.labels[*label];
+                    return Ok(Some(state.pause()));
                 }
                 Jump(label) => jump = Some(label),
                 JumpIf(test, register, label) => jump = passes(*test, state.registers[*register])?.then_some(label),
@@ -356,9 +367,28 @@ impl<'a> Execution<'a, '_> {
                 }
                 LockMatch(cursor, label) => jump = (!self.lock_match(*cursor)?).then_some(label),
                 NextRow(cursor, first, width, label) => match self.next_row(*cursor)? {
-                    Some(row) => self.load(*first, *width, row.data),
-                    None => jump = Some(label),
+                    Step::Done(Some(row)) => self.load(*first, *width, row.data),
+                    Step::Done(None) => jump = Some(label),
+                    Step::Unfinished => is_unfinished = true,
                 },
+                TextSearch(to, index, mode, from, refusal) => match state.registers[*from] {
+                    Value::Text(text) | Value::Bytes(text) => match self.prepare_text_search(index, *mode, text)? {
+                        Step::Done(Some(number)) => self.state.registers[*to] = Value::Int(number as i128),
+                        Step::Done(None) => {
+                            return Ok(Some(request(
+                                refusal,
+                                self.state.collect(&[*from]),
+                                Destination::Register(*to),
+                            )));
+                        }
+                        Step::Unfinished => is_unfinished = true,
+                    },
+                    other => state.registers[*to] = other.is_null().then_some(other).ok_or(Declined::Value)?,
+                },
+                Relevance(to, search, columns) => {
+                    let (search, columns) = (state.registers[*search], state.collect(columns));
+                    self.state.registers[*to] = self.rank(search, columns)?;
+                }
 
                 Clear(buffer) => state.buffers[*buffer] = Buffer::default(),
                 Append(buffer, registers) => {
@@ -383,6 +413,11 @@ impl<'a> Execution<'a, '_> {
             }
             if let Some(label) = jump {
                 self.state.position = code.labels[*label];
+            } else if is_unfinished {
+                self.state.position -= 1;
+                if self.state.work > self.state.next_pause {
+                    return Ok(Some(self.state.pause()));
+                }
             }
         }
     }
@@ -391,6 +426,7 @@ impl<'a> Execution<'a, '_> {
     fn seek(&mut self, at: CursorId, search: &'a Search) -> Attempt<Option<Request<'a>>> {
         let opened = match &search.locking {
             Some(locking) => self.open_locking(search, locking)?.map(|cursor| Cursor::Locking(Box::new(cursor))),
+            None if !search.inverted.is_empty() => Some(Cursor::Candidates(Box::new(self.open_inverted(search)?))),
             None => self.open_search(search)?.map(Cursor::Table),
         };
         if let Some(cursor) = opened {

@@ -5,6 +5,7 @@
 
 mod access;
 mod buffer;
+mod candidates;
 mod compare;
 pub mod decimal;
 pub mod functions;
@@ -15,6 +16,7 @@ pub mod output;
 pub mod plan;
 pub mod ranges;
 pub mod temporal;
+mod text_search;
 mod window;
 
 pub use access::StoredRow;

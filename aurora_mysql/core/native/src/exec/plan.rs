@@ -7,6 +7,7 @@ use serde::Deserialize;
 
 use super::functions::Function;
 use crate::ids::TableId;
+use crate::inverted::text_query::Mode as TextMode;
 use crate::locks::mode::Mode;
 use crate::value::Kind;
 
@@ -70,6 +71,10 @@ pub enum Instruction {
     NextRow(CursorId, Register, usize, Label),
     /// Follows the conditions of a locking search. Jumps if SKIP LOCKED passes over the cursor's row.
     LockMatch(CursorId, Label),
+    /// Prepares the search of a full-text index for a string, and returns its number. The call reports an invalid string.
+    TextSearch(Register, Box<Index>, TextMode, Register, CallId),
+    /// Ranks the columns of a row for the search with this number.
+    Relevance(Register, Register, Vec<Register>),
 
     Clear(BufferId),
     Append(BufferId, Vec<Register>),
@@ -143,6 +148,8 @@ pub struct KeyPart {
 #[derive(Deserialize)]
 pub struct Search {
     pub scans: Vec<IndexScan>,
+    /// If there are any, their union takes the place of `scans`, in the order of the stored key.
+    pub inverted: Vec<InvertedScan>,
     pub backwards: bool,
     /// The query probably stops after this many rows.
     pub wanted: Option<Register>,
@@ -186,6 +193,33 @@ pub enum OnConflict {
 pub struct IndexScan {
     pub index: Index,
     pub ranges: Vec<Range>,
+}
+
+/// Finds at least the rows of an inverted index that pass a condition on `value`.
+#[derive(Deserialize)]
+pub struct InvertedScan {
+    /// Its parts are the columns that follow the term.
+    pub index: Index,
+    pub terms: Terms,
+    pub value: Register,
+    pub prefix: Vec<Choices>,
+    /// Unless this is true, rows without the terms may pass too, and the execution declines.
+    pub guard: Option<Register>,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Terms {
+    /// The value is an array of stored elements.
+    AnyElement,
+    AllElements,
+    /// The value is the number of a full-text search.
+    Words,
+    /// The value is a geometry whose box meets that of the row.
+    Region {
+        srid: u32,
+        is_geographic: bool,
+    },
 }
 
 /// Gives the values of the first columns, and limits the next one.

@@ -5,6 +5,7 @@ mod convert;
 mod core;
 mod counters;
 mod execution;
+mod full_text;
 mod journal;
 mod literals;
 mod locks;
@@ -46,6 +47,7 @@ mod _native {
         core::Core,
         counters::Counters,
         execution::Execution,
+        full_text::{TextQuery, Tokenizer},
         journal::{CopyFiles, JournalCompletions, JournalThread},
         literals::split_literals,
         locks::Locks,

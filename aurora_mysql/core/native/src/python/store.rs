@@ -12,10 +12,12 @@ use pyo3::types::{PyBytes, PyTuple};
 use super::UnstorableError;
 use super::collation::{Collation, parse_kind};
 use super::convert::{duplicate_descriptor, encode_tuple};
+use super::full_text::Tokenizer;
 use super::rows::Rows;
 use crate::columns::Column;
 use crate::error::Result;
 use crate::ids::Lsn;
+use crate::inverted::Splitter;
 use crate::store::cipher::Secret;
 use crate::store::definition::Origin;
 use crate::store::record::{IndexPart, Record, Schema};
@@ -30,10 +32,29 @@ type Batch = (usize, Vec<(PyBackedBytes, PyBackedBytes, PyBackedBytes)>);
 /// A column of an index, and the collation that orders it.
 type Part<'py> = (usize, Option<Bound<'py, Collation>>);
 
-/// The fields of a `Schema`, in the order of `StoreLayout.schema`.
-type Layout<'py> = (Vec<String>, usize, Vec<Option<(usize, Bound<'py, Collation>)>>, Vec<Vec<Part<'py>>>);
+/// The forms of `_Splitter` in `_native.pyi`.
+#[derive(FromPyObject)]
+enum Inversion<'py> {
+    Words(Bound<'py, Tokenizer>),
+    Named(String),
+}
 
-fn parse_schema((kinds, width, derived, indexes): Layout) -> PyResult<Schema> {
+fn parse_splitter(inversion: Inversion) -> PyResult<Splitter> {
+    Ok(match inversion {
+        Inversion::Words(tokenizer) => Splitter::Words(tokenizer.get().0.clone()),
+        Inversion::Named(name) => match name.as_str() {
+            "elements" => Splitter::Elements,
+            "plane" | "globe" => Splitter::Cells { is_geographic: name == "globe" },
+            _ => return Err(PyValueError::new_err("unknown kind of inverted index")),
+        },
+    })
+}
+
+/// The fields of a `Schema`, in the order of `StoreLayout.schema`.
+type Layout<'py> =
+    (Vec<String>, usize, Vec<Option<(usize, Bound<'py, Collation>)>>, Vec<Vec<Part<'py>>>, Vec<Option<Inversion<'py>>>);
+
+fn parse_schema((kinds, width, derived, indexes, splitters): Layout) -> PyResult<Schema> {
     let kinds = kinds.iter().map(|name| parse_kind(name)).collect::<PyResult<Vec<_>>>()?;
     let has_unknown_part = indexes.iter().flatten().any(|part| part.0 >= kinds.len());
     if width + derived.len() != kinds.len() || indexes.is_empty() || has_unknown_part {
@@ -45,7 +66,8 @@ fn parse_schema((kinds, width, derived, indexes): Layout) -> PyResult<Schema> {
     };
     let indexes = indexes.iter().map(|parts| parts.iter().map(convert).collect()).collect();
     let derived = derived.into_iter().map(|one| one.map(|(at, collation)| (at, collation.get().0.clone()))).collect();
-    Ok(Schema { kinds, width, derived, indexes })
+    let splitters = splitters.into_iter().map(|one| one.map(parse_splitter).transpose()).collect::<PyResult<_>>()?;
+    Ok(Schema { kinds, width, derived, indexes, splitters })
 }
 
 /// Passes the values of each row of a batch to `visit`.

@@ -3,12 +3,11 @@
 //! A schema change rewrites no record. Columns and secondary indexes have ids that survive it, and each record names its
 //! *shape*: the ids of its values and index keys. A reader supplies the columns and keys that the shape lacks.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::record::{Record, Schema, Write, measure_key};
+use super::record::{IndexKeys, Record, Schema, Write};
 use crate::error::{Error, Result};
 use crate::value::{Value, Values};
 
@@ -174,16 +173,18 @@ impl Definition {
         Some(scratch)
     }
 
-    /// Returns the record's key in a secondary index. That is `None` for a deleted row, and if it can't be computed.
-    pub fn read_index_key<'a>(&self, record: Record<'a>, number: usize) -> Option<Cow<'a, [u8]>> {
+    /// Returns the record's keys in a secondary index, or `None` if they can't be computed. A deleted row has no key.
+    pub fn read_index_keys<'a>(&self, record: Record<'a>, number: usize) -> Option<IndexKeys<'a>> {
         if record.is_deleted() {
-            return None;
+            return Some(IndexKeys::default());
         }
-        if let Some(position) = self.mappings[record.shape()].keys[number - 1] {
-            return record.index_keys().nth(position).map(Cow::Borrowed);
+        match self.mappings[record.shape()].keys[number - 1] {
+            Some(position) => record.index_keys().nth(position),
+            None => self.schema.compute_keys(number, self.read_row(record, &mut Vec::new())?).ok(),
         }
-        let (mut scratch, mut key) = (Vec::new(), Vec::with_capacity(32));
-        self.schema.compute_key(&mut key, number, self.read_row(record, &mut scratch)?).ok()?;
-        measure_key(&key).ok().map(|_| Cow::Owned(key))
+    }
+
+    pub fn has_index_key(&self, record: Record, number: usize, key: &[u8]) -> bool {
+        self.read_index_keys(record, number).is_some_and(|keys| keys.contains(key))
     }
 }

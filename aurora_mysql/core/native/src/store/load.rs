@@ -8,7 +8,7 @@ use redb::ReadableTable;
 
 use super::definition::UNINDEXABLE;
 use super::entry_buffer::EntryBuffer;
-use super::record::{Record, join_entry};
+use super::record::{Record, join_entry, split_entry};
 use super::sorter::{Run, Sorter};
 use super::trees::{DUPLICATE_KEY, TreeId, insert_entries, insert_loaded};
 use super::{Store, Table};
@@ -127,13 +127,15 @@ impl Filler {
         // No write was skipped, because a table never becomes current again.
         if self.table.is_current() {
             self.table.unbuilt.write().unwrap().clear();
+            *self.table.flushed_keys.lock().unwrap() = None;
         }
         Ok(())
     }
 
     fn collect(&mut self, key: &[u8], record: Record) -> Result<()> {
-        for (number, buffer, _) in self.entries.iter_mut().filter(|_| !record.is_deleted()) {
-            buffer.push(&join_entry(&self.table.definition.read_index_key(record, *number).ok_or(UNINDEXABLE)?, key));
+        for (number, buffer, _) in &mut self.entries {
+            let keys = self.table.definition.read_index_keys(record, *number).ok_or(UNINDEXABLE)?;
+            keys.iter().for_each(|index_key| buffer.push(&join_entry(index_key, key)));
         }
         Ok(())
     }
@@ -150,8 +152,12 @@ impl Filler {
     fn write_index(&mut self, number: usize, mut buffer: EntryBuffer, mut runs: Vec<Run>) -> Result<()> {
         let tree = TreeId(self.table.data.id, self.table.definition.get_index_id(number));
         let write = |part: EntryBuffer| {
-            let entries: Vec<_> = part.iter().collect();
-            self.store.write_table(&self.table, |transaction| insert_entries(transaction, tree, &entries))
+            self.store.write_table(&self.table, |transaction| {
+                let flushed = self.table.flushed_keys.lock().unwrap();
+                let flushed = flushed.as_ref().filter(|_| self.table.schema().get_splitter(number).is_some());
+                let is_current = |entry: &&[u8]| flushed.is_none_or(|keys| !keys.contains(split_entry(entry).1));
+                insert_entries(transaction, tree, &part.iter().filter(is_current).collect::<Vec<_>>())
+            })
         };
         let mut part = EntryBuffer::default();
         let mut accept = |entry: &[u8]| {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::definition::IndexId;
 use super::record::{Bytes, Record, join_entry};
+use super::row_count::RowCount;
 use crate::ids::Lsn;
 use crate::inline_key::InlineKey;
 
@@ -36,6 +37,8 @@ pub struct Memtable {
     pub size_bytes: usize,
     /// An older snapshot can't be served, because a version that it needs may be gone.
     pub min_lsn: Lsn,
+    /// Set once a search has needed the number of rows.
+    pub count: Option<RowCount>,
 }
 
 impl Memtable {
@@ -54,10 +57,11 @@ impl Memtable {
     /// Adds the newest version of a row, and drops those that no snapshot at or after `horizon_lsn` sees.
     pub fn insert(&mut self, key: &[u8], version: Version, horizon_lsn: Lsn) {
         self.size_bytes += estimate_bytes(key, &version);
-        for (id, entry) in list_entries(&self.shapes, key, &version) {
-            *self.indexes[id].entry(entry).or_default() += 1;
-        }
+        visit_entries(&self.shapes, key, &version, |id, entry| *self.indexes[id].entry(entry).or_default() += 1);
         let versions = self.rows.entry(InlineKey::concat(&[key])).or_insert_with(|| Vec::with_capacity(1));
+        if let Some(count) = &mut self.count {
+            count.add(key, versions.last().map(|last| Record(&last.record)), Record(&version.record));
+        }
         versions.push(version);
         let obsolete = versions.partition_point(|version| version.lsn <= horizon_lsn).saturating_sub(1);
         if obsolete > 0 {
@@ -79,9 +83,11 @@ impl Memtable {
     }
 }
 
-fn list_entries(shapes: &[Vec<IndexId>], key: &[u8], version: &Version) -> impl Iterator<Item = (IndexId, InlineKey)> {
+fn visit_entries(shapes: &[Vec<IndexId>], key: &[u8], version: &Version, mut visit: impl FnMut(IndexId, InlineKey)) {
     let record = Record(&version.record);
-    shapes[record.shape()].iter().copied().zip(record.index_keys().map(|index_key| join_entry(index_key, key)))
+    for (&id, keys) in shapes[record.shape()].iter().zip(record.index_keys()) {
+        keys.iter().for_each(|index_key| visit(id, join_entry(index_key, key)));
+    }
 }
 
 /// Removes the index entries of dropped versions, and returns the memory that the versions used.
@@ -94,7 +100,7 @@ fn release(
     let mut size_bytes = 0;
     for version in versions {
         size_bytes += estimate_bytes(key, &version);
-        for (id, entry) in list_entries(shapes, key, &version) {
+        visit_entries(shapes, key, &version, |id, entry| {
             let Entry::Occupied(mut count) = indexes[id].entry(entry) else {
                 unreachable!("every version has its index entries")
             };
@@ -102,12 +108,13 @@ fn release(
             if *count.get() == 0 {
                 count.remove();
             }
-        }
+        });
     }
     size_bytes
 }
 
 fn estimate_bytes(key: &[u8], version: &Version) -> usize {
-    let entries = Record(&version.record).index_keys().map(|index_key| ENTRY_BYTES + index_key.len() + key.len());
+    let measure = |index_key: &[u8]| ENTRY_BYTES + index_key.len() + key.len();
+    let entries = Record(&version.record).index_keys().map(|keys| keys.iter().map(measure).sum::<usize>());
     2 * ENTRY_BYTES + key.len() + version.record.len() + entries.sum::<usize>()
 }

@@ -16,6 +16,7 @@ pub mod file;
 pub mod load;
 mod memtable;
 pub mod record;
+mod row_count;
 pub mod save;
 pub mod scan;
 mod sorter;
@@ -153,7 +154,12 @@ impl Store {
                 listed.raise_min_lsn(newest_lsn);
                 // The definition is taken after the records, so that it knows all their shapes.
                 let table = self.tables.lock().unwrap()[&data.id].clone();
-                let mut changes = IndexChanges::new(&table.definition);
+                if data.memtable.read().unwrap().count.is_some() {
+                    self.count_rows(&table)?;
+                }
+                let keys = writes.iter().map(|(key, _)| key.clone());
+                let is_filling = table.flushed_keys.lock().unwrap().as_mut().map(|all| all.extend(keys)).is_some();
+                let mut changes = IndexChanges::new(&table.definition, is_filling);
                 for part in writes.chunks(ROWS_PER_WRITE) {
                     write_records(&transaction, data.id, &mut changes, part, data.is_loading.load(SeqCst))?;
                     if part.len() == ROWS_PER_WRITE {

@@ -4,12 +4,16 @@
 //! outdated index entries in the record that it replaces. Until then, a scan recognizes them by comparing bytes.
 //!
 //! Layout: flags, the shape (see `definition.rs`), the number of index keys, each key after its 16-bit length, and the encoded row.
+//! For an inverted index, `KEY_LIST` and a 32-bit length take the place of that length, and such keys follow in order.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
+use super::entry_buffer::EntryBuffer;
 use crate::collation::Collation;
 use crate::error::{Error, Result};
 use crate::inline_key::InlineKey;
+use crate::inverted::Splitter;
 use crate::key;
 use crate::value::{Kind, MAX_ROW_BYTES, Value, Values};
 
@@ -17,6 +21,7 @@ const DELETED: u8 = 1;
 const OVERSIZED: u8 = 2;
 /// The record comes from the table's initial load, not from a commit.
 const LOADED: u8 = 4;
+const KEY_LIST: u16 = u16::MAX;
 
 /// Strings whose sort keys agree in this many bytes are in the order of their primary keys.
 pub const MAX_SORT_KEY_BYTES: usize = 512;
@@ -44,19 +49,43 @@ impl<'a> Record<'a> {
         self.0[1].into()
     }
 
-    pub fn index_keys(self) -> impl Iterator<Item = &'a [u8]> {
+    /// Returns the record's keys in each index of its shape.
+    pub fn index_keys(self) -> impl Iterator<Item = IndexKeys<'a>> {
         let mut rest = &self.0[3..];
-        (0..self.0[2]).map(move |_| {
-            let key;
-            (key, rest) = rest[2..].split_at(u16::from_le_bytes([rest[0], rest[1]]).into());
-            key
-        })
+        (0..self.0[2]).map(move |_| IndexKeys(Cow::Borrowed(take_keys(&mut rest))))
     }
 
     /// Returns the encoded row, or `None` if it was too large to store.
     pub fn row(self) -> Option<&'a [u8]> {
-        let start = 3 + self.index_keys().map(|key| 2 + key.len()).sum::<usize>();
-        (self.0[0] & OVERSIZED == 0).then(|| &self.0[start..])
+        let mut rest = &self.0[3..];
+        (0..self.0[2]).for_each(|_| _ = take_keys(&mut rest));
+        (self.0[0] & OVERSIZED == 0).then_some(rest)
+    }
+}
+
+/// Removes the keys of one index from the start of `rest`, and returns them, each after its length.
+fn take_keys<'a>(rest: &mut &'a [u8]) -> &'a [u8] {
+    let (start, length) = match u16::from_le_bytes([rest[0], rest[1]]) {
+        KEY_LIST => (6, u32::from_le_bytes([rest[2], rest[3], rest[4], rest[5]]) as usize),
+        length => (0, 2 + usize::from(length)),
+    };
+    let keys;
+    (keys, *rest) = rest[start..].split_at(length);
+    keys
+}
+
+/// The distinct keys that a row has in one index, in ascending order. Only an inverted index has other than one.
+#[derive(Default, PartialEq)]
+pub struct IndexKeys<'a>(Cow<'a, [u8]>);
+
+impl IndexKeys<'_> {
+    pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = &*self.0;
+        std::iter::from_fn(move || (!rest.is_empty()).then(|| &take_keys(&mut rest)[2..]))
+    }
+
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.iter().any(|own| own == key)
     }
 }
 
@@ -79,6 +108,8 @@ pub struct Schema {
     pub derived: Vec<Option<(usize, Arc<Collation>)>>,
     /// Index 0 is the primary key.
     pub indexes: Vec<Vec<IndexPart>>,
+    /// For each index, how it splits its first columns into terms if it is inverted.
+    pub splitters: Vec<Option<Splitter>>,
 }
 
 pub struct IndexPart {
@@ -121,8 +152,40 @@ impl Schema {
             .try_for_each(|(part, value)| part.append(out, self.kinds[part.position], value))
     }
 
-    /// Appends the key that an encoded row has in an index.
-    pub fn compute_key(&self, out: &mut Vec<u8>, index: usize, row: &[u8]) -> Result<()> {
+    pub fn get_splitter(&self, index: usize) -> Option<&Splitter> {
+        self.splitters.get(index)?.as_ref()
+    }
+
+    /// Appends the keys of an inverted index, each after its length. `values` are those of the index's columns.
+    fn append_terms(&self, out: &mut Vec<u8>, index: usize, splitter: &Splitter, values: &[Value]) -> Result<()> {
+        let (inputs, mut suffix, mut terms) = (splitter.count_inputs(values.len()), Vec::new(), EntryBuffer::default());
+        for (part, &value) in self.indexes[index].iter().zip(values).skip(inputs) {
+            part.append(&mut suffix, self.kinds[part.position], value)?;
+        }
+        splitter.split(&values[..inputs], |term| terms.push(term));
+        let mut previous = None;
+        for term in terms.sort().filter(|&term| previous.replace(term) != Some(term)) {
+            append_framed(out, |out| {
+                out.extend(term.iter().chain(&suffix));
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns the keys that an encoded row has in an index.
+    pub fn compute_keys(&self, index: usize, row: &[u8]) -> Result<IndexKeys<'static>> {
+        let mut keys = Vec::with_capacity(32);
+        if let Some(splitter) = self.get_splitter(index) {
+            let read = |part: &IndexPart| Values(row).nth(part.position).unwrap_or(Value::Null);
+            self.append_terms(&mut keys, index, splitter, &self.indexes[index].iter().map(read).collect::<Vec<_>>())?;
+        } else {
+            append_framed(&mut keys, |out| self.compute_key(out, index, row))?;
+        }
+        Ok(IndexKeys(Cow::Owned(keys)))
+    }
+
+    fn compute_key(&self, out: &mut Vec<u8>, index: usize, row: &[u8]) -> Result<()> {
         const UNKNOWN: Error = Error::Unstorable("a key can't be computed");
         let mut equality_key = Vec::new();
         for part in &self.indexes[index] {
@@ -157,11 +220,15 @@ impl Schema {
         let count = u8::try_from(self.indexes.len() - 1).map_err(|_| Error::Unstorable("it has too many indexes"))?;
         out.extend([if is_loaded { LOADED } else { 0 }, shape, count]);
         for index in 1..self.indexes.len() {
-            out.extend([0, 0]);
+            let Some(splitter) = self.get_splitter(index) else {
+                append_framed(out, |out| self.append_key(out, index, pick(index)))?;
+                continue;
+            };
+            out.extend(KEY_LIST.to_le_bytes().into_iter().chain([0; 4]));
             let start = out.len();
-            self.append_key(out, index, pick(index))?;
-            let length = measure_key(&out[start..])?;
-            out[start - 2..start].copy_from_slice(&length.to_le_bytes());
+            self.append_terms(out, index, splitter, &pick(index).collect::<Vec<_>>())?;
+            let length = u32::try_from(out.len() - start).map_err(|_| Error::Unstorable("a row has too many keys"))?;
+            out[start - 4..start].copy_from_slice(&length.to_le_bytes());
         }
         let (start, row) = (out.len(), &values[..self.width]);
         let has_huge_strings = row.iter().map(Value::count_bytes).sum::<usize>() > MAX_ROW_BYTES;
@@ -174,6 +241,17 @@ impl Schema {
     }
 }
 
-pub fn measure_key(key: &[u8]) -> Result<u16> {
-    u16::try_from(key.len()).map_err(|_| Error::Unstorable("a key is longer than 64 KiB"))
+fn measure_key(key: &[u8]) -> Result<u16> {
+    let length = u16::try_from(key.len()).ok().filter(|&length| length != KEY_LIST);
+    length.ok_or(Error::Unstorable("a key is longer than 64 KiB"))
+}
+
+/// Appends the key that `write` appends, after its length.
+fn append_framed(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>) -> Result<()>) -> Result<()> {
+    out.extend([0, 0]);
+    let start = out.len();
+    write(out)?;
+    let length = measure_key(&out[start..])?;
+    out[start - 2..start].copy_from_slice(&length.to_le_bytes());
+    Ok(())
 }

@@ -1,6 +1,5 @@
 //! Reads ranges of an index as of an LSN, by merging the memtable with the file.
 
-use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -11,7 +10,7 @@ use redb::ReadableTable;
 
 use super::definition::Definition;
 use super::file::READ_TIME;
-use super::memtable::{Memtable, find_visible};
+use super::memtable::{Memtable, Version, find_visible};
 use super::record::{IndexPart, Record, split_entry};
 use super::trees::{Tree, TreeId};
 use super::{Store, Table};
@@ -100,7 +99,20 @@ impl Store {
         if !table.is_built(scan.index) {
             return self.visit_longer_index(table, scan, accept);
         }
-        self.visit_records(table, scan, |key, _, row| accept(key, row))
+        self.visit_records(table, scan, true, |key, _, row| accept(key, row))
+    }
+
+    /// Like `visit`, but passes the entries of an inverted index, and reads no row from the file.
+    pub fn visit_entries(
+        &self,
+        table: &Table,
+        scan: &Scan,
+        mut accept: impl FnMut(&[u8]) -> bool,
+    ) -> Result<Option<ScanCost>> {
+        if !table.is_built(scan.index) || table.schema().get_splitter(scan.index).is_none() {
+            return Ok(None);
+        }
+        self.visit_records(table, scan, false, |entry, _, _| accept(entry))
     }
 
     /// Serves a scan of an unbuilt index from one that has the same leading columns and was used for such scans before.
@@ -113,16 +125,19 @@ impl Store {
         let (indexes, wanted) = (&table.schema().indexes, &table.schema().indexes[scan.index]);
         let extends =
             |parts: &[IndexPart]| parts.len() > wanted.len() && wanted.iter().zip(parts).all(|(a, b)| a.is_same(b));
-        let Some(index) = (1..indexes.len()).find(|&other| table.is_built(other) && extends(&indexes[other])) else {
+        let is_plain = |number: usize| table.schema().get_splitter(number).is_none();
+        let serves = |&other: &usize| table.is_built(other) && is_plain(other) && extends(&indexes[other]);
+        let Some(index) = (1..indexes.len()).find(serves).filter(|_| is_plain(scan.index)) else {
             return Ok(None);
         };
         let (mut found, mut size_bytes, mut is_complete) = (Vec::new(), 0, true);
         let whole = Scan { index, offset: 0, limit: usize::MAX, ..*scan };
-        let cost = self.visit_records(table, &whole, |key, record, row| {
-            let index_key = table.definition.read_index_key(record, scan.index);
+        let cost = self.visit_records(table, &whole, true, |key, record, row| {
+            let keys = table.definition.read_index_keys(record, scan.index).unwrap_or_default();
+            let index_key = keys.iter().next().map(<[u8]>::to_vec);
             size_bytes += key.len() + row.len();
             is_complete = index_key.is_some() && size_bytes <= MAX_RESULT_BYTES;
-            found.push((index_key.map(Cow::into_owned), key.to_vec(), row.to_vec()));
+            found.push((index_key, key.to_vec(), row.to_vec()));
             is_complete
         })?;
         if cost.is_none() || !is_complete || (scan.ranges.len() > 1 && !scan.sort_by_key) {
@@ -137,6 +152,7 @@ impl Store {
         &self,
         table: &Table,
         scan: &Scan,
+        reads_rows: bool,
         accept: impl FnMut(&[u8], Record, &[u8]) -> bool,
     ) -> Result<Option<ScanCost>> {
         let (data, definition) = (&table.data, &table.definition);
@@ -156,6 +172,7 @@ impl Store {
         let mut reader = Reader {
             scan,
             definition,
+            reads_rows,
             scratch: Vec::new(),
             memtable: &memtable,
             rows: rows.as_deref(),
@@ -179,6 +196,8 @@ impl Store {
 struct Reader<'a, F> {
     scan: &'a Scan<'a>,
     definition: &'a Definition,
+    /// Otherwise, `accept` gets each index entry in place of the primary key, without a record.
+    reads_rows: bool,
     /// Holds a row whose record has an earlier shape.
     scratch: Vec<u8>,
     memtable: &'a Memtable,
@@ -204,12 +223,32 @@ impl<F: FnMut(&[u8], Record, &[u8]) -> bool> Reader<'_, F> {
             }
             KeyRange::Between(low, high) => {
                 let recent = &memtable.indexes[self.definition.get_index_id(scan.index)];
-                merge(recent, self.index, low..high, scan.backwards, |entry, _, _| {
+                merge(recent, self.index, low..high, scan.backwards, |entry, _, stored| {
                     let (index_key, key) = split_entry(entry);
-                    self.look_up(key, Some(index_key))
+                    if self.reads_rows {
+                        self.look_up(key, Some(index_key))
+                    } else {
+                        self.pass(entry, stored.is_some())
+                    }
                 })
             }
         }
+    }
+
+    fn count_entry(&mut self) -> Step {
+        self.examined += 1;
+        if self.examined > MAX_ENTRIES || READ_TIME.get() > self.max_read_time { Err(Stop::Declined) } else { Ok(()) }
+    }
+
+    /// Passes on an entry of an inverted index. One that `is_stored` is valid unless the memtable has replaced its row.
+    fn pass(&mut self, entry: &[u8], is_stored: bool) -> Step {
+        self.count_entry()?;
+        let (index_key, key) = split_entry(entry);
+        let version = self.memtable.rows.get(key).and_then(|versions| find_visible(versions, self.scan.lsn));
+        let has_key =
+            |version: &Version| self.definition.has_index_key(Record(&version.record), self.scan.index, index_key);
+        let continues = !version.map_or(is_stored, has_key) || (self.accept)(entry, Record::TOMBSTONE, &[]);
+        if continues { Ok(()) } else { Err(Stop::LimitReached) }
     }
 
     fn look_up(&mut self, key: &[u8], index_key: Option<&[u8]>) -> Step {
@@ -222,13 +261,10 @@ impl<F: FnMut(&[u8], Record, &[u8]) -> bool> Reader<'_, F> {
 
     /// Adds a record to the result, unless it is deleted or was reached through the entry of another version.
     fn examine(&mut self, key: &[u8], record: Option<&[u8]>, index_key: Option<&[u8]>) -> Step {
-        self.examined += 1;
-        if self.examined > MAX_ENTRIES || READ_TIME.get() > self.max_read_time {
-            return Err(Stop::Declined);
-        }
+        self.count_entry()?;
         let record = record.map_or(Record::TOMBSTONE, Record);
-        let is_outdated = || self.definition.read_index_key(record, self.scan.index).as_deref() != index_key;
-        if record.is_deleted() || (index_key.is_some() && is_outdated()) {
+        let is_outdated = |index_key| !self.definition.has_index_key(record, self.scan.index, index_key);
+        if record.is_deleted() || index_key.is_some_and(is_outdated) {
             return Ok(());
         }
         if self.skipped < self.scan.offset {

@@ -33,6 +33,9 @@ pub struct Table {
     pub definition: Definition,
     /// The indexes that scans must not use yet.
     pub(super) unbuilt: RwLock<BTreeSet<IndexId>>,
+    /// While an inverted index is being filled, the primary keys that flushes have written. Those flushes write all of
+    /// their entries and the filler none, so the index has no outdated entry, and a search can count without the rows.
+    pub(super) flushed_keys: Mutex<Option<BTreeSet<InlineKey>>>,
     is_replaced: AtomicBool,
 }
 
@@ -46,7 +49,12 @@ impl Table {
     }
 
     fn over(data: Arc<TableData>, definition: Definition) -> Self {
-        Self { data, unbuilt: definition.history.unbuilt.clone().into(), definition, is_replaced: false.into() }
+        let unbuilt = definition.history.unbuilt.clone();
+        let is_unfilled = |id| data.is_loading.load(SeqCst) || unbuilt.contains(&id);
+        let mut indexes = definition.list_index_ids().zip(&definition.schema.splitters);
+        let flushed_keys = indexes.any(|(id, it)| it.is_some() && is_unfilled(id)).then(BTreeSet::new).into();
+        drop(indexes);
+        Self { data, unbuilt: unbuilt.into(), flushed_keys, definition, is_replaced: false.into() }
     }
 
     /// Returns the next definition of the same rows, which snapshots from `lsn` on may read.

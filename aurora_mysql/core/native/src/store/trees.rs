@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, TableDefinition, TableError, TableHandle, WriteTransaction};
 
 use super::definition::{Definition, IndexId};
-use super::record::{Bytes, Record, join_entry};
+use super::record::{Bytes, Record, join_entry, split_entry};
 use crate::error::{Error, Result};
 use crate::inline_key::InlineKey;
 
@@ -81,21 +81,30 @@ type EntryChange = (InlineKey, bool);
 pub struct IndexChanges<'a> {
     definition: &'a Definition,
     by_index: Vec<Vec<EntryChange>>,
+    /// The inverted indexes may lack the entries of replaced records.
+    is_filling: bool,
 }
 
 impl<'a> IndexChanges<'a> {
-    pub fn new(definition: &'a Definition) -> Self {
-        Self { definition, by_index: vec![Vec::new(); definition.schema.indexes.len() - 1] }
+    pub fn new(definition: &'a Definition, is_filling: bool) -> Self {
+        Self { definition, by_index: vec![Vec::new(); definition.schema.indexes.len() - 1], is_filling }
     }
 
     /// A record whose key can't be computed has no entry. It fails the index's build unless it is replaced before.
     fn replace(&mut self, key: &[u8], old: Record, new: Record) {
         for (changes, number) in self.by_index.iter_mut().zip(1..) {
-            let [old_key, new_key] = [old, new].map(|record| self.definition.read_index_key(record, number));
-            if old_key != new_key {
-                changes.extend(old_key.map(|index_key| (join_entry(&index_key, key), false)));
-                changes.extend(new_key.map(|index_key| (join_entry(&index_key, key), true)));
+            let [old, new] = [old, new].map(|it| self.definition.read_index_keys(it, number).unwrap_or_default());
+            let writes_all = self.is_filling && self.definition.schema.get_splitter(number).is_some();
+            let mut old_keys = old.iter().peekable();
+            for index_key in new.iter() {
+                while let Some(removed) = old_keys.next_if(|&old_key| old_key < index_key) {
+                    changes.push((join_entry(removed, key), false));
+                }
+                if old_keys.next_if_eq(&index_key).is_none() || writes_all {
+                    changes.push((join_entry(index_key, key), true));
+                }
             }
+            changes.extend(old_keys.map(|removed| (join_entry(removed, key), false)));
         }
     }
 
@@ -104,11 +113,12 @@ impl<'a> IndexChanges<'a> {
             changes.sort_unstable();
             let mut tree = TreeId(table, self.definition.get_index_id(number)).open(transaction)?;
             let (inside, after) = split_at_end(&tree, &changes, |change| &change.0)?;
-            for (entry, is_inserted) in inside {
-                if *is_inserted {
-                    tree.insert(&**entry, &[][..])?;
-                } else {
-                    tree.remove(&**entry)?;
+            // New rows add runs of entries to the frequent terms of an inverted index.
+            for run in inside.chunk_by(|one, next| one.1 && next.1 && split_entry(&one.0).0 == split_entry(&next.0).0) {
+                match run {
+                    [(entry, false)] => drop(tree.remove(&**entry)?),
+                    [(entry, true)] => drop(tree.insert(&**entry, &[][..])?),
+                    _ => insert_missing(&mut tree, run, |(entry, _)| (entry, &[]), |_| Ok(()))?,
                 }
             }
             append(&mut tree, after.iter().filter(|change| change.1).map(|(entry, _)| (&**entry, &[][..])))?;
@@ -135,7 +145,7 @@ pub fn append<'a>(tree: &mut TreeMut, entries: impl Iterator<Item = (&'a [u8], &
 ///
 /// One cursor serves each run of items between two existing keys. That is several times as fast as single insertions.
 fn insert_missing<T>(
-    mut tree: TreeMut,
+    tree: &mut TreeMut,
     mut items: &[T],
     split: impl Fn(&T) -> (&[u8], &[u8]),
     check: impl Fn(&[u8]) -> Result<()>,
@@ -155,7 +165,7 @@ fn insert_missing<T>(
 }
 
 pub fn insert_entries(transaction: &WriteTransaction, id: TreeId, entries: &[&[u8]]) -> Result<()> {
-    insert_missing(id.open(transaction)?, entries, |entry| (entry, &[]), |_| Ok(()))
+    insert_missing(&mut id.open(transaction)?, entries, |entry| (entry, &[]), |_| Ok(()))
 }
 
 pub const DUPLICATE_KEY: Error = Error::Unstorable("several rows have the same primary key");
@@ -163,7 +173,7 @@ pub const DUPLICATE_KEY: Error = Error::Unstorable("several rows have the same p
 /// Writes loaded records with distinct, ascending keys. They never replace a committed one.
 pub fn insert_loaded(transaction: &WriteTransaction, table: u64, writes: &[(&[u8], &[u8])]) -> Result<()> {
     let check = |existing: &[u8]| if Record(existing).is_loaded() { Err(DUPLICATE_KEY) } else { Ok(()) };
-    insert_missing(TreeId(table, 0).open(transaction)?, writes, |write| *write, check)
+    insert_missing(&mut TreeId(table, 0).open(transaction)?, writes, |write| *write, check)
 }
 
 /// Writes committed records with distinct, ascending keys, and adds what the indexes need to `changes`.

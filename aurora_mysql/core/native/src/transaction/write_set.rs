@@ -34,16 +34,16 @@ pub type Slot = u32;
 #[derive(Default)]
 struct OwnIndex {
     entries: BTreeMap<InlineKey, Slot>,
-    /// The entry of each change that the index has seen. Later slots are not indexed yet.
-    by_slot: Vec<Option<InlineKey>>,
+    /// The entries of each change that the index has seen. Later slots are not indexed yet.
+    by_slot: Vec<Vec<InlineKey>>,
     /// The slots that have changed since they were indexed.
     outdated: BTreeSet<Slot>,
 }
 
 impl OwnIndex {
     fn invalidate(&mut self, slot: Slot) {
-        if let Some(entry) = self.by_slot.get_mut(slot as usize) {
-            entry.take().and_then(|entry| self.entries.remove(&entry));
+        if let Some(entries) = self.by_slot.get_mut(slot as usize) {
+            entries.drain(..).for_each(|entry| _ = self.entries.remove(&entry));
             self.outdated.insert(slot);
         }
     }
@@ -113,17 +113,17 @@ impl TableWrites {
         outdated.chain(new).take(limit).map(|slot| (slot, self.changes[slot as usize].1.clone())).collect()
     }
 
-    /// Indexes the changes that `list_unindexed` has just returned, or the first of them. `None` leaves one out.
-    pub fn add_to_index(&mut self, name: &[u8], keys: Vec<(Slot, Option<Vec<u8>>)>) {
+    /// Indexes the changes that `list_unindexed` has just returned, or the first of them. Each may have any number of keys.
+    pub fn add_to_index(&mut self, name: &[u8], keys: Vec<(Slot, impl IntoIterator<Item = Vec<u8>>)>) {
         let index = self.indexes.entry(name.to_vec()).or_default();
-        for (slot, key) in keys {
+        for (slot, keys) in keys {
             if slot as usize == index.by_slot.len() {
-                index.by_slot.push(None);
+                index.by_slot.push(Vec::new());
             }
             index.outdated.remove(&slot);
-            let entry = key.map(|key| InlineKey::concat(&[&key, &self.changes[slot as usize].0]));
-            index.entries.extend(entry.clone().map(|entry| (entry, slot)));
-            index.by_slot[slot as usize] = entry;
+            let join = |key: Vec<u8>| InlineKey::concat(&[&key, &self.changes[slot as usize].0]);
+            index.by_slot[slot as usize] = keys.into_iter().map(join).collect();
+            index.entries.extend(index.by_slot[slot as usize].iter().map(|entry| (entry.clone(), slot)));
         }
     }
 

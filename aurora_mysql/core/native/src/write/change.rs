@@ -1,12 +1,12 @@
 //! Updates and deletes rows that the statement has found and locked.
 
+use std::collections::BTreeSet;
+
 use super::description::{Assignment, Event, Table, Timing};
 use super::ids::read_id;
-use super::keys::{Claims, changes_indexes, encode_identity};
+use super::keys::{Claims, changes_indexes, encode_identity, name_values};
 use super::{Input, Outcome, Writer, is_same, to_value, unless_skipped};
-use crate::context::Declined;
 use crate::exec::Row;
-use crate::key;
 use crate::locks::mode::Mode;
 use crate::value::{Value, encode_values};
 
@@ -108,7 +108,6 @@ impl<'a> Writer<'a> {
             let Some(insertion) = (!claims.is_empty()).then(find).flatten() else { break };
             self.wait_for_gaps(insertion, &mut claims).await?;
         }
-        self.refuse_shared_elements(table, old, new).await?;
         self.check(table, new, None).await?;
         self.require_parents(table, new, Some(old), None).await?;
         self.cascade(table, old, Some(new)).await?;
@@ -136,24 +135,20 @@ impl<'a> Writer<'a> {
             if before == after || after.contains(&Value::Null) {
                 continue;
             }
-            // Earlier releases may have put other rows into the same place of an index with prefixes.
-            let stays = !before.contains(&Value::Null)
-                && key::are_equal(
-                    self.normalize(table, &unique.key, before).await?,
-                    self.normalize(table, &unique.key, after).await?,
-                );
-            if !stays && self.claim(table, unique, new, is_shared, claims).await?.is_some() {
-                return Ok(Some(number));
+            // A value that the row keeps is not claimed. Earlier releases may have given it to other rows too.
+            let mut kept = BTreeSet::new();
+            for &values in self.list_unique_values(unique, old) {
+                kept.insert(name_values(table, unique, self.normalize(table, &unique.key, values).await?));
+            }
+            for &values in self.list_unique_values(unique, new) {
+                let stays =
+                    kept.contains(&name_values(table, unique, self.normalize(table, &unique.key, values).await?));
+                if !stays && self.claim(table, unique, values, is_shared, claims).await?.is_some() {
+                    return Ok(Some(number));
+                }
             }
         }
         Ok(None)
-    }
-
-    pub(super) async fn refuse_shared_elements(&mut self, table: &'a Table, old: Row<'a>, new: Row<'a>) -> Outcome {
-        if table.has_multi_valued {
-            self.ask(("refuse_shared_elements", Declined::Index), table, &[], &[old, new]).await?;
-        }
-        Ok(())
     }
 
     pub async fn delete(&mut self, input: Input<'a>) -> Outcome {

@@ -47,8 +47,8 @@ pub struct Definition {
     pub has_hidden_key: bool,
     /// The position and the greatest value of the AUTO_INCREMENT column.
     pub auto_increment: Option<(usize, u64)>,
+    /// The multi-valued indexes come last.
     pub unique: Vec<Unique>,
-    pub has_multi_valued: bool,
     pub checks: Vec<Check>,
     pub parents: Vec<ForeignKey>,
     pub children: Vec<ForeignKey>,
@@ -83,6 +83,8 @@ pub struct Unique {
     pub name: Option<String>,
     pub key: Key,
     pub lookup: Lookup,
+    /// The first column of the key is an array, each of whose elements is unique with the other columns.
+    pub is_multi_valued: bool,
 }
 
 #[derive(Deserialize)]

@@ -198,7 +198,6 @@ impl<'a> Writer<'a> {
             let place = [to_value(number), to_value(unique)];
             return Err(self.refuse("refuse_cascaded_duplicate", parent, &place, &[parent_row, image]).await);
         }
-        self.refuse_shared_elements(child, row, image).await?;
         self.require_parents(child, image, Some(row), Some(&key.name)).await?;
         Ok(image)
     }

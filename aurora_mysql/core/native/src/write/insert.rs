@@ -5,7 +5,6 @@ use super::ids::read_id;
 use super::keys::Claims;
 use super::values::{is_default, is_forbidden_null};
 use super::{Input, Outcome, Writer, is_same, to_value, unless_skipped};
-use crate::context::Declined;
 use crate::exec::Row;
 use crate::locks::mode::Mode;
 use crate::locks::name::Name;
@@ -117,20 +116,15 @@ impl<'a> Writer<'a> {
     }
 
     /// Locks a row's unique values up to the first that another row has. Returns that row, and the number of the index.
-    ///
-    /// The multi-valued indexes are numbered after the others.
     async fn find_conflict(&mut self, row: Row<'a>, claims: &mut Claims) -> Outcome<Option<(usize, Row<'a>)>> {
         let (table, rules) = (self.table, &self.plan.rules);
         let is_shared = !rules.is_replace && rules.assignments.is_none();
         for (number, unique) in table.unique.iter().enumerate() {
-            if let Some(existing) = self.claim(table, unique, row, is_shared, claims).await? {
-                return Ok(Some((number, existing)));
+            for &values in self.list_unique_values(unique, row) {
+                if let Some(existing) = self.claim(table, unique, values, is_shared, claims).await? {
+                    return Ok(Some((number, existing)));
+                }
             }
-        }
-        if table.has_multi_valued
-            && let [number, existing] = self.ask(("find_shared_element", Declined::Index), table, &[], &[row]).await?
-        {
-            return Ok(Some((read_id(number[0]) as usize, existing)));
         }
         Ok(None)
     }

@@ -10,6 +10,7 @@ use crate::exec::plan::Index;
 use crate::exec::ranges::make_prefix_range;
 use crate::exec::{MAX_WORK, Row};
 use crate::ids::TableId;
+use crate::inverted::elements;
 use crate::key;
 use crate::locks::gaps::Insertion;
 use crate::locks::mode::Mode;
@@ -29,6 +30,11 @@ pub fn encode_identity(identity: &Identity, normalized: &[Value]) -> Vec<u8> {
         key::append_number_as(&mut encoded, Some(part.kind), value);
     }
     encoded
+}
+
+/// Returns the lock of normalized values of a unique index.
+pub fn name_values(table: &Table, unique: &Unique, normalized: &[Value]) -> Name {
+    Name::of_key(table.identity.id, unique.name.as_deref(), normalized.iter().copied())
 }
 
 impl<'a> Writer<'a> {
@@ -95,6 +101,18 @@ impl<'a> Writer<'a> {
         self.arena.alloc_slice_fill_iter(key.parts.iter().map(|part| row[part.position]))
     }
 
+    /// Returns the values of a row that no other row may have in an index. With a NULL, there are none.
+    pub(super) fn list_unique_values(&self, unique: &Unique, row: &[Value<'a>]) -> &'a [Row<'a>] {
+        match self.pick_key(&unique.key, row) {
+            values if values.contains(&Value::Null) => &[],
+            [Value::Text(array), others @ ..] if unique.is_multi_valued => {
+                let join = |element| self.state.extend_row(self.arena.alloc([Value::Text(element)]), others);
+                self.arena.alloc_slice_copy(&elements::list(array).map(join).collect::<Vec<_>>())
+            }
+            values => self.arena.alloc([values]),
+        }
+    }
+
     /// Returns the normalized values that a row has in a key.
     pub(super) async fn identify(&mut self, owner: &'a Table, key: &Key, row: &[Value<'a>]) -> Outcome<Row<'a>> {
         self.normalize(owner, key, self.pick_key(key, row)).await
@@ -157,14 +175,16 @@ impl<'a> Writer<'a> {
             return self.find_by_key(&table.identity, normalized).await;
         }
         for &row in self.find(table, table.identity.id, &unique.lookup, values).await? {
-            if key::are_equal(self.identify(table, &unique.key, row).await?, normalized) {
-                return Ok(Some(row));
+            for &own in self.list_unique_values(unique, row) {
+                if key::are_equal(self.normalize(table, &unique.key, own).await?, normalized) {
+                    return Ok(Some(row));
+                }
             }
         }
         Ok(None)
     }
 
-    /// Locks the values that `row` has in a unique index, and returns the row that already has them, locked.
+    /// Locks values of a unique index, and returns the row that already has them, locked.
     ///
     /// With `is_shared`, that row is only in the way. As in InnoDB, several sessions can then find it at the same
     /// time, and its other columns can change unless the index is its primary key.
@@ -172,16 +192,16 @@ impl<'a> Writer<'a> {
         &mut self,
         table: &'a Table,
         unique: &Unique,
-        row: Row<'a>,
+        values: Row<'a>,
         is_shared: bool,
         claims: &mut Claims,
     ) -> Outcome<Option<Row<'a>>> {
-        let (id, values) = (table.identity.id, self.pick_key(&unique.key, row));
+        let id = table.identity.id;
         if values.contains(&Value::Null) {
             return Ok(None);
         }
         let value = (values, self.normalize(table, &unique.key, values).await?);
-        let name = Name::of_key(id, unique.name.as_deref(), value.1.iter().copied());
+        let name = name_values(table, unique, value.1);
         let needs_locks = self.lock_table(id, Mode::Exclusive).await?;
         let grant = if needs_locks { self.context.try_lock(&name, Mode::Exclusive) } else { Grant::Held };
         let is_taken = grant == Grant::Busy && is_shared && self.find_unique(table, unique, value).await?.is_some();

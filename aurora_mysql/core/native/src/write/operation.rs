@@ -63,7 +63,7 @@ impl<'a> Writer<'a> {
             Operation::Claim => {
                 let [number, is_shared, row @ ..] = row else { return Err(Declined::Value.into()) };
                 let (unique, is_shared) = (&table.unique[read_id(*number) as usize], read_id(*is_shared) == 1);
-                return self.claim(table, unique, row, is_shared, &mut Claims::new()).await;
+                return self.claim(table, unique, self.pick_key(&unique.key, row), is_shared, &mut Claims::new()).await;
             }
             Operation::GenerateIds => {
                 self.lock_table(table.identity.id, Mode::Exclusive).await?;

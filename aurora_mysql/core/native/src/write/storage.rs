@@ -8,21 +8,46 @@ use crate::exec::decimal::{Decimal, to_double};
 use crate::exec::functions::Zone;
 use crate::exec::functions::strings::count_chars;
 use crate::exec::temporal::{SECOND_US, to_date, to_microseconds, truncate};
+use crate::geometry;
+use crate::inverted::elements::ElementType;
 use crate::value::Value;
 
 #[derive(Deserialize)]
 pub enum Storage {
-    Int { min: i128, max: i128 },
-    Decimal { precision: u32, scale: u32, is_unsigned: bool },
+    Int {
+        min: i128,
+        max: i128,
+    },
+    Decimal {
+        precision: u32,
+        scale: u32,
+        is_unsigned: bool,
+    },
     Double,
     Float,
     Bit(u32),
     Json,
-    Text { max_length: usize, counts_chars: bool, trims: bool, max_byte: u8 },
-    Bytes { min_length: usize, max_length: usize },
+    /// The hidden column of a multi-valued index.
+    Elements(ElementType),
+    /// A geometry column that accepts points, with its SRID if it has one.
+    Point(Option<u32>),
+    Text {
+        max_length: usize,
+        counts_chars: bool,
+        trims: bool,
+        max_byte: u8,
+    },
+    Bytes {
+        min_length: usize,
+        max_length: usize,
+    },
     Enum(Vec<String>),
     Date,
-    DateTime { digits: u32, rounds: bool, is_timestamp: bool },
+    DateTime {
+        digits: u32,
+        rounds: bool,
+        is_timestamp: bool,
+    },
     Other,
 }
 
@@ -37,6 +62,13 @@ impl Storage {
     pub fn convert<'a>(&self, value: Value<'a>, is_json: bool, zone: &Zone, arena: &'a Bump) -> Option<Value<'a>> {
         match (self, value) {
             (Self::Json, Value::Text(text)) => (is_json && !text.contains(&b'\r')).then_some(value),
+            (Self::Elements(element_type), Value::Text(text)) => {
+                Some(Value::Text(arena.alloc_slice_copy(&element_type.convert(text)?)))
+            }
+            (Self::Point(srid), Value::Bytes(stored)) => {
+                let has_srid = srid.is_none() || *srid == geometry::read_srid(stored);
+                (has_srid && geometry::visit(stored, drop) == Some(geometry::POINT)).then_some(value)
+            }
             (&Self::Bit(bits), Value::Int(number)) => (0..1 << bits).contains(&number).then_some(value),
             (Self::Float, _) => {
                 to_double(value).filter(|it| it.abs() < f32::MAX.into()).map(|it| Value::Float((it as f32).into()))

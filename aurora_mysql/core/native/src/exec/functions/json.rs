@@ -9,6 +9,7 @@ use serde::Deserialize;
 
 use super::Environment;
 use crate::exec::decimal::Decimal;
+use crate::inverted::elements::ElementType;
 use crate::value::Value;
 use crate::value::Value::{Int, Null, Text};
 
@@ -21,8 +22,12 @@ pub enum Function {
     Unquote,
     Extract,
     Length,
-    /// Takes a document and a scalar.
+    /// These three take scalars or arrays of scalars, which need not be normalized.
     Contains,
+    MemberOf,
+    Overlaps,
+    /// Returns the elements that a multi-valued index would store for a document.
+    Elements(ElementType),
     /// Compares two scalars of the same type, and returns -1, 0 or 1.
     Compare,
     /// Changes one value that exists.
@@ -59,12 +64,19 @@ pub fn call<'a>(function: Function, arguments: &[Value<'a>], environment: &Envir
         },
         (Function::Extract, &[document, path]) => find(document, path)?.map_or(Null, |span| Text(&document[span])),
         (Function::Length, &[document]) => Int(list_children(document).map_or(1, |children| children.len() as i128)),
-        (Function::Contains, &[document, scalar]) if is_plain_scalar(scalar) => {
-            let children = list_children(document).filter(|_| document.starts_with(b"["));
-            let spans = children.map_or(vec![0..document.len(); 1], |all| all.into_iter().map(|one| one.1).collect());
-            let elements = || spans.iter().map(|span| &document[span.clone()]);
-            Int(elements().all(is_plain_scalar).then(|| elements().any(|element| element == scalar))?.into())
+        (Function::Contains | Function::MemberOf | Function::Overlaps, &[first, second]) => {
+            let is_array = |document: &[u8]| document.trim_ascii_start().starts_with(b"[");
+            let (mut own, wanted) = (read_plain_scalars(first)?, read_plain_scalars(second)?);
+            own.sort_unstable();
+            let is_present = |element| own.binary_search(element).is_ok();
+            let holds = match function {
+                Function::Contains => (is_array(first) || !is_array(second)) && wanted.iter().all(is_present),
+                Function::MemberOf if is_array(first) => false,
+                _ => wanted.iter().any(is_present),
+            };
+            Int(holds.into())
         }
+        (Function::Elements(element_type), &[document]) => environment.make_text(element_type.convert(document)?)?,
         (Function::Compare, &[left, right]) => Int(compare_scalars(left, right)? as i128),
         (Function::Set, &[document, path, value]) if is_plain_scalar(value) => {
             let span = find(document, path)??;
@@ -102,6 +114,26 @@ fn is_plain_scalar(text: &[u8]) -> bool {
         }
         _ => false,
     }
+}
+
+/// Returns the elements of an array, or a scalar itself, if they are all plain. The document may be invalid.
+pub fn read_plain_scalars(document: &[u8]) -> Option<Vec<&[u8]>> {
+    fn trim(text: &[u8]) -> &[u8] {
+        crate::collation::trim_spaces(&text[text.iter().take_while(|&&byte| byte == b' ').count()..])
+    }
+    let scalars = match trim(document) {
+        b"[]" => Vec::new(),
+        [b'[', inner @ .., b']'] => {
+            let mut is_quoted = false;
+            let is_separator = |&byte: &u8| {
+                is_quoted ^= byte == b'"';
+                byte == b',' && !is_quoted
+            };
+            inner.split(is_separator).map(trim).collect()
+        }
+        scalar => vec![scalar],
+    };
+    scalars.iter().all(|scalar| is_plain_scalar(scalar) && str::from_utf8(scalar).is_ok()).then_some(scalars)
 }
 
 fn compare_scalars(left: &[u8], right: &[u8]) -> Option<Ordering> {
@@ -162,7 +194,7 @@ fn parse_path(path: &[u8]) -> Option<Vec<Step<'_>>> {
 }
 
 /// Returns the members of an object or the elements of an array, or `None` for a scalar.
-fn list_children(document: &[u8]) -> Option<Vec<Child<'_>>> {
+pub fn list_children(document: &[u8]) -> Option<Vec<Child<'_>>> {
     let ([b'[', inner @ .., b']'] | [b'{', inner @ .., b'}']) = document else { return None };
     let (mut children, mut key, mut start) = (Vec::new(), &[][..], 1);
     let (mut depth, mut is_quoted, mut is_escaped) = (0isize, false, false);

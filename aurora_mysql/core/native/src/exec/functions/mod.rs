@@ -6,9 +6,10 @@ mod arithmetic;
 pub mod conversions;
 mod date_format;
 mod dates;
-mod json;
+pub mod json;
 mod like;
 mod math;
+mod spatial;
 pub mod strings;
 
 use bumpalo::Bump;
@@ -43,6 +44,7 @@ pub enum Function {
     String(strings::Function),
     Date(dates::Function),
     Json(json::Function),
+    Spatial(spatial::Function),
     Session(SessionValue),
 }
 
@@ -76,6 +78,7 @@ impl Function {
             Self::String(function) => strings::call(function, arguments, environment),
             Self::Date(function) => dates::call(function, arguments, environment),
             Self::Json(function) => json::call(function, arguments, environment),
+            Self::Spatial(function) => spatial::call(function, arguments, environment),
             Self::Session(SessionValue::FoundRows) => Some(Value::Int(environment.results.found_rows?.into())),
             Self::Session(SessionValue::LastInsertId) => Some(Value::Int(environment.results.last_insert_id?.into())),
         }

@@ -1,0 +1,72 @@
+//! Full-text search for Python: the tokenizer of an index, with which DuckDB's functions search a batch of rows.
+
+use std::sync::Arc;
+
+use pyo3::exceptions::PyValueError;
+use pyo3::prelude::*;
+use pyo3::pybacked::PyBackedStr;
+
+use super::collation::Collation;
+use super::plan::to_value_error;
+use crate::inverted::relevance::Statistics;
+use crate::inverted::text_query::{Mode, Query, QueryError};
+use crate::inverted::words::{self, Folding};
+use crate::value::Value;
+
+fn map_texts<T: Send>(py: Python, texts: &[PyBackedStr], compute: impl Fn(&[Value]) -> T + Sync) -> Vec<T> {
+    py.detach(|| texts.iter().map(|text| compute(&[Value::Text(text.as_bytes())])).collect())
+}
+
+#[pyclass(frozen)]
+pub struct Tokenizer(pub Arc<words::Tokenizer>);
+
+#[pymethods]
+impl Tokenizer {
+    #[new]
+    fn new(ngram_size: Option<usize>, folds_case: bool, collation: Option<&Collation>, stopwords: Vec<String>) -> Self {
+        let plain = if folds_case { Folding::Case } else { Folding::None };
+        let folding = collation.map_or(plain, |collation| Folding::Collation(collation.0.clone()));
+        Self(Arc::new(words::Tokenizer::new(ngram_size, folding, &stopwords)))
+    }
+
+    fn list_words(&self, py: Python, texts: Vec<PyBackedStr>) -> Vec<Vec<String>> {
+        map_texts(py, &texts, |columns| {
+            let mut words = Vec::new();
+            self.0
+                .visit(columns, |it| words.extend(it.is_indexed.then(|| String::from_utf8_lossy(it.key).into_owned())));
+            words
+        })
+    }
+
+    fn parse(&self, mode: &str, text: &[u8]) -> PyResult<TextQuery> {
+        let mode = serde_json::from_value(mode.into()).map_err(to_value_error)?;
+        let query = Query::parse(&String::from_utf8_lossy(text), mode, &self.0)
+            .map_err(|QueryError(errno, message)| PyValueError::new_err((errno, message)))?;
+        Ok(TextQuery { tokenizer: self.0.clone(), query, mode })
+    }
+}
+
+#[pyclass(frozen)]
+pub struct TextQuery {
+    tokenizer: Arc<words::Tokenizer>,
+    query: Query,
+    mode: Mode,
+}
+
+#[pymethods]
+impl TextQuery {
+    fn list_counted(&self, py: Python, texts: Vec<PyBackedStr>) -> Vec<Vec<usize>> {
+        map_texts(py, &texts, |columns| {
+            let counts = self.mode != Mode::Expansion || self.query.matches(&self.tokenizer, columns);
+            if counts { self.query.list_counted(&self.tokenizer, columns) } else { Vec::new() }
+        })
+    }
+
+    fn rank(&self, py: Python, rows: u64, counts: Vec<(usize, u64)>, texts: Vec<PyBackedStr>) -> PyResult<Vec<f32>> {
+        let mut statistics = Statistics { rows, counts: vec![0; self.query.terms.len()] };
+        for (id, count) in counts {
+            *statistics.counts.get_mut(id).ok_or_else(|| PyValueError::new_err("no such term"))? = count;
+        }
+        Ok(map_texts(py, &texts, |columns| self.query.rank(&self.tokenizer, &statistics, columns)))
+    }
+}
