@@ -200,7 +200,7 @@ def prefix_expression(column: Column, length: int, table: str = "") -> str:
     return f"array_slice({name}, 1, {length})" if column.type.name in BINARY_TYPES else f"left({name}, {length})"
 
 
-def create_table_statements(table: Table) -> list[str]:
+def create_table_statements(table: Table, *, indexes_only_key: bool = False) -> list[str]:
     """Return the DuckDB statements that create the empty physical table and its key indexes.
 
     DuckDB constraints are not used: uniqueness, NOT NULL and foreign keys are checked before the redo is written, and
@@ -210,6 +210,7 @@ def create_table_statements(table: Table) -> list[str]:
         number: index.columns
         for number, index in enumerate(table.indexes)
         if index.unique and all(p.length is None for p in index.parts) and _is_indexable(table, index.columns)
+        if index is table.key_index or not indexes_only_key
     }
     if table.key_index is None:
         indexed[len(table.indexes)] = table.key_columns

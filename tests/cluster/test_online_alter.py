@@ -1,7 +1,5 @@
 """Test online schema changes on a real cluster: under writes, and across a failover, a backtrack and the binary log."""
 
-import random
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
@@ -9,13 +7,14 @@ from contextlib import closing, contextmanager
 import pymysql
 import pytest
 
+from tests.stateful.schema_changes import run_schema_changes
 from tests.support.cluster import Cluster, wait_for
 from tests.support.local_server import query
 from tests.support.marked_load import Mark
 
 pytestmark = pytest.mark.cluster
 
-ROWS, WRITERS = 50_000, 3
+ROWS = 50_000
 TOTALS = "SELECT COUNT(*), SUM(n), SUM(CRC32(s)) FROM d.t"
 
 
@@ -51,34 +50,9 @@ def get_type(cluster):
     return cluster.query("SHOW COLUMNS FROM d.t LIKE 'n'")[0][1]
 
 
-def write_until(cluster, stop, number):
-    """Write the rows whose ids have this remainder, and return them."""
-    generator, rows = random.Random(number), dict.fromkeys(range(number, ROWS, WRITERS), 0)
-    with cluster.connect(autocommit=True) as connection:
-        while not stop.is_set():
-            key, n = generator.randrange(number, 2 * ROWS, WRITERS), generator.randrange(1000)
-            if key in rows and n < 300:
-                query(connection, f"DELETE FROM d.t WHERE id = {key}")
-                del rows[key]
-            else:
-                query(connection, f"INSERT INTO d.t VALUES ({key}, {n}, 's{key}') ON DUPLICATE KEY UPDATE n = {n}")
-                rows[key] = n
-    return rows
-
-
-def test_changes_under_writes_lose_no_row(cluster):
-    stop = threading.Event()
-    with ThreadPoolExecutor(WRITERS) as pool:
-        writers = [pool.submit(write_until, cluster, stop, number) for number in range(WRITERS)]
-        try:
-            for clauses in ("MODIFY n BIGINT NOT NULL", "ADD UNIQUE (n, id)", "ADD UNIQUE (s)", "MODIFY id DECIMAL(9)"):
-                cluster.query(f"ALTER TABLE d.t {clauses}, LOCK=NONE")
-        finally:
-            stop.set()
-    expected = sorted(row for writer in writers for row in writer.result().items())
-    assert cluster.query("SELECT id, n FROM d.t ORDER BY id") == expected
-    assert cluster.query("SELECT id, n FROM d.t WHERE n = 7 ORDER BY id") == [row for row in expected if row[1] == 7]
-    cluster.assert_equal_tables("d")
+def test_changes_under_writes_kills_and_failovers_lose_no_row(cluster):
+    outcomes = run_schema_changes(cluster, 1, ["none", "kill query", "none", "kill writer", "none"])
+    assert outcomes["none: applied"] == 3 and outcomes["commits"] > 0
 
 
 def test_binary_log_has_one_statement(cluster):

@@ -146,18 +146,19 @@ class _Alteration:
             if clause == "ALGORITHM=INSTANT" or must_block_writes(table, altered):
                 how = "online" if is_online else "under an exclusive lock"
                 run.ctx.warn("Warning", 1846, f"{clause} was not followed: the table is copied {how}.")
+        copy = partial(Rebuild, run, table, is_online=is_online, is_forced=self._spec.force_rebuild)
         if has_old_keys(altered.table):
             warning_count = len(run.ctx.warnings)
             try:
                 upgraded = replace(altered, table=with_current_keys(altered.table))
-                return await self._execute(Rebuild(run, table, upgraded, is_online=is_online), row_count)
+                return await self._execute(copy(upgraded), row_count)
             except MySQLError as error:
                 if error.errno != _DUPLICATE_ENTRY or not has_old_keys(table):
                     raise
                 # The new keys may make two rows equal that the old ones tell apart. The table then keeps both.
                 del run.ctx.warnings[warning_count:]
                 run.ctx.warn("Warning", _DUPLICATE_ENTRY, f"{error.message}; the table keeps its old collation keys")
-        return await self._execute(Rebuild(run, table, altered, is_online=is_online), row_count)
+        return await self._execute(copy(altered), row_count)
 
     async def _execute(self, work: Validation, row_count: int) -> int:
         try:

@@ -31,7 +31,7 @@ class HiddenTable:
         self.table: Table | None = None
         self._lsns: deque[int] = deque()
 
-    async def create(self, definition: Table) -> Table:
+    async def create(self, definition: Table, *, indexes_only_key: bool = False) -> Table:
         engine, ctx = self._engine, self._run.ctx
         async with engine.with_internal_change(ctx):
             table_id = engine.catalog.next_table_id
@@ -48,7 +48,9 @@ class HiddenTable:
             # A replica's position must wait for the statement's last commit.
             attached, ctx.schema_changes = ctx.schema_changes, ()
             try:
-                await engine.commit_schema(ctx, delta, create_table_statements(table))
+                await engine.commit_schema(
+                    ctx, delta, create_table_statements(table, indexes_only_key=indexes_only_key)
+                )
             finally:
                 ctx.schema_changes = attached
         return table

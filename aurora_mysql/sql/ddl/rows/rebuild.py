@@ -169,8 +169,9 @@ class Rebuild(Validation):
 
     stage = "copy to tmp table"
 
-    def __init__(self, run: DdlRun, old: Table, altered: AlteredTable, *, is_online: bool) -> None:
+    def __init__(self, run: DdlRun, old: Table, altered: AlteredTable, *, is_online: bool, is_forced: bool) -> None:
         super().__init__(run, old, altered, is_online=is_online)
+        self._is_forced = is_forced
         self._hidden = HiddenTable(run)
         self._only_batch = build_batch(self._new, ())
 
@@ -188,7 +189,10 @@ class Rebuild(Validation):
 
     async def begin(self) -> None:
         if self.is_online:
-            await self._hidden.create(self._new)
+            # DuckDB fills an index of unordered values ever more slowly, and the row store will serve its lookups.
+            stored = self._run.engine.row_store.table(self.old.id)
+            is_loaded = stored is not None and stored.is_loaded
+            await self._hidden.create(self._new, indexes_only_key=is_loaded and not self._is_forced)
 
     async def add(self, batch: pa.Table) -> pa.Table:
         converted = await super().add(batch)
