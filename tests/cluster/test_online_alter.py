@@ -69,12 +69,17 @@ def test_binary_log_has_one_statement(cluster):
         cluster.query("SET PERSIST log_bin = OFF")
 
 
-def test_backtrack_to_a_time_during_the_change(cluster):
+def test_restore_and_backtrack_to_a_time_during_the_change(cluster, tmp_path):
     totals = cluster.query(TOTALS)
     with waiting_alter(cluster) as altering:
         during = Mark(time.time(), "")
     altering.result()
     cluster.query("DELETE FROM d.t WHERE id < 10")
+    with closing(Cluster(tmp_path, readers=0)) as restored:
+        cluster.cli("restore", "--to", during.text, "--target-dir", str(restored.data_dir)).check_returncode()
+        restored.start()
+        assert (get_type(restored), restored.query(TOTALS)) == ("int", totals)
+        wait_for(lambda: "dropped the copy of an interrupted ALTER TABLE" in restored.logs(), 30, "the clean-up")
     cluster.cli("backtrack", "--to", during.text).check_returncode()
     assert (get_type(cluster), cluster.query(TOTALS)) == ("int", totals)
     cluster.assert_equal_tables("d")

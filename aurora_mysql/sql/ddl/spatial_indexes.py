@@ -1,4 +1,4 @@
-"""MySQL's rules for SPATIAL indexes. Such an index is only a definition: no structure is built for it."""
+"""MySQL's rules for SPATIAL indexes."""
 
 from __future__ import annotations
 
