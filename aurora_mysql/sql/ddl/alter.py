@@ -13,8 +13,8 @@ from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error, unsuppo
 from aurora_mysql.sql.ddl.alter_definition import AlteredTable, alter_definition
 from aurora_mysql.sql.ddl.definition_warnings import warn_about_definition
 from aurora_mysql.sql.ddl.functional_indexes import expand_functional_keys
-from aurora_mysql.sql.ddl.partition_exchange import exchange_partition
-from aurora_mysql.sql.ddl.partitions import alter_partitions
+from aurora_mysql.sql.ddl.partitions.alter import alter_partitions
+from aurora_mysql.sql.ddl.partitions.exchange import exchange_partition
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.rows import batches
 from aurora_mysql.sql.ddl.rows.classification import (

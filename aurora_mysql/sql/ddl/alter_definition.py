@@ -24,7 +24,7 @@ from aurora_mysql.sql.ddl.alter_validation import (
 )
 from aurora_mysql.sql.ddl.create import add_checks, filter_stored_options, resolve_engine
 from aurora_mysql.sql.ddl.foreign_keys import add_foreign_key, drop_superseded_indexes
-from aurora_mysql.sql.ddl.partition_rules import validate_partitioning
+from aurora_mysql.sql.ddl.partitions.rules import validate_partitioning
 from aurora_mysql.sql.ddl.spatial_indexes import refuse_srid_change
 from aurora_mysql.sql.ddl.table_builder import (
     adapt_index,

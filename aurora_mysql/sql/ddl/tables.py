@@ -15,7 +15,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.ddl.create import build_table, build_table_like
 from aurora_mysql.sql.ddl.definition_warnings import warn_about_definition
 from aurora_mysql.sql.ddl.functional_indexes import add_functional_columns
-from aurora_mysql.sql.ddl.partitions import apply_partitioning
+from aurora_mysql.sql.ddl.partitions.alter import apply_partitioning
 from aurora_mysql.sql.ddl.plan import SYSTEM_SCHEMAS, DdlRun, ok_with_note
 from aurora_mysql.sql.ddl.populate import (
     add_selected_columns,

@@ -15,7 +15,7 @@ from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.bind.table_rows.target_rows import translate_rows_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
-from aurora_mysql.sql.ddl.partition_rules import to_sort_key, validate_partitioning
+from aurora_mysql.sql.ddl.partitions.rules import to_sort_key, validate_partitioning
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.populate import run_select
 from aurora_mysql.sql.lower_duckdb.parameters import bind_sources

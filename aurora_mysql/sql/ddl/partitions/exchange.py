@@ -11,7 +11,7 @@ from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.changes import CHANGE_ROWS, deletion
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.record import Row, RowsBefore, TableChange, diff_rows
-from aurora_mysql.sql.ddl.partitions import select_rows
+from aurora_mysql.sql.ddl.partitions.alter import select_rows
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.rows.batches import query
 from aurora_mysql.sql.ddl.temporary import find_temporary_table
