@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from typing import NamedTuple
 
 MAXVALUE = "MAXVALUE"
 
@@ -12,11 +13,24 @@ _VALUES = re.compile(r"""'(?:[^'\\]|\\.|'')*'|\((?:[^()']|'(?:[^'\\]|\\.|'')*')*
 
 @dataclass(frozen=True, slots=True)
 class Partition:
-    """A partition. `values` is the text in parentheses after LESS THAN or IN, and '' for HASH and KEY."""
+    """A partition or subpartition.
+
+    Attributes:
+        values: the text in parentheses after LESS THAN or IN; '' for HASH, KEY and subpartitions.
+        subpartitions: only those that the definition names; see :meth:`Partitioning.list_subpartitions`.
+    """
 
     name: str
     values: str = ""
     comment: str = ""
+    subpartitions: tuple[Partition, ...] = ()
+
+
+class PartitionPath(NamedTuple):
+    """The position of a partition, and of one of its subpartitions or None for all of them."""
+
+    position: int
+    sub_position: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,8 +62,32 @@ class Partitioning:
     def find_position(self, name: str) -> int | None:
         return next((i for i, p in enumerate(self.partitions) if p.name.lower() == name.lower()), None)
 
+    def list_subpartitions(self, partition: Partition) -> tuple[Partition, ...]:
+        """Return the subpartitions of `partition`, with MySQL's default names unless it names them."""
+        return partition.subpartitions or tuple(
+            Partition(f"{partition.name}sp{n}", comment=partition.comment) for n in range(self.sub_count)
+        )
+
+    def find_path(self, name: str) -> PartitionPath | None:
+        """Find a partition or subpartition by its name."""
+        if (position := self.find_position(name)) is not None:
+            return PartitionPath(position)
+        for position, partition in enumerate(self.partitions):
+            for sub_position, subpartition in enumerate(self.list_subpartitions(partition)):
+                if subpartition.name.lower() == name.lower():
+                    return PartitionPath(position, sub_position)
+        return None
+
+    def path_condition(self, path: PartitionPath) -> str | None:
+        """Return the MySQL condition that selects the rows of a partition or subpartition, or None for KEY."""
+        condition = self.partition_condition(path.position)
+        if path.sub_position is None:
+            return condition
+        hashed = _hash_sql(self.sub_method, self.sub_expression, self.sub_count, path.sub_position)
+        return hashed and f"({condition}) AND {hashed}"
+
     def partition_condition(self, position: int) -> str | None:
-        """Return the MySQL condition that selects a partition's rows, or None for KEY and LINEAR methods."""
+        """Return the MySQL condition that selects a partition's rows, or None for KEY."""
         values = self.partitions[position].values
         if self.kind == "RANGE":
             below = _less_than_sql(self.expression, values)
@@ -59,11 +97,7 @@ class Partitioning:
             return f"NOT {lower}" + (f" AND {below}" if below else "")
         if self.kind == "LIST":
             return _in_list_sql(self.expression, split_values(values))
-        if self.method == "HASH":
-            count = len(self.partitions)
-            # MySQL hashes NULL as the minimum BIGINT. Its manual says 0, which agrees for powers of two.
-            return f"COALESCE(ABS(MOD({self.expression}, {count})), {2**63 % count}) = {position}"
-        return None
+        return _hash_sql(self.method, self.expression, len(self.partitions), position)
 
     def row_condition(self) -> str | None:
         """Return the condition under which a row fits some partition, or None if every row does."""
@@ -77,6 +111,19 @@ class Partitioning:
 def split_values(text: str) -> list[str]:
     """Split a value list into literals or parenthesized rows of literals."""
     return [value.strip() for value in _VALUES.findall(text)]
+
+
+def _hash_sql(method: str, expression: str, count: int, position: int) -> str | None:
+    """Return SQL for the rows that `method` puts at `position` of `count`, or None for KEY."""
+    # MySQL hashes NULL as the minimum BIGINT. Its manual says 0, which agrees for powers of two.
+    if method == "HASH":
+        return f"COALESCE(ABS(MOD({expression}, {count})), {2**63 % count}) = {position}"
+    if method == "LINEAR HASH":
+        mask = (1 << (count - 1).bit_length()) - 1
+        # A hash beyond the last partition loses its highest bit.
+        hashes = [str(n) for n in range(mask + 1) if (n if n < count else n & mask >> 1) == position]
+        return f"COALESCE(({expression}) & {mask}, 0) IN ({', '.join(hashes)})"
+    return None
 
 
 def _less_than_sql(expression: str, values: str) -> str | None:

@@ -19,6 +19,7 @@ import pytest
 
 from aurora_mysql.cluster.commands.health import assess_health
 from aurora_mysql.sql.parse.tokens.password_masking import mask_statement
+from tests.replication.partition_exchanges import EXCHANGES
 from tests.support.cluster import Cluster, wait_for
 from tests.support.follower import Follower
 from tests.support.local_server import in_duckdb
@@ -186,6 +187,12 @@ def test_statements_run_in_the_system_time_zone_of_the_source(follower: Follower
         "SELECT CONVERT_TZ(starts, time_zone, '+00:00') FROM information_schema.events ORDER BY 1",
     ):
         assert follower.query(sql) == follower.source.query(sql)
+
+
+def test_exchanged_partitions(follower: Follower) -> None:
+    follower.query("START REPLICA")
+    follower.write(";".join(EXCHANGES))
+    follower.assert_equal()
 
 
 def test_a_table_that_is_renamed_out_of_the_filter_is_dropped(follower: Follower) -> None:

@@ -23,6 +23,7 @@ from aurora_mysql.binlog.commands import (
 from aurora_mysql.binlog.decoder import EventDecoder
 from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.encryption.local_key import create_key_file
+from tests.replication.partition_exchanges import EXCHANGES
 from tests.support.cluster import PASSWORD, ROOT, Cluster, wait_for
 from tests.support.source_servers import find_mysql_program, run_source
 
@@ -208,6 +209,11 @@ def test_schema_changes_have_the_same_effect_on_a_replica(cluster, mysql, run):
     routines = "SELECT routine_name, definer, security_type FROM information_schema.routines WHERE routine_schema = 'd'"
     assert_replicated(cluster, mysql, "SELECT d.f()", "SHOW CREATE TABLE d.made", "SHOW CREATE TABLE d.k", routines)
     assert list(mysql.query("SELECT status FROM information_schema.events")) == [("SLAVESIDE_DISABLED",)]
+
+
+def test_exchanged_partitions_are_replicated(cluster, mysql, run):
+    run(*EXCHANGES)
+    assert_replicated(cluster, mysql, "SHOW CREATE TABLE d.sub", "SELECT * FROM d.sub PARTITION (odd)")
 
 
 def test_accounts_are_replicated_without_their_passwords(cluster, mysql, run):

@@ -13,6 +13,7 @@ from aurora_mysql.catalog.values.multi_valued import element_type_text, is_multi
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns
+from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
 from aurora_mysql.sql.show.definition_text import format_stored_expression
 from aurora_mysql.sql.show.table_options import options_text
 from aurora_mysql.sql.udf.numeric import my_fstr
@@ -227,7 +228,8 @@ def partitioning_text(partitioning: Partitioning) -> str:
     text = f"PARTITION BY {_format_partition_method(partitioning.method, partitioning.expression)}"
     if partitioning.sub_method:
         text += f"\nSUBPARTITION BY {_format_partition_method(partitioning.sub_method, partitioning.sub_expression)}"
-        text += f"\nSUBPARTITIONS {partitioning.sub_count}" if partitioning.sub_count > 1 else ""
+        if partitioning.sub_count > 1 and not partitioning.partitions[0].subpartitions:
+            text += f"\nSUBPARTITIONS {partitioning.sub_count}"
     if partitioning.defined:
         text += "\n(" + ",\n ".join(_partition_text(partitioning, p) for p in partitioning.partitions) + ")"
     elif len(partitioning.partitions) > 1:
@@ -252,11 +254,18 @@ def _partition_text(partitioning: Partitioning, partition: Partition) -> str:
         text += f" VALUES LESS THAN {MAXVALUE if is_unbounded else f'({partition.values})'}"
     elif partitioning.kind == "LIST":
         text += f" VALUES IN ({partition.values})"
-    return text + (f" COMMENT = {quote_string(partition.comment)}" if partition.comment else "") + " ENGINE = InnoDB"
+    if not partition.subpartitions:
+        return text + _partition_options_text(partition)
+    subs = (f"SUBPARTITION {_quote_if_needed(s.name)}{_partition_options_text(s)}" for s in partition.subpartitions)
+    return text + "\n (" + ",\n  ".join(subs) + ")"
+
+
+def _partition_options_text(partition: Partition) -> str:
+    return (f" COMMENT = {quote_string(partition.comment)}" if partition.comment else "") + " ENGINE = InnoDB"
 
 
 def _quote_if_needed(name: str) -> str:
-    return name if re.fullmatch(r"[A-Za-z_][\w$]*", name) else backtick(name)
+    return name if re.fullmatch(r"[A-Za-z_][\w$]*", name) and name.upper() not in KEYWORDS else backtick(name)
 
 
 def _find_column_checks(table: Table) -> dict[str, Check]:

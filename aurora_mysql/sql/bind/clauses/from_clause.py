@@ -114,12 +114,12 @@ def partition_condition(table: Table | None, clause: exp.Expression) -> exp.Expr
         raise mysql_error(1747)
     conditions = []
     for partition in clause.expressions:
-        index = table.partitioning.find_position(partition.name)
-        if index is None:
+        path = table.partitioning.find_path(partition.name)
+        if path is None:
             raise mysql_error(1735, partition.name, table.name)
-        condition = table.partitioning.partition_condition(index)
+        condition = table.partitioning.path_condition(path)
         if condition is None:
-            raise unsupported(f"PARTITION () of {table.partitioning.method}")
+            raise unsupported("PARTITION () of KEY")
         conditions.append(f"({condition})")
     combined: exp.Expression = parse_one_mysql(f"SELECT 1 WHERE {' OR '.join(conditions)}", []).args["where"].this
     return combined

@@ -7,7 +7,7 @@ import dataclasses
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import CatalogDelta, Table
-from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, split_values
+from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, PartitionPath, split_values
 from aurora_mysql.engine.rows.changes import deletion
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error, unsupported
@@ -15,11 +15,11 @@ from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.bind.table_rows.target_rows import translate_rows_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
-from aurora_mysql.sql.ddl.partitions.rules import to_sort_key, validate_partitioning
+from aurora_mysql.sql.ddl.partitions.rules import to_sort_key, validate_partitioning, validate_subpartitions
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.populate import run_select
 from aurora_mysql.sql.lower_duckdb.parameters import bind_sources
-from aurora_mysql.sql.parse.ddl.partitions import PartitionAction, check_values_clause
+from aurora_mysql.sql.parse.ddl.partitions import MAINTENANCE_ACTIONS, PartitionAction, check_values_clause
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, column_name_map
 from aurora_mysql.sql.parse.parser import parse_one_mysql
@@ -39,6 +39,7 @@ async def apply_partitioning(run: DdlRun, table: Table, partitioning: Partitioni
     )
     partitions = await _evaluate_bounds(run, partitioning, partitioning.partitions)
     normalized = dataclasses.replace(partitioning, expression=expression, sub_expression=sub, partitions=partitions)
+    validate_subpartitions(normalized)
     table = dataclasses.replace(table, partitioning=normalized)
     # Validating thousands of partitions would block the event loop.
     await asyncio.to_thread(validate_partitioning, table)
@@ -77,7 +78,7 @@ async def alter_partitions(run: DdlRun, table: Table, action: PartitionAction) -
     """Execute `action`. The caller holds the lock on `table`.
 
     Raises:
-        MySQLError: 1505 for a table without partitions, 1507, 1508, 1512, 1520, 1526.
+        MySQLError: 1505 for a table without partitions, 1485, 1507, 1508, 1512, 1513, 1520, 1526, 1735.
     """
     partitioning = table.partitioning
     if action.partitioning is not None:
@@ -89,26 +90,44 @@ async def alter_partitions(run: DdlRun, table: Table, action: PartitionAction) -
     if action.kind == "REMOVE":
         return await _commit(run, dataclasses.replace(table, partitioning=None))
     check_values_clause(partitioning.method, action.values)
+    if partitioning.sub_method and any(
+        len(new.subpartitions) not in (0, partitioning.sub_count) for new in action.new_partitions
+    ):
+        raise mysql_error(1513 if action.kind == "ADD" else 1485)
     if action.kind in ("ADD", "COALESCE"):
-        partitions = await _resize(run, partitioning, action)
-        new = dataclasses.replace(table, partitioning=dataclasses.replace(partitioning, partitions=partitions))
-        validate_partitioning(new)
-        return await _commit(run, new)
+        return await _commit(run, _replace_partitions(table, partitioning, await _resize(run, partitioning, action)))
+    if action.kind in MAINTENANCE_ACTIONS:
+        _find_paths(table, partitioning, action)
+        return Ok()
+    if action.kind == "TRUNCATE":
+        paths = _find_paths(table, partitioning, action)
+        return await _commit(run, table, await _build_deletion(run, table, partitioning, paths))
     positions = _find_positions(partitioning, action)
     if action.kind == "REBUILD":
         return Ok()
     if action.kind == "REORGANIZE":
         return await _reorganize(run, table, partitioning, positions, action)
-    if action.kind == "DROP":
-        if partitioning.kind not in ("RANGE", "LIST"):
-            raise mysql_error(1512, "DROP")
-        if len(positions) == len(partitioning.partitions):
-            raise mysql_error(1508)
-    rows = await _build_deletion(run, table, partitioning, positions)
-    if action.kind == "DROP":
-        remaining = tuple(p for i, p in enumerate(partitioning.partitions) if i not in positions)
-        table = dataclasses.replace(table, partitioning=dataclasses.replace(partitioning, partitions=remaining))
+    if partitioning.kind not in ("RANGE", "LIST"):
+        raise mysql_error(1512, "DROP")
+    if len(positions) == len(partitioning.partitions):
+        raise mysql_error(1508)
+    rows = await _build_deletion(run, table, partitioning, [PartitionPath(position) for position in positions])
+    remaining = tuple(p for i, p in enumerate(partitioning.partitions) if i not in positions)
+    table = dataclasses.replace(table, partitioning=dataclasses.replace(partitioning, partitions=remaining))
     return await _commit(run, table, rows)
+
+
+def _replace_partitions(table: Table, partitioning: Partitioning, partitions: tuple[Partition, ...]) -> Table:
+    """Return `table` with other partitions, which are validated."""
+    new = dataclasses.replace(partitioning, partitions=partitions)
+    validate_subpartitions(new)
+    if any(partition.subpartitions for partition in (*partitioning.partitions, *partitions)):
+        # Once a table has named subpartitions, MySQL shows the names of all of them.
+        named = (dataclasses.replace(one, subpartitions=new.list_subpartitions(one)) for one in partitions)
+        new = dataclasses.replace(new, partitions=tuple(named))
+    table = dataclasses.replace(table, partitioning=new)
+    validate_partitioning(table)
+    return table
 
 
 async def _resize(run: DdlRun, partitioning: Partitioning, action: PartitionAction) -> tuple[Partition, ...]:
@@ -138,6 +157,18 @@ def _find_positions(partitioning: Partitioning, action: PartitionAction) -> list
     return sorted(set(positions))
 
 
+def _find_paths(table: Table, partitioning: Partitioning, action: PartitionAction) -> list[PartitionPath]:
+    """Find the names of an action that also takes subpartitions. Raises 1735."""
+    if action.names is None:
+        return [PartitionPath(position) for position in range(len(partitioning.partitions))]
+    paths = []
+    for name in action.names:
+        if (path := partitioning.find_path(name)) is None:
+            raise mysql_error(1735, name, table.name)
+        paths.append(path)
+    return paths
+
+
 async def _reorganize(
     run: DdlRun, table: Table, partitioning: Partitioning, positions: list[int], action: PartitionAction
 ) -> Result:
@@ -154,8 +185,7 @@ async def _reorganize(
         if not last or (lower is not None and upper is not None and upper < lower):
             raise mysql_error(1520)
     partitions = partitioning.partitions[: positions[0]] + replacements + partitioning.partitions[positions[-1] + 1 :]
-    new = dataclasses.replace(table, partitioning=dataclasses.replace(partitioning, partitions=partitions))
-    validate_partitioning(new)
+    new = _replace_partitions(table, partitioning, partitions)
     await _check_rows_fit(run, new)
     return await _commit(run, new)
 
@@ -173,12 +203,12 @@ async def _check_rows_fit(run: DdlRun, table: Table) -> None:
 
 
 async def _build_deletion(
-    run: DdlRun, table: Table, partitioning: Partitioning, positions: list[int]
+    run: DdlRun, table: Table, partitioning: Partitioning, paths: Sequence[PartitionPath]
 ) -> list[TableChange]:
-    """Return the changes that delete all rows of the partitions at `positions`."""
-    conditions = [partitioning.partition_condition(position) for position in positions]
+    """Return the changes that delete all rows of the partitions and subpartitions at `paths`."""
+    conditions = [partitioning.path_condition(path) for path in paths]
     if any(condition is None for condition in conditions):
-        raise unsupported(f"removing rows of {partitioning.method} partitions")
+        raise unsupported("removing rows of KEY partitions")
     return deletion(table, await select_rows(run, table, " OR ".join(f"({c})" for c in conditions)))
 
 

@@ -20,10 +20,10 @@ from aurora_mysql.sql.result import Ok, Result
 
 
 async def exchange_partition(run: DdlRun, table: Table, action: PartitionAction) -> Result:
-    """Swap the rows of a partition and of another table. WITHOUT VALIDATION they are checked all the same.
+    """Swap the rows of a partition or subpartition and of another table. WITHOUT VALIDATION they are checked too.
 
     Raises:
-        MySQLError: 1505, 1732, 1733, 1735, 1736, 1737, 1740.
+        MySQLError: 1505, 1732, 1733, 1734, 1735, 1736, 1737, 1740.
     """
     if find_temporary_table(run, action.other) is not None:
         raise mysql_error(1733, action.other[1])
@@ -37,14 +37,14 @@ async def exchange_partition(run: DdlRun, table: Table, action: PartitionAction)
         raise mysql_error(1732, other.name)
     if other.foreign_keys or (other.database, other.name) in run.engine.catalog.referencing:
         raise mysql_error(1740, other.name)
-    if (position := partitioning.find_position(name)) is None:
+    if (path := partitioning.find_path(name)) is None:
         raise mysql_error(1735, name, table.name)
-    if partitioning.sub_method:
+    if partitioning.sub_method and path.sub_position is None:
         raise mysql_error(1734)
     if _describe(table) != _describe(other):
         raise mysql_error(1736)
-    if (condition := partitioning.partition_condition(position)) is None:
-        raise unsupported(f"exchanging {partitioning.method} partitions")
+    if (condition := partitioning.path_condition(path)) is None:
+        raise unsupported("exchanging KEY partitions")
     async with run.engine.with_table_exclusive(run.ctx, [table, other]):
         if await select_rows(run, other, f"NOT ({condition}) LIMIT 1"):
             raise mysql_error(1737)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import pairwise
 
 from aurora_mysql.catalog.model import Table
@@ -10,6 +11,9 @@ from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
+
+#: MySQL's limit on the partitions of a table, or on its subpartitions if it has any.
+MAX_PARTITIONS = 8192
 
 
 def validate_partitioning(table: Table) -> None:
@@ -32,17 +36,38 @@ def validate_partitioning(table: Table) -> None:
     for index in table.indexes:
         if index.unique and not columns <= {part.column.lower() for part in index.parts}:
             raise mysql_error(1503, "PRIMARY KEY" if index.name == "PRIMARY" else "UNIQUE INDEX")
-    seen: set[str] = set()
-    for partition in partitioning.partitions:
-        if partition.name.lower() in seen:
-            raise mysql_error(1517, partition.name)
-        seen.add(partition.name.lower())
+    _check_names(partition.name for partition in partitioning.partitions)
     if partitioning.kind == "RANGE":
         _check_range_order(partitioning)
     elif partitioning.kind == "LIST":
         values = [value for partition in partitioning.partitions for value in split_values(partition.values)]
         if len(set(values)) < len(values):
             raise mysql_error(1495)
+
+
+def validate_subpartitions(partitioning: Partitioning) -> None:
+    """Validate the subpartitions of a new list of partitions. Raises 1499, 1500, 1517.
+
+    Earlier releases stored definitions that break these rules, so other changes of a table don't check them.
+    """
+    partitions = partitioning.partitions
+    if not partitioning.sub_method:
+        if any(partition.subpartitions for partition in partitions):
+            raise mysql_error(1500)
+        return
+    if partitioning.kind not in ("RANGE", "LIST"):
+        raise mysql_error(1500)
+    if len(partitions) * partitioning.sub_count > MAX_PARTITIONS:
+        raise mysql_error(1499)
+    _check_names(one.name for parent in partitions for one in (parent, *partitioning.list_subpartitions(parent)))
+
+
+def _check_names(names: Iterable[str]) -> None:
+    seen: set[str] = set()
+    for name in names:
+        if name.lower() in seen:
+            raise mysql_error(1517, name)
+        seen.add(name.lower())
 
 
 def _check_range_order(partitioning: Partitioning) -> None:

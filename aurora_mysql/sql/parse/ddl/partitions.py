@@ -5,20 +5,21 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, split_values
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize
 from aurora_mysql.sql.parse.grammar.statements import check_expression, parse_enclosed_expression
-from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error
 
 _OPTIONS = {"ENGINE", "MAX_ROWS", "MIN_ROWS", "TABLESPACE", "NODEGROUP"}
-_NO_OP_ACTIONS = ("REBUILD", "ANALYZE", "CHECK", "OPTIMIZE")
+MAINTENANCE_ACTIONS = ("ANALYZE", "CHECK", "OPTIMIZE")
 
 
 @dataclass
 class PartitionAction:
     """A partition clause of ALTER TABLE.
 
-    `kind` is BY, REMOVE, ADD, DROP, TRUNCATE, REORGANIZE, COALESCE, EXCHANGE or REBUILD. `names` is None for ALL.
+    `kind` is BY, REMOVE, ADD, DROP, TRUNCATE, REORGANIZE, COALESCE, EXCHANGE, REBUILD, ANALYZE, CHECK or OPTIMIZE.
+    `names` is None for ALL.
     `values` is the VALUES form of `new_partitions` (see :func:`check_values_clause`).
     `count` belongs to ADD PARTITION PARTITIONS and COALESCE, and the table `other` to EXCHANGE.
     """
@@ -36,16 +37,17 @@ def parse_partition_by(cur: TokenCursor) -> Partitioning:
     """Parse a ``PARTITION BY`` clause.
 
     Raises:
-        MySQLError: 1064; 1492 for RANGE or LIST without definitions; 1235 for named subpartitions.
+        MySQLError: 1064; 1492 for RANGE or LIST without definitions; 1504.
     """
     cur.expect_word("PARTITION", "BY")
     method, expression = _parse_method(cur)
     count = cur.expect_integer() if cur.accept_word("PARTITIONS") else 0
     sub_method, sub_expression, sub_count = "", "", 0
     if cur.accept_word("SUBPARTITION", "BY"):
-        sub_method, sub_expression = _parse_method(cur)
-        sub_count = cur.expect_integer() if cur.accept_word("SUBPARTITIONS") else 1
-    partitions, values = _parse_definitions(cur) if cur.peek_op("(") else ((), "")
+        sub_method, sub_expression, sub_count = _parse_subpartition_by(cur)
+    partitions, values = _parse_definitions(cur, sub_count) if cur.peek_op("(") else ((), "")
+    if sub_method and not sub_count:
+        sub_count = max([1, *(len(partition.subpartitions) for partition in partitions)])
     check_values_clause(method, values)
     if not partitions and method.split()[0] in ("RANGE", "LIST"):
         raise mysql_error(1492, method.split()[0])
@@ -55,6 +57,20 @@ def parse_partition_by(cur: TokenCursor) -> Partitioning:
     return Partitioning(
         method, expression, partitions or numbered, bool(partitions), sub_method, sub_expression, sub_count
     )
+
+
+def _parse_subpartition_by(cur: TokenCursor) -> tuple[str, str, int]:
+    """Return the method, the expression and the number of subpartitions, which is 0 if it is not given."""
+    if cur.peek_any("RANGE", "LIST"):
+        raise cur.syntax_error()
+    method, expression = _parse_method(cur)
+    if not expression:
+        raise syntax_error(cur.sql, cur.tokens[cur.position - 1].start)
+    if not cur.accept_word("SUBPARTITIONS"):
+        return method, expression, 0
+    if not (count := cur.expect_integer()):
+        raise mysql_error(1504, "subpartitions")
+    return method, expression, count
 
 
 def _parse_method(cur: TokenCursor) -> tuple[str, str]:
@@ -93,14 +109,21 @@ def check_values_clause(method: str, values: str) -> None:
         raise mysql_error(1480, required, values)
 
 
-def _parse_definitions(cur: TokenCursor) -> tuple[tuple[Partition, ...], str]:
-    """Parse partition definitions. Return them with their VALUES form: LESS THAN, IN or ''."""
+def _parse_definitions(cur: TokenCursor, sub_count: int = 0) -> tuple[tuple[Partition, ...], str]:
+    """Parse partition definitions. Return them with their VALUES form: LESS THAN, IN or ''.
+
+    All must name the same number of subpartitions: none, or `sub_count` unless that is 0.
+    """
     cur.expect_op("(")
     partitions: list[Partition] = []
     kinds: set[str] = set()
     while not partitions or cur.accept_op(","):
         partition, kind = _parse_definition(cur)
         partitions.append(partition)
+        named = len(partition.subpartitions)
+        if named != len(partitions[0].subpartitions) or (named and sub_count and named != sub_count):
+            # MySQL's parser reports the text of 1485 as a syntax error.
+            raise MySQLError(1064, "42000", f"{mysql_error(1485).message} in partition '{partition.name}'")
         kinds.add(kind)
     cur.expect_op(")")
     if len(kinds) > 1:
@@ -118,11 +141,26 @@ def _normalize_bounds(text: str) -> str:
 
 def _parse_definition(cur: TokenCursor) -> tuple[Partition, str]:
     cur.expect_word("PARTITION")
-    name, kind, values, comment = cur.expect_ident(), "", "", ""
+    name, kind, values = cur.expect_ident(), "", ""
     if cur.accept_word("VALUES", "LESS", "THAN"):
         kind, values = "LESS THAN", MAXVALUE if cur.accept_word(MAXVALUE) else _normalize_bounds(_parse_values(cur))
     elif cur.accept_word("VALUES", "IN"):
         kind, values = "IN", _parse_values(cur)
+    comment = _parse_options(cur, "")
+    subpartitions = []
+    if cur.accept_op("("):
+        subpartitions = cur.parse_list(lambda: _parse_subpartition(cur, comment))
+        cur.expect_op(")")
+    return Partition(name, values, comment, tuple(subpartitions)), kind
+
+
+def _parse_subpartition(cur: TokenCursor, inherited_comment: str) -> Partition:
+    cur.expect_word("SUBPARTITION")
+    return Partition(cur.expect_ident(), comment=_parse_options(cur, inherited_comment))
+
+
+def _parse_options(cur: TokenCursor, comment: str) -> str:
+    """Parse the options of a partition or subpartition. Return its comment, for which `comment` is the default."""
     while True:
         cur.accept_word("STORAGE")
         if cur.accept_word("COMMENT"):
@@ -133,10 +171,8 @@ def _parse_definition(cur: TokenCursor) -> tuple[Partition, str]:
         elif cur.accept_any(*_OPTIONS):
             cur.accept_op("=")
             cur.expect_option()
-        elif cur.peek_op("("):
-            raise unsupported("named subpartitions")
         else:
-            return Partition(name, values, comment), kind
+            return comment
 
 
 def parse_partition_action(cur: TokenCursor) -> PartitionAction | None:
@@ -159,7 +195,7 @@ def parse_partition_action(cur: TokenCursor) -> PartitionAction | None:
         if cur.accept_any("WITH", "WITHOUT"):
             cur.expect_word("VALIDATION")
         return action
-    word = cur.accept_any("ADD", "DROP", "TRUNCATE", "REORGANIZE", "COALESCE", *_NO_OP_ACTIONS)
+    word = cur.accept_any("ADD", "DROP", "TRUNCATE", "REORGANIZE", "COALESCE", "REBUILD", *MAINTENANCE_ACTIONS)
     if word is None:
         if cur.peek_any("DISCARD", "IMPORT", "REPAIR"):
             raise unsupported(f"ALTER TABLE ... {cur.next().upper} PARTITION")
@@ -177,4 +213,4 @@ def parse_partition_action(cur: TokenCursor) -> PartitionAction | None:
     if word == "REORGANIZE":
         cur.expect_word("INTO")
         return PartitionAction(word, names, *_parse_definitions(cur))
-    return PartitionAction("REBUILD" if word in _NO_OP_ACTIONS else word, names)
+    return PartitionAction(word, names)

@@ -8,6 +8,7 @@ from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, ColumnType, Table
+from aurora_mysql.catalog.partitions import Partitioning
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
 from aurora_mysql.catalog.values.converters import TEXT_BYTES
 from aurora_mysql.sql.access.visibility import Visibility
@@ -126,6 +127,22 @@ def _tables(ctx: SessionContext, services: InstanceServices, name_filter: Object
     return rows
 
 
+def _describe_partitions(partitioning: Partitioning | None) -> list[tuple[Row, str]]:
+    """Return the columns PARTITION_NAME to PARTITION_DESCRIPTION and the comment of each (sub)partition."""
+    if partitioning is None:
+        return [((None,) * 9, "")]
+    methods = partitioning.method, partitioning.sub_method or None
+    expressions = partitioning.expression, partitioning.sub_expression or None
+    described: list[tuple[Row, str]] = []
+    for position, part in enumerate(partitioning.partitions, 1):
+        rest = *methods, *expressions, part.values or None
+        if not partitioning.sub_method:
+            described.append(((part.name, None, position, None, *rest), part.comment))
+        for sub_position, sub in enumerate(partitioning.list_subpartitions(part), 1):
+            described.append(((part.name, sub.name, position, sub_position, *rest), sub.comment))
+    return described
+
+
 def _partitions(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
     """Return the rows of PARTITIONS. An unpartitioned table has one unnamed partition.
 
@@ -134,20 +151,13 @@ def _partitions(ctx: SessionContext, services: InstanceServices, name_filter: Ob
     sizes = TableSizes(services)
     result: list[Row] = []
     for table in visible_tables(ctx, services, name_filter):
-        partitioning = table.partitioning
-        parts = [None] if partitioning is None else partitioning.partitions
+        parts = _describe_partitions(table.partitioning)
         rows, width, size = sizes.estimate_size(table)
-        for position, part in enumerate(parts, 1):
-            details: tuple[Any, ...] = (None,) * 9
-            if partitioning is not None and part is not None:
-                sub = f"{part.name}sp0" if partitioning.sub_method else None
-                details = (part.name, sub, position, 1 if sub else None, partitioning.method,
-                           partitioning.sub_method or None, partitioning.expression,
-                           partitioning.sub_expression or None, part.values or None)  # fmt: skip
+        for details, comment in parts:
             result.append(
                 ("def", table.database, table.name, *details, rows // len(parts), width, size // len(parts), 0, 0, 0,
-                 utc_datetime(table.create_time_us), None, None, None, "" if part is None else part.comment,
-                 "" if part is None else "default", None)
+                 utc_datetime(table.create_time_us), None, None, None, comment,
+                 "" if table.partitioning is None else "default", None)
             )  # fmt: skip
     return result
 

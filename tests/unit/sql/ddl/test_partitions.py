@@ -73,7 +73,7 @@ def test_partition_clause_round_trips(tmp_path: Path, clause: str, shown: str) -
             ["COALESCE((`s`) IN ('a, b', 'it''s'), FALSE)", "((`s`) IS NULL OR FALSE)"],
             "((`s`) IS NULL OR COALESCE((`s`) IN ('a, b', 'it''s'), FALSE))",
         ),
-        (Partitioning("LINEAR HASH", "`a`", (Partition("p0"), Partition("p1"))), [None, None], None),
+        (Partitioning("LINEAR KEY", "`a`", (Partition("p0"), Partition("p1"))), [None, None], None),
     ],
 )
 def test_partition_membership_conditions(made: Partitioning, conditions: list[str | None], rule: str | None) -> None:
