@@ -19,6 +19,7 @@ from aurora_mysql.catalog.collations.keys import (
     has_version_2,
     is_accent_sensitive,
     is_binary_collation,
+    is_case_sensitive,
     is_language_collation,
     key_call,
     pads_space,
@@ -85,7 +86,7 @@ def duckdb_collation(column_type: ColumnType) -> str | None:
     if column_type.name not in CHARACTER_TYPES or is_binary_collation(column_type.collation):
         return None
     if column_type.collation is not None and is_accent_sensitive(column_type.collation):
-        return None if column_type.collation.endswith("_cs") else "NOCASE"
+        return None if is_case_sensitive(column_type.collation) else "NOCASE"
     return "NOCASE.NOACCENT"
 
 
@@ -164,7 +165,7 @@ def equality_expression(collation: str | None, expression: str) -> str:
     if not has_plain_ascii(collation):
         return key_call(expression, collation)
     text = f"rtrim({expression}, ' ')" if pads_space(collation) else expression
-    text = text if str(collation).endswith("_cs") else f"lower({text})"
+    text = text if is_case_sensitive(collation) else f"lower({text})"
     is_ascii = f"strlen({expression}) = length({expression})"
     return f"(CASE WHEN {is_ascii} THEN {text} ELSE {key_call(expression, collation)} END COLLATE C)"
 

@@ -20,10 +20,12 @@ import pyarrow as pa
 from aurora_mysql.catalog.collations.unicode.collator import Collator, load_collator
 from aurora_mysql.catalog.collations.unicode.names import ROOT_TABLES, TABLE_NAMES
 from aurora_mysql.catalog.collations.unicode.tables import (
+    COMMON_LEVELS,
     PATH,
     Entry,
     Weights,
     WeightTable,
+    load_table,
     read_directory,
     split_levels,
 )
@@ -35,6 +37,11 @@ _JAMO = range(0x1100, 0x1200)
 #: Characters that may follow a Latin or Cyrillic letter in a contraction.
 _FOLLOWERS = string.ascii_letters + "žŽ·\u0387" + "".join(map(chr, range(0x300, 0x370)))
 _LEADERS = [chr(c) for c in (*range(0x41, 0x250), *range(0x400, 0x500), *range(0x1E00, 0x1F00)) if chr(c).isalpha()]
+_KANA = [chr(code) for code in (*range(0x3041, 0x3100), *range(0x31F0, 0x3200), *range(0xFF66, 0xFFA0))]
+#: The length and iteration marks, whose weights in Japanese depend on the kana before them.
+_KANA_MARKS = "ーｰゝゞヽヾ"
+#: The tables that only character sets without supplementary characters have. They are variants of general_ci.
+_BMP_TABLES = ("tolower_ci", "general_mysql500_ci")
 _BATCH_CHARS = 100_000
 #: Beyond these limits, differences must have another cause than contractions.
 _MAX_CONTRACTION_CHARS, _MAX_NEW_CONTRACTIONS = 6, 1000
@@ -49,14 +56,15 @@ class Oracle:
     def weigh(self, name: str, texts: Sequence[str]) -> list[bytes]:
         found: list[bytes] = []
         size = max(1, min(2000, _BATCH_CHARS // max(map(len, texts), default=1)))
+        charset = "utf8mb3" if name in _BMP_TABLES else "utf8mb4"
         for at in range(0, len(texts), size):
             self._cursor.execute(
-                f"SELECT WEIGHT_STRING(CONVERT(UNHEX(h) USING utf8mb4) COLLATE utf8mb4_{name}) FROM JSON_TABLE(%s, "
-                "'$[*]' COLUMNS (n FOR ORDINALITY, h MEDIUMTEXT PATH '$')) t",
+                f"SELECT WEIGHT_STRING(CONVERT(UNHEX(h) USING {charset}) COLLATE {charset}_{name}) "
+                "FROM JSON_TABLE(%s, '$[*]' COLUMNS (n FOR ORDINALITY, h MEDIUMTEXT PATH '$')) t",
                 ["[" + ",".join(f'"{text.encode().hex()}"' for text in texts[at : at + size]) + "]"],
             )
             found += [weights for (weights,) in self._cursor.fetchall()]
-        return found
+        return list(map(_tidy_fourth_level, found)) if name.endswith("_ks") else found
 
     def find_differences(self, name: str, collator: Collator, texts: Sequence[str]) -> list[str]:
         """Return the texts that MySQL and `collator` weigh differently."""
@@ -66,6 +74,35 @@ class Oracle:
 
 def _unpack(weights: bytes) -> list[int]:
     return list(struct.unpack(f">{len(weights) // 2}H", weights))
+
+
+def _tidy_fourth_level(weight_string: bytes) -> bytes:
+    """Remove the extra separators that MySQL writes for a mark after a kana without a fourth weight (U+31F0)."""
+    weights = _unpack(weight_string)
+    separators = [at for at, weight in enumerate(weights) if not weight]
+    if len(separators) >= COMMON_LEVELS:
+        end = separators[COMMON_LEVELS - 1]
+        fourth = list(filter(None, weights[end:]))
+        weights[end:] = [0, *fourth] if fourth else []
+    return struct.pack(f">{len(weights)}H", *weights)
+
+
+def _weigh_levels(oracle: Oracle, name: str, texts: Sequence[str], levels: int) -> list[list[int]]:
+    """Return the weights of each text, with the zero before an empty fourth level, which MySQL omits."""
+    found = map(_unpack, oracle.weigh(name, texts))
+    return [weights + [0] * (levels - 1 - weights.count(0)) for weights in found]
+
+
+def _list_blocks(name: str) -> list[str]:
+    return [block for block in _BLOCKS if block[0] <= "\uffff"] if name in _BMP_TABLES else _BLOCKS
+
+
+def _choose_base(name: str) -> str | None:
+    if name in ROOT_TABLES or name.endswith("_ks"):  # a base must have as many levels
+        return None
+    if name in _BMP_TABLES:
+        return "general_ci"
+    return name[name.index("0900") :] if "0900" in name else "unicode_ci"
 
 
 def _deltas(numbers: Sequence[int]) -> list[int]:
@@ -125,8 +162,8 @@ def _choose_spellings(table: WeightTable) -> dict[int, int]:
 
 
 def _has_plain_ascii(table: WeightTable) -> bool:
-    weights: dict[str, Weights] = {char: table.get_weights(ord(char)) for char in string.printable}
-    folded = {char: char if table.levels == 3 else char.lower() for char in weights}
+    weights: dict[str, Weights] = {char: table.get_weights(ord(char))[:COMMON_LEVELS] for char in string.printable}
+    folded = {char: char if table.levels >= COMMON_LEVELS else char.lower() for char in weights}
     return (
         not any(map(str.isascii, table.contractions))
         and all(len(level) == 1 for found in weights.values() for level in found)
@@ -145,6 +182,7 @@ def _list_common_candidates() -> list[list[str]]:
         decomposed = {unicodedata.normalize("NFD", char) for char in block if not "\uac00" <= char <= "\ud7a3"}
         orders = {text[0] + "".join(marks) for text in decomposed for marks in itertools.permutations(text[1:])}
         groups.append(sorted(text for text in orders if len(text) > 1))
+    groups += [[kana + mark for mark in _KANA_MARKS] for kana in _KANA]
     groups.append(["\u0fb2\u0f71\u0f80", "\u0fb3\u0f71\u0f80"])
     return [group for group in groups if group]
 
@@ -167,21 +205,23 @@ def _extend(contractions: Iterable[str]) -> Iterator[list[str]]:
 
 def _find_wrong(oracle: Oracle, name: str, collator: Collator, groups: Iterable[list[str]]) -> list[str]:
     """Return the strings that are weighed wrongly. Each group is first tried as a whole."""
-    joined = {" ".join(group): group for group in groups}
+    if name in _BMP_TABLES:
+        groups = ([text for text in group if max(text) <= "\uffff"] for group in groups)
+    joined = {" ".join(group): group for group in groups if group}
     suspects = oracle.find_differences(name, collator, list(joined))
     return oracle.find_differences(name, collator, sorted({text for whole in suspects for text in joined[whole]}))
 
 
 def _measure(oracle: Oracle, name: str, tables: dict[str, WeightTable]) -> Entry:
-    levels = 3 if name.endswith("_as_cs") else 2 if name.endswith("_as_ci") else 1
-    base_name = None if name in ROOT_TABLES else name[name.index("0900") :] if "0900" in name else "unicode_ci"
+    levels = 4 if name.endswith("_ks") else 3 if name.endswith("_as_cs") else 2 if name.endswith("_as_ci") else 1
+    base_name = _choose_base(name)
     base = None if base_name is None else tables[base_name]
-    blocks = _BLOCKS
+    blocks = _list_blocks(name)
     if base_name is not None:
-        both = zip(_BLOCKS, _weigh_blocks(oracle, base_name), oracle.weigh(name, _BLOCKS), strict=True)
+        both = zip(blocks, _weigh_blocks(oracle, base_name), oracle.weigh(name, blocks), strict=False)
         blocks = [block for block, one, other in both if one != other]
     text = "".join(blocks)
-    characters = dict(zip(map(ord, text), map(_unpack, oracle.weigh(name, text)), strict=True))
+    characters = dict(zip(map(ord, text), _weigh_levels(oracle, name, text, levels), strict=True))
     if base is None:
         characters |= dict.fromkeys(_SURROGATES, characters[0xFFFD])
     else:
@@ -203,7 +243,7 @@ def _measure(oracle: Oracle, name: str, tables: dict[str, WeightTable]) -> Entry
             and len(shortest) <= _MAX_NEW_CONTRACTIONS
             and contractions.keys().isdisjoint(shortest)
         ), f"contractions don't explain the weights of {name}"
-        contractions.update(zip(shortest, map(_unpack, oracle.weigh(name, shortest)), strict=True))
+        contractions.update(zip(shortest, _weigh_levels(oracle, name, shortest, levels), strict=True))
         # A new contraction can also change strings that were right before.
         groups = [wrong, *_extend(contractions)]
     if levels == 1:
@@ -221,10 +261,12 @@ def _weigh_blocks(oracle: Oracle, name: str) -> list[bytes]:
 
 
 def write_tables(oracle: Oracle) -> Iterator[str]:
-    """Measure all tables and write the file. Yield a line of progress for each table."""
-    tables: dict[str, WeightTable] = {}
-    entries = {}
+    """Add the tables that the file lacks, because the others must not change. Yield a line of progress for each."""
+    entries = dict(read_directory())
+    tables = {name: load_table(name) for name in entries}
     for name in dict.fromkeys([*ROOT_TABLES, *TABLE_NAMES.values()]):
+        if name in entries:
+            continue
         entries[name] = entry = _measure(oracle, name, tables)
         PATH.write_bytes(msgpack.packb({name: astuple(entry) for name, entry in entries.items()}))
         yield f"{name}: {len(entry.content)} bytes, {len(tables[name].contractions)} contractions"
@@ -235,5 +277,5 @@ def check_tables(oracle: Oracle, names: Sequence[str]) -> Iterator[tuple[str, li
     for name in names or read_directory():
         collator = load_collator(name)
         contractions = list(collator.table.contractions)
-        wrong = oracle.find_differences(name, collator, _BLOCKS + contractions)
+        wrong = oracle.find_differences(name, collator, _list_blocks(name) + contractions)
         yield name, wrong + _find_wrong(oracle, name, collator, [*_list_common_candidates(), *_extend(contractions)])

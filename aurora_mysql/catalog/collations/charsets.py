@@ -84,7 +84,7 @@ COLLATIONS: dict[str, Collation] = {
         Collation("utf8mb4_0900_bin", "utf8mb4", 309, 1, "NO PAD"),
         Collation("utf8mb4_bin", "utf8mb4", 46, 1, "PAD SPACE"),
         *(
-            Collation(f"{charset}_{table}", charset, number, sortlen, "PAD SPACE" if sortlen else "NO PAD")
+            Collation(f"{charset}_{table}", charset, number, sortlen, "NO PAD" if "0900" in table else "PAD SPACE")
             for charset, table, number, sortlen in list_collations()
         ),
     )

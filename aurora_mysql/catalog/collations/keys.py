@@ -52,6 +52,11 @@ def pads_space(collation: str | None) -> bool:
     return collation is not None and collation != "binary" and "_0900_" not in collation
 
 
+def is_case_sensitive(collation: str | None) -> bool:
+    """Return True for a collation that is not binary, and yet tells capitals from small letters."""
+    return collation is not None and collation.endswith(("_cs", "_cs_ks"))
+
+
 def is_accent_sensitive(collation: str | None) -> bool:
     """Return True if DuckDB's closest collation keeps accents. Stored tables depend on the answer."""
     return collation is not None and folded_keys.keeps_accents(collation)
@@ -89,7 +94,7 @@ def fold_characters(text: str, collation: str) -> str:
     if is_binary_collation(collation):
         return text
     if text.isascii() and not is_language_collation(collation):
-        return text if collation.endswith("_cs") else text.lower()
+        return text if is_case_sensitive(collation) else text.lower()
     collator = get_table_collation(collation) if collation in LEGACY_COLLATIONS else find_collator(collation)
     if collator is not None:
         return collator.fold_characters(text)
@@ -115,7 +120,7 @@ _compute_cached_key = lru_cache(maxsize=65536)(_compute_unicode_key)
 
 def _make_unicode_key(collation: str) -> Callable[[str], str]:
     table_name, is_plain, pads = TABLE_NAMES[collation], has_plain_ascii(collation), pads_space(collation)
-    fold: Callable[[str], str] = str if collation.endswith("_cs") else str.lower
+    fold: Callable[[str], str] = str if is_case_sensitive(collation) else str.lower
 
     def key(text: str) -> str:
         # Every key that a commit writes passes here. Caching ASCII ones would cost up to 20 MiB and save no time.
@@ -161,7 +166,7 @@ def get_ascii_key_table(collation: str) -> bytes | None:
     if not has_plain_ascii(collation):
         return None
     table = bytes(range(128)).ljust(256, bytes([NO_BYTE]))
-    return table if is_binary_collation(collation) or collation.endswith("_cs") else table.lower()
+    return table if is_binary_collation(collation) or is_case_sensitive(collation) else table.lower()
 
 
 def list_collation_keys(texts: Iterable[str | None], collation: str | None) -> list[str | None]:

@@ -15,6 +15,7 @@ from aurora_mysql.catalog.collations.keys import (
     has_irregular_chars,
     has_plain_ascii,
     is_binary_collation,
+    is_case_sensitive,
     pads_space,
 )
 from aurora_mysql.catalog.duckdb_schema import (
@@ -60,7 +61,7 @@ def collation_keys(texts: Any, collation: str | None) -> Any:
         return pa.array(keys, type=pa.string())
     if pads_space(collation):
         texts = pc.ascii_rtrim(texts, " ")
-    if is_binary_collation(collation) or (collation is not None and collation.endswith("_cs")):
+    if is_binary_collation(collation) or is_case_sensitive(collation):
         return texts
     return pc.ascii_lower(texts)
 

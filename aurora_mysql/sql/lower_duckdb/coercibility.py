@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from aurora_mysql.catalog.collations.keys import is_case_sensitive
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree.types import JSON_TEXT, SqlType, merge_collations, text_if_json
 from aurora_mysql.sql.lower_duckdb.builder import Builder
@@ -84,7 +85,7 @@ def apply_collation(e: TypedSql, name: str) -> TypedSql:
     elif common and not e.collated:
         sql = f"({sql} COLLATE {duckdb_collation(name)})"
     # Which characters are irregular depends on the collation, and is known only for that of the column.
-    irregular = e.type.irregular or (name != e.type.collation and (not e.is_literal or name.endswith("_cs")))
+    irregular = e.type.irregular or (name != e.type.collation and (not e.is_literal or is_case_sensitive(name)))
     return TypedSql(sql, SqlType("string", collation=name, irregular=irregular), explicit=True, collated=common)
 
 

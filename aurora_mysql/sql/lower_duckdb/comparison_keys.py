@@ -7,6 +7,7 @@ from dataclasses import replace
 from aurora_mysql.catalog.collations.keys import (
     is_accent_sensitive,
     is_binary_collation,
+    is_case_sensitive,
     is_language_collation,
     pads_space,
     sorts_by_code_point,
@@ -17,7 +18,7 @@ from aurora_mysql.sql.lower_duckdb.expression import CONNECTION_COLLATION, Typed
 
 
 def is_ci(collation: str | None) -> bool:
-    return not is_binary_collation(collation or CONNECTION_COLLATION) and not (collation or "").endswith("_cs")
+    return not is_binary_collation(collation or CONNECTION_COLLATION) and not is_case_sensitive(collation)
 
 
 #: The only collation that a DuckDB expression may carry implicitly (`TypedSql.collated`): DuckDB refuses to mix

@@ -9,6 +9,7 @@ import datetime as dt
 from collections.abc import Callable
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS, WIDE_CHARSETS
+from aurora_mysql.catalog.collations.keys import is_case_sensitive
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.text_format import format_datetime, format_time
 from aurora_mysql.catalog.values.zero_date import ZeroDate
@@ -153,7 +154,9 @@ def _format_fraction(value: Value, declared: ColumnType) -> Value:
 
 def _is_case_sensitive(declared: ColumnType) -> bool:
     """Return True if the type has a case-sensitive collation, which a bare literal would lose."""
-    return declared.charset is not None and (declared.collation or "").endswith(("_bin", "_cs"))
+    return declared.charset is not None and (
+        (declared.collation or "").endswith("_bin") or is_case_sensitive(declared.collation)
+    )
 
 
 def _is_column_operand(statement: Statement, index: int) -> bool:

@@ -8,7 +8,13 @@ from bisect import bisect_left
 from collections.abc import Callable
 from functools import cache, cached_property, partial
 
-from aurora_mysql.catalog.collations.unicode.tables import Weights, WeightTable, load_table, read_directory
+from aurora_mysql.catalog.collations.unicode.tables import (
+    COMMON_LEVELS,
+    Weights,
+    WeightTable,
+    load_table,
+    read_directory,
+)
 from aurora_mysql.util.translation_table import TranslationTable
 
 #: In equality keys, a weight that no character stands for is written as this private-use code point plus the weight.
@@ -68,7 +74,8 @@ class Collator:
 
     def weight_string(self, text: str) -> bytes:
         """Return MySQL's WEIGHT_STRING: the weights level by level, with a zero weight between the levels."""
-        return "\0\0".join([encode(text) for encode in self._levels]).encode("latin-1")
+        levels = [encode(text) for encode in self._levels]
+        return "\0\0".join(levels if any(levels[COMMON_LEVELS:]) else levels[:COMMON_LEVELS]).encode("latin-1")
 
     def sort_key(self, text: str) -> bytes:
         """Return bytes that sort as `text` does. With one level, an ASCII character takes one byte."""
@@ -89,9 +96,10 @@ class Collator:
             key = self._spelled(text)
             return key.rstrip(" ") if self.pads else key
         levels = [encode(text) for encode in self._levels]
-        if self.has_plain_ascii and len(set(map(len, levels))) == 1:
+        common = levels[:COMMON_LEVELS]
+        if self.has_plain_ascii and len(set(map(len, common))) == 1 and not any(levels[COMMON_LEVELS:]):
             starts = range(0, len(levels[0]), 2)
-            letters = [self._ascii_by_weights.get("".join([level[at : at + 2] for level in levels])) for at in starts]
+            letters = [self._ascii_by_weights.get("".join([level[at : at + 2] for level in common])) for at in starts]
             if None not in letters:
                 return "".join(filter(None, letters))
         return chr(_UNSPELLED) + "\0\0".join(levels).encode("latin-1").hex()
@@ -99,7 +107,7 @@ class Collator:
     def fold_characters(self, text: str) -> str:
         """Replace each character with one that stands for all that are equal to it, as LIKE compares them."""
         if self.has_plain_ascii and text.isascii():
-            return text if self.table.levels == 3 else text.lower()
+            return text if self.table.levels >= COMMON_LEVELS else text.lower()
         return self._folded.apply(text)
 
     @cached_property
@@ -140,12 +148,12 @@ class Collator:
 
     @cached_property
     def _folded(self) -> TranslationTable:
-        first_seen = {weights: chr(code) for code, weights in enumerate(self._ascii) if weights[0]}
+        first_seen = {weights[:COMMON_LEVELS]: chr(code) for code, weights in enumerate(self._ascii) if weights[0]}
         # LIKE tells apart supplementary characters that the tables of Unicode 4.0.0 weigh alike.
         is_version_4 = self.table.get_weights(0x10000) == ((0xFFFD,),) and not self._ascii[0][0]
 
         def fold(code: int) -> str:
-            weights = self.table.get_weights(code)
+            weights = self.table.get_weights(code)[:COMMON_LEVELS]  # LIKE takes hiragana for katakana
             is_control = code < 128 and not weights[0]
             is_implicit = len(weights[0]) == 2 and weights[0][0] >= _IMPLICIT_LEADS.stop - 2
             if is_control or is_implicit or (is_version_4 and code > 0xFFFF):

@@ -38,6 +38,11 @@ def list_collations() -> Iterator[tuple[str, str, int, int]]:
         if language != "lt":  # MySQL gives some of its accents a primary weight of zero, which a table can't hold
             yield "utf8mb4", f"{language}_0900_as_cs", sensitive, 0
     yield "utf8mb4", "zh_0900_as_cs", 308, 0
+    yield "utf8mb4", "ja_0900_as_cs", 303, 0
+    yield "utf8mb4", "ja_0900_as_cs_ks", 304, 24
+    yield "utf8mb3", "tolower_ci", 76, 1
+    yield "utf8mb3", "general_mysql500_ci", 223, 1
+    yield "ucs2", "general_mysql500_ci", 159, 1
 
 
 #: The weight table of each collation.

@@ -19,6 +19,8 @@ PATH = Path(__file__).with_name("weights.bin")
 
 #: The 16-bit weights of a character or contraction, with one sequence for each level.
 Weights = tuple[tuple[int, ...], ...]
+#: The levels that all characters have weights on. A fourth level tells hiragana from katakana.
+COMMON_LEVELS = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +29,7 @@ class Entry:
 
     base: str | None
     levels: int
-    #: ASCII strings are equal if they are equal after `lower()` or, with three levels, as they are.
+    #: ASCII strings are equal if they are equal after `lower()` or, with three levels or more, as they are.
     has_plain_ascii: bool
     content: bytes
 

@@ -35,6 +35,7 @@ from aurora_mysql.sql.functions.scalar.string_search import (
     find_locate_collation,
     find_search_collation,
     find_set_definition,
+    is_sensitive_language,
 )
 from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci
 from aurora_mysql.sql.lower_duckdb.expression import SESSION, WARN
@@ -173,9 +174,13 @@ def _bind_search(site: Site, name: str) -> Expr:
     require(has_plain_ascii(collation))
     if name == "find_in_set":
         opcode, fallback = make_opcode("string", name, is_ci(collation)), udf("my_find_in_set_in", collation)
+        if is_sensitive_language(collation):
+            return tree.PythonCall(site.type, (needle, text), function=fallback)
         return call(site.type, opcode, needle, text, fallback=fallback)
     search, start = find_udf("my_locate_in"), to_int(site.values[2]) if args[2:] else constant(1)
     fallback = python(lambda part, whole, first: first and search(part, whole, first, collation))
+    if is_sensitive_language(collation):
+        return tree.PythonCall(site.type, (needle, text, start), function=fallback)
     return call(site.type, make_opcode("string", "locate", is_ci(collation)), needle, text, start, fallback=fallback)
 
 

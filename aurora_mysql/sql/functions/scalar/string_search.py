@@ -10,7 +10,13 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import get_charset
-from aurora_mysql.catalog.collations.keys import collation_key, fold_characters, has_plain_ascii
+from aurora_mysql.catalog.collations.keys import (
+    collation_key,
+    fold_characters,
+    has_plain_ascii,
+    is_case_sensitive,
+    is_language_collation,
+)
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import CASE_SENSITIVE, INT, STRING
@@ -81,10 +87,17 @@ def _locate_in(needle: str, haystack: str, start: int, collation: str) -> int:
     if not 1 <= start <= len(haystack) + 1:
         return 0
     folded_haystack, folded_needle = fold_characters(haystack, collation), fold_characters(needle, collation)
-    match, size = folded_haystack.find(folded_needle, start - 1), len(needle.encode())
-    while match >= 0 and len(haystack[match : match + len(needle)].encode()) != size:
+    match = folded_haystack.find(folded_needle, start - 1)
+    while match >= 0 and not _is_found(needle, haystack[match : match + len(needle)], collation):
         match = folded_haystack.find(folded_needle, match + 1)
     return match + 1
+
+
+def _is_found(needle: str, candidate: str, collation: str) -> bool:
+    """Return True if LOCATE accepts a substring that LIKE would. Only LOCATE can tell hiragana from katakana."""
+    if len(candidate.encode()) != len(needle.encode()):
+        return False
+    return not collation.endswith("_ks") or collation_key(candidate, collation) == collation_key(needle, collation)
 
 
 def find_search_collation(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
@@ -102,13 +115,18 @@ def find_locate_collation(translator: ExpressionTranslator, args: list[TypedSql]
     return collation
 
 
+def is_sensitive_language(collation: str) -> bool:
+    """Return True for a language's case-sensitive collation, in which other bytes may be equal, as two kana are."""
+    return is_case_sensitive(collation) and is_language_collation(collation)
+
+
 @locate.duckdb
 def _locate_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
     collation = find_locate_collation(translator, args)
     exact = collation == "binary" or not is_ci(collation)
     start = _START.to_sql(args[2]) if len(args) == 3 else "0"
     fallback = f"my_locate_in({as_string(args[0])}, {as_string(args[1])}, {start}, '{collation}')"
-    if len(args) == 3 or not has_plain_ascii(collation):
+    if len(args) == 3 or not has_plain_ascii(collation) or is_sensitive_language(collation):
         return fallback
     if exact and any(arg.collated for arg in args):
         return fallback

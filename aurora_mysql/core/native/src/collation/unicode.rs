@@ -11,7 +11,10 @@ const UNSPELLED: u32 = 0x10_0000;
 const IMPLICIT_LEADS: Range<u16> = 0xfb40..0xfbc2;
 /// Ideographs and Hangul syllables. In equality keys they stand for their own implicit weights.
 const SELF_SPELLED: [Range<u32>; 3] = [0x3400..0xa000, 0xac00..0xd7a4, 0x2_0000..0x2_fa1e];
-const MAX_LEVELS: usize = 3;
+/// The fourth level tells hiragana from katakana. Other characters have no weight on it.
+pub const MAX_LEVELS: usize = 4;
+/// The levels on which ASCII characters have weights.
+const ASCII_LEVELS: usize = 3;
 
 /// The weights of a string, for each level.
 type Levels = [Vec<u16>; MAX_LEVELS];
@@ -98,7 +101,7 @@ pub struct Collator {
     has_plain_ascii: bool,
     /// The distinct primary weights of ASCII, in order.
     ascii_primaries: Vec<u16>,
-    /// The ASCII characters that have one weight on each level. Of equal ones, this has the last.
+    /// The ASCII characters that have one weight on each of their levels. Of equal ones, this has the last.
     ascii_by_weights: HashMap<[u16; MAX_LEVELS], char>,
     /// The sort key of a space.
     space_byte: u8,
@@ -110,7 +113,7 @@ impl Collator {
         for character in '\0'..='\x7f' {
             let levels = table.weigh(character.into());
             ascii_primaries.extend(&levels[0]);
-            if levels[..table.levels].iter().all(|level| level.len() == 1) {
+            if levels[..table.levels.min(ASCII_LEVELS)].iter().all(|level| level.len() == 1) {
                 ascii_by_weights.insert(pick_weights(&levels, 0), character);
             }
         }
@@ -173,7 +176,8 @@ impl Collator {
     /// Returns the ASCII string that has these weights, if there is one.
     fn spell_as_ascii(&self, levels: &Levels) -> Option<String> {
         let length = levels[0].len();
-        if !self.has_plain_ascii || levels[..self.table.levels].iter().any(|level| level.len() != length) {
+        let is_even = levels[..self.table.levels.min(ASCII_LEVELS)].iter().all(|level| level.len() == length);
+        if !self.has_plain_ascii || !is_even || !levels[ASCII_LEVELS].is_empty() {
             return None;
         }
         (0..length).map(|at| self.ascii_by_weights.get(&pick_weights(levels, at))).collect()

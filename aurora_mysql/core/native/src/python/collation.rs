@@ -28,7 +28,8 @@ impl WeightTable {
     ) -> PyResult<Self> {
         let (starts, counts, steps, offsets) = runs;
         let has_equal_lengths = [counts.len(), steps.len(), offsets.len().wrapping_sub(1)] == [starts.len(); 3];
-        if !(1..=3).contains(&levels) || !has_equal_lengths || offsets.last() != Some(&weights.len()) {
+        if !(1..=unicode::MAX_LEVELS).contains(&levels) || !has_equal_lengths || offsets.last() != Some(&weights.len())
+        {
             return Err(PyValueError::new_err("the weight table is malformed"));
         }
         let run = |at: usize| Run {
