@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
-from functools import partial
 
 from aurora_mysql.catalog.duckdb_schema import has_old_keys, quote, with_current_keys
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, CatalogDelta, Table
@@ -15,6 +14,7 @@ from aurora_mysql.sql.ddl.definition_warnings import warn_about_definition
 from aurora_mysql.sql.ddl.functional_indexes import expand_functional_keys
 from aurora_mysql.sql.ddl.partitions.alter import alter_partitions
 from aurora_mysql.sql.ddl.partitions.exchange import exchange_partition
+from aurora_mysql.sql.ddl.partitions.rules import validate_partitioning
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.rows import batches
 from aurora_mysql.sql.ddl.rows.classification import (
@@ -110,7 +110,12 @@ class _Alteration:
 
     async def _define(self, catalog: Catalog) -> AlteredTable:
         run, spec = self._run, self._spec
-        define = partial(alter_definition, self._table, spec, catalog, run.zone, fk_checked=run.foreign_key_checks)
+
+        def define() -> AlteredTable:
+            altered = alter_definition(self._table, spec, catalog, run.zone, fk_checked=run.foreign_key_checks)
+            validate_partitioning(altered.table)
+            return altered
+
         return await asyncio.to_thread(define) if len(spec.actions) > THREAD_PARTS_THRESHOLD else define()
 
     @property

@@ -24,7 +24,6 @@ from aurora_mysql.sql.ddl.alter_validation import (
 )
 from aurora_mysql.sql.ddl.create import add_checks, filter_stored_options, resolve_engine
 from aurora_mysql.sql.ddl.foreign_keys import add_foreign_key, drop_superseded_indexes
-from aurora_mysql.sql.ddl.partitions.rules import validate_partitioning
 from aurora_mysql.sql.ddl.spatial_indexes import refuse_srid_change
 from aurora_mysql.sql.ddl.table_builder import (
     adapt_index,
@@ -86,7 +85,6 @@ def alter_definition(
             altered.table = add_foreign_key(altered.table, action.foreign_key, catalog, following, checked=fk_checked)
             altered.new_foreign_keys.append(altered.table.foreign_keys[-1].name)
     refuse_lost_indexes(table, altered.table, altered.origin, altered.new_foreign_keys, catalog)
-    validate_partitioning(altered.table)
     return altered
 
 

@@ -17,6 +17,7 @@ from aurora_mysql.sql.ddl.alter_definition import alter_definition
 from aurora_mysql.sql.ddl.create import build_table, build_table_like
 from aurora_mysql.sql.ddl.definition_warnings import warn_about_definition
 from aurora_mysql.sql.ddl.functional_indexes import add_functional_columns, expand_functional_keys
+from aurora_mysql.sql.ddl.partitions.rules import validate_partitioning
 from aurora_mysql.sql.ddl.plan import DdlRun, ok_with_note
 from aurora_mysql.sql.ddl.populate import add_selected_columns, insert_selected, run_select
 from aurora_mysql.sql.ddl.rows.auto_increment import compute_counter
@@ -122,6 +123,7 @@ async def alter_temporary(run: DdlRun, table: Table, spec: AlterSpec) -> Result:
     apply_implicit_timestamps(run, spec.columns, table)
     spec = expand_functional_keys(run, table, spec)
     altered = alter_definition(table, spec, Catalog(tables={key: table}), run.zone, fk_checked=False)
+    validate_partitioning(altered.table)  # LIKE copies the partitions
     require_primary_key(run, altered.table, spec)
     warn_about_definition(run, spec.options, altered.table, table)
     if altered.new_foreign_keys:

@@ -14,7 +14,6 @@ from aurora_mysql.redo.record import Row, RowsBefore, TableChange, diff_rows
 from aurora_mysql.sql.ddl.partitions.alter import select_rows
 from aurora_mysql.sql.ddl.plan import DdlRun
 from aurora_mysql.sql.ddl.rows.batches import query
-from aurora_mysql.sql.ddl.temporary import find_temporary_table
 from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
 from aurora_mysql.sql.result import Ok, Result
 
@@ -25,7 +24,7 @@ async def exchange_partition(run: DdlRun, table: Table, action: PartitionAction)
     Raises:
         MySQLError: 1505, 1732, 1733, 1734, 1735, 1736, 1737, 1740.
     """
-    if find_temporary_table(run, action.other) is not None:
+    if (action.other[0] or run.database, action.other[1]) in run.ctx.temporary.tables:
         raise mysql_error(1733, action.other[1])
     assert action.names is not None
     other, partitioning, name = run.get_table(*action.other), table.partitioning, action.names[0]
