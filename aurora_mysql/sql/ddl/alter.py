@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from functools import partial
 
 from aurora_mysql.catalog.duckdb_schema import has_old_keys, quote, with_current_keys
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, CatalogDelta, Table
@@ -13,6 +14,7 @@ from aurora_mysql.sql.ddl.alter_definition import AlteredTable, alter_definition
 from aurora_mysql.sql.ddl.definition_warnings import warn_about_definition
 from aurora_mysql.sql.ddl.functional_indexes import expand_functional_keys
 from aurora_mysql.sql.ddl.partitions.alter import alter_partitions
+from aurora_mysql.sql.ddl.partitions.copy import try_copy_partitions
 from aurora_mysql.sql.ddl.partitions.exchange import exchange_partition
 from aurora_mysql.sql.ddl.partitions.rules import validate_partitioning
 from aurora_mysql.sql.ddl.plan import DdlRun
@@ -33,6 +35,7 @@ from aurora_mysql.sql.ddl.table_builder import refuse_zero_defaults
 from aurora_mysql.sql.ddl.tables import THREAD_PARTS_THRESHOLD, build_rename_delta
 from aurora_mysql.sql.ddl.temporary import alter_temporary, find_temporary_table
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
+from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
 from aurora_mysql.sql.result import Ok, Result
 
 _DUPLICATE_ENTRY, _LOG_TOO_BIG = 1062, 1799
@@ -53,16 +56,24 @@ async def alter_table(run: DdlRun, spec: AlterSpec) -> Result:
         if spec.partitions is not None:
             if spec.actions or spec.options:
                 raise unsupported("ALTER TABLE of partitions together with other changes")
-            if spec.partitions.kind == "EXCHANGE":
-                return await exchange_partition(run, table, spec.partitions)
-            async with engine.with_table_exclusive(run.ctx, [table]):
-                return await alter_partitions(run, table, spec.partitions)
+            return await _alter_partitions(run, turn, table, spec.partitions, blocks=spec.blocks_writes)
         row_count = 0
         if spec.actions or spec.options or spec.force_rebuild:
             substitute_engine(run, spec.options)
             apply_implicit_timestamps(run, spec.columns, table)
             row_count = await _alter(run, turn, table, expand_functional_keys(run, table, spec))
     return Ok(affected_rows=row_count, info=f"Records: {row_count}  Duplicates: 0  Warnings: {len(run.ctx.warnings)}")
+
+
+async def _alter_partitions(
+    run: DdlRun, turn: AlterTurn, table: Table, action: PartitionAction, *, blocks: bool
+) -> Result:
+    if not blocks and await try_copy_partitions(run, turn, table, action):
+        return Ok() if action.kind == "EXCHANGE" else Ok(info="Records: 0  Duplicates: 0  Warnings: 0")
+    if action.kind == "EXCHANGE":
+        return await exchange_partition(run, table, action)
+    async with run.engine.with_table_exclusive(run.ctx, [table]):
+        return await alter_partitions(run, table, action)
 
 
 async def _alter(run: DdlRun, turn: AlterTurn, table: Table, spec: AlterSpec) -> int:
@@ -182,7 +193,7 @@ class _Alteration:
             # Other tables may have changed meanwhile, and with them what the definition may refer to.
             if engine.catalog is not self._catalog and await self._define(engine.catalog) != altered:
                 raise StalePlanError("the schema has changed")
-            outcome = await work.finish()
+            outcome = await work.finish(engine.catalog.next_table_id)
             delta = _build_delta(run, table, outcome.table, altered)
             if outcome.hidden is not None:
                 delta = replace(delta, tables={**delta.tables, (outcome.hidden.database, outcome.hidden.name): None})

@@ -6,13 +6,17 @@ import asyncio
 import dataclasses
 from collections.abc import Sequence
 
+from sqlglot import exp
+
 from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, PartitionPath, split_values
 from aurora_mysql.engine.rows.changes import deletion
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.record import Row, TableChange
-from aurora_mysql.sql.bind.table_rows.target_rows import translate_rows_query
+from aurora_mysql.sql.bind.output import SelectSql
+from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql, translate_rows_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.ddl.partitions.rules import to_sort_key, validate_partitioning, validate_subpartitions
@@ -99,22 +103,32 @@ async def alter_partitions(run: DdlRun, table: Table, action: PartitionAction) -
     if action.kind in MAINTENANCE_ACTIONS:
         _find_paths(table, partitioning, action)
         return Ok()
+    if action.kind in ("DROP", "TRUNCATE"):
+        new, condition = plan_removal(table, action)
+        return await _commit(run, new, deletion(table, await select_rows(run, table, condition)))
+    positions = _find_positions(partitioning, action)
+    return Ok() if action.kind == "REBUILD" else await _reorganize(run, table, partitioning, positions, action)
+
+
+def plan_removal(table: Table, action: PartitionAction) -> tuple[Table, str]:
+    """Return the table after DROP or TRUNCATE PARTITION, and the condition for the rows that it loses."""
+    if (partitioning := table.partitioning) is None:
+        raise mysql_error(1505)
     if action.kind == "TRUNCATE":
         paths = _find_paths(table, partitioning, action)
-        return await _commit(run, table, await _build_deletion(run, table, partitioning, paths))
-    positions = _find_positions(partitioning, action)
-    if action.kind == "REBUILD":
-        return Ok()
-    if action.kind == "REORGANIZE":
-        return await _reorganize(run, table, partitioning, positions, action)
-    if partitioning.kind not in ("RANGE", "LIST"):
-        raise mysql_error(1512, "DROP")
-    if len(positions) == len(partitioning.partitions):
-        raise mysql_error(1508)
-    rows = await _build_deletion(run, table, partitioning, [PartitionPath(position) for position in positions])
-    remaining = tuple(p for i, p in enumerate(partitioning.partitions) if i not in positions)
-    table = dataclasses.replace(table, partitioning=dataclasses.replace(partitioning, partitions=remaining))
-    return await _commit(run, table, rows)
+    else:
+        positions = _find_positions(partitioning, action)
+        if partitioning.kind not in ("RANGE", "LIST"):
+            raise mysql_error(1512, "DROP")
+        if len(positions) == len(partitioning.partitions):
+            raise mysql_error(1508)
+        paths = [PartitionPath(position) for position in positions]
+        remaining = tuple(one for at, one in enumerate(partitioning.partitions) if at not in positions)
+        table = dataclasses.replace(table, partitioning=dataclasses.replace(partitioning, partitions=remaining))
+    conditions = [partitioning.path_condition(path) for path in paths]
+    if None in conditions:
+        raise unsupported("removing rows of KEY partitions")
+    return table, " OR ".join(f"({condition})" for condition in conditions)
 
 
 def _replace_partitions(table: Table, partitioning: Partitioning, partitions: tuple[Partition, ...]) -> Table:
@@ -202,30 +216,30 @@ async def _check_rows_fit(run: DdlRun, table: Table) -> None:
         raise mysql_error(1526, values[0] if len(values) == 1 else "from column_list")
 
 
-async def _build_deletion(
-    run: DdlRun, table: Table, partitioning: Partitioning, paths: Sequence[PartitionPath]
-) -> list[TableChange]:
-    """Return the changes that delete all rows of the partitions and subpartitions at `paths`."""
-    conditions = [partitioning.path_condition(path) for path in paths]
-    if any(condition is None for condition in conditions):
-        raise unsupported("removing rows of KEY partitions")
-    return deletion(table, await select_rows(run, table, " OR ".join(f"({c})" for c in conditions)))
-
-
 async def select_rows(run: DdlRun, table: Table, condition: str, items: str = "1") -> list[Row]:
     """Return the storage rows that match `condition` (which may end in LIMIT), each followed by `items`."""
-    name = f"{backtick(table.database)}.{backtick(table.name)}"
-    sql = f"SELECT {items} FROM {name} WHERE {condition}"
-    engine, ctx = run.engine, run.ctx
-    tree = parse_one_mysql(sql, [])
-    plan_ctx = PlanContext(engine.catalog, run.database, ctx, engine, run.services, sql, needs=RequiredPrivileges())
+    tree, plan_ctx = _parse_query(run, table, items, condition)
     limit = tree.args.get("limit")
     query = translate_rows_query(tree.args["from_"], tree.args["where"], None, limit, tree.expressions, plan_ctx)
-    transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
+    return await _fetch(run, query)
+
+
+async def count_matching_rows(run: DdlRun, table: Table, condition: str) -> int:
+    ((count,),) = await _fetch(run, translate_select(*_parse_query(run, table, "COUNT(*)", condition)))
+    return int(count)
+
+
+def _parse_query(run: DdlRun, table: Table, items: str, condition: str) -> tuple[exp.Expression, PlanContext]:
+    sql, engine = f"SELECT {items} FROM {backtick(table.database)}.{backtick(table.name)} WHERE {condition}", run.engine
+    plan_ctx = PlanContext(engine.catalog, run.database, run.ctx, engine, run.services, sql, needs=RequiredPrivileges())
+    return parse_one_mysql(sql, []), plan_ctx
+
+
+async def _fetch(run: DdlRun, query: RowsSql | SelectSql) -> list[Row]:
+    transaction = run.engine.begin(run.ctx, isolation="READ-COMMITTED", autocommit=True)
     try:
-        result = await run_query(
-            transaction, query.sql, bind_sources(query.sources, ctx, None, []), tables=query.tables
-        )
+        values = bind_sources(query.sources, run.ctx, None, [])
+        result = await run_query(transaction, query.sql, values, tables=query.tables)
     finally:
         await transaction.rollback()
     return [tuple(row) for row in result.rows]

@@ -18,11 +18,11 @@ from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
 from aurora_mysql.sql.result import Ok, Result
 
 
-async def exchange_partition(run: DdlRun, table: Table, action: PartitionAction) -> Result:
-    """Swap the rows of a partition or subpartition and of another table. WITHOUT VALIDATION they are checked too.
+def plan_exchange(run: DdlRun, table: Table, action: PartitionAction) -> tuple[Table, str]:
+    """Return the other table, and the condition for the rows of the partition or subpartition.
 
     Raises:
-        MySQLError: 1505, 1732, 1733, 1734, 1735, 1736, 1737, 1740.
+        MySQLError: 1505, 1732, 1733, 1734, 1735, 1736, 1740.
     """
     if (action.other[0] or run.database, action.other[1]) in run.ctx.temporary.tables:
         raise mysql_error(1733, action.other[1])
@@ -44,6 +44,12 @@ async def exchange_partition(run: DdlRun, table: Table, action: PartitionAction)
         raise mysql_error(1736)
     if (condition := partitioning.path_condition(path)) is None:
         raise unsupported("exchanging KEY partitions")
+    return other, condition
+
+
+async def exchange_partition(run: DdlRun, table: Table, action: PartitionAction) -> Result:
+    """Swap the rows under the tables' locks. Raises 1737 if one doesn't fit the partition, also WITHOUT VALIDATION."""
+    other, condition = plan_exchange(run, table, action)
     async with run.engine.with_table_exclusive(run.ctx, [table, other]):
         if await select_rows(run, other, f"NOT ({condition}) LIMIT 1"):
             raise mysql_error(1737)

@@ -129,15 +129,17 @@ class Validation:
         existing = [[column.name for column in one if column] for one in columns if None not in one]
         return self._run.engine.row_store.prepare_indexes(self.old, existing)
 
-    async def finish(self) -> Outcome:
-        """Return the commit's content. The caller has the DDL lock, and has locked the table and its parents."""
+    async def finish(self, table_id: int) -> Outcome:
+        """Return the commit's content, given a free id. The caller has the DDL lock, the table and its parents."""
         run, altered, new = self._run, self._altered, self._new
         await self._refuse_orphans()
         statements: list[str] = []
         if self._is_redefined:
             if await count_rows(run, self.old):
                 self._converter.refuse_implicit_defaults()
-            new, statements = alter_in_place(self.old, self._assign_id(), altered, self._converter.get_added_value)
+            new, statements = alter_in_place(
+                self.old, self._assign_id(table_id), altered, self._converter.get_added_value
+            )
         if self._is_redefined or altered.auto_increment is not None:
             counted, highest = new.auto_increment_column or new.column(HIDDEN_KEY), 0
             if counted is not None:
@@ -150,8 +152,7 @@ class Validation:
         if run.foreign_key_checks and self._altered.new_foreign_keys:
             await self._query_rows(lambda cursor, rows: refuse_orphans(cursor, run.engine.catalog, self._altered, rows))
 
-    def _assign_id(self) -> Table:
-        table_id = self._run.engine.catalog.next_table_id
+    def _assign_id(self, table_id: int) -> Table:
         return replace(self._new.with_new_storage(table_id), create_time_us=time.time_ns() // 1000)
 
     def _set_counter(self, new: Table, highest: int) -> Table:
@@ -188,7 +189,7 @@ class Rebuild(Validation):
         return numbers_rows(self.old, self._altered) or (not self.is_online and HIDDEN_KEY in self._new.position)
 
     async def begin(self) -> None:
-        if self.is_online:
+        if self.is_online and self._hidden.table is None:
             # DuckDB fills an index of unordered values ever more slowly, and the row store will serve its lookups.
             stored = self._run.engine.row_store.table(self.old.id)
             is_loaded = stored is not None and stored.is_loaded
@@ -235,9 +236,12 @@ class Rebuild(Validation):
         assert self._hidden.table is not None
         return self._run.engine.row_store.prepare_successor(self.old, self._hidden.table)
 
-    async def finish(self) -> Outcome:
+    async def finish(self, table_id: int) -> Outcome:
         await self._refuse_orphans()
-        new, drops = self._set_counter(self._assign_id(), self._converter.highest), drop_table_statements([self.old])
+        new, drops = (
+            self._set_counter(self._assign_id(table_id), self._converter.highest),
+            drop_table_statements([self.old]),
+        )
         if self._hidden.table is not None:
             new, statements = self._hidden.attach_rows(new)
             return Outcome(new, [*statements, *drops], hidden=self._hidden.table)

@@ -286,3 +286,41 @@ def test_long_default_makes_the_batches_shorter(client, monkeypatch):
     monkeypatch.setattr(rebuild.HiddenTable, "write", measure)
     query(client, f"ALTER TABLE t ADD big VARCHAR(5000) DEFAULT '{'x' * 5000}', FORCE")
     assert sum(sizes) == 5000 * ROWS and max(sizes) <= 25_000
+
+
+PARTITIONED = (
+    f"{KEYED}) PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (150), PARTITION b VALUES LESS THAN MAXVALUE"
+)
+
+
+@pytest.mark.parametrize("action", ["DROP PARTITION a", "TRUNCATE PARTITION a", "EXCHANGE PARTITION a WITH TABLE {}"])
+def test_large_partitions_are_removed_while_clients_write(local, client, monkeypatch, action):
+    monkeypatch.setattr(batches, "BATCH_ROWS", 20)
+    for name, other in (("t", "t_new"), ("expected", "other")):
+        create(client, PARTITIONED, name)
+        query(client, f"CREATE TABLE {other} ({KEYED})")
+        query(client, f"INSERT INTO {other} VALUES {make_row(-1)}, {make_row(7)}")
+    with PausedAlter(local, action.format("t_new")) as alter:
+        for sql in list_writes(action):
+            query(client, sql.format("t"))
+            query(client, sql.format("expected"))
+        assert alter.finish() == 0
+    query(client, f"ALTER TABLE expected LOCK=EXCLUSIVE, {action.format('other')}")
+    for name, reference in (("t", "expected"), ("t_new", "other")):
+        rows = query(client, f"SELECT * FROM {reference}")
+        assert query(client, f"SELECT * FROM {name}") == query(client, in_duckdb(f"SELECT * FROM {name}")) == rows != []
+        definitions = [query(client, f"SHOW CREATE TABLE {one}")[0][1].partition("(")[2] for one in (name, reference)]
+        assert definitions[0] == definitions[1]
+
+
+def test_a_failed_exchange_of_a_large_partition_leaves_both_tables(local, client, monkeypatch):
+    monkeypatch.setattr(batches, "BATCH_ROWS", 20)
+    create(client, PARTITIONED)
+    create(client, KEYED, "other")
+    with pytest.raises(pymysql.MySQLError, match="1737"):
+        query(client, "ALTER TABLE t EXCHANGE PARTITION a WITH TABLE other")
+    query(client, "DELETE FROM other WHERE id > 1")
+    with PausedAlter(local, "EXCHANGE PARTITION a WITH TABLE other") as alter:
+        query(client, f"KILL QUERY {alter.connection.thread_id()}")
+        assert alter.finish() == 1317
+    assert query(client, "SELECT (SELECT COUNT(*) FROM t), (SELECT COUNT(*) FROM other)") == [(ROWS, 1)]
