@@ -16,6 +16,7 @@ from aurora_mysql.sql.bound_tree.tree import Aggregate, Block, OrderTerm, Query,
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.context.required_privileges import Privilege, SecurityContext
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql
+from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.result import ResultColumn
 
 if TYPE_CHECKING:
@@ -277,6 +278,8 @@ class Scope:
                 continue
             if database and relation.database != database:
                 continue
+            if table and relation.alias != table and self._has_exact_alias(table, name):
+                continue
             column = relation.find(name)
             if column is not None:
                 matches.append(column)
@@ -285,6 +288,15 @@ class Scope:
         if len(matches) > 1:
             raise mysql_error(1052, f"{table}.{name}" if table else name, self.clause)
         return matches[0] if matches else None
+
+    def _has_exact_alias(self, table: str, name: str) -> bool:
+        """Return True if a visible table that is spelled exactly like `table` has the column `name`.
+
+        Aliases are case-sensitive in MySQL. Here another spelling is accepted too, but must not hide the exact one.
+        """
+        if any(one.alias == table and one.find(name) for one in self.relations):
+            return True
+        return self.parent is not None and not self.barrier and self.parent._has_exact_alias(table, name)
 
     def _choose_column(self, name: str, matches: list[RelationColumn]) -> RelationColumn | None:
         """Resolve a name in GROUP BY or HAVING that several tables have. Return None if it is a select alias."""
@@ -307,7 +319,7 @@ def normalize_names(node: exp.Expression, scope: Scope) -> exp.Expression:
 
     A name that ORDER BY or HAVING may resolve to a select alias is left unchanged.
     """
-    copy = node.copy()
+    copy = unwrap_scalar(node).copy()
     for column in list(copy.find_all(exp.Column)):
         if not isinstance(column.this, exp.Identifier) or column.find_ancestor(exp.Query) is not None:
             continue

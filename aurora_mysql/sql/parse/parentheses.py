@@ -25,6 +25,13 @@ def unwrap(node: exp.Expression) -> exp.Expression:
     return node
 
 
+def unwrap_scalar(node: exp.Expression) -> exp.Expression:
+    """Strip the parentheses around an expression, but not those of a subquery."""
+    while isinstance(node, exp.Paren):
+        node = node.this
+    return node
+
+
 def conjuncts(node: exp.Expression | None) -> list[exp.Expression]:
     """Split a condition into its AND-ed parts. None gives an empty list."""
     parts: list[exp.Expression] = []

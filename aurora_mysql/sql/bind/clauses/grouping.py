@@ -25,6 +25,7 @@ from aurora_mysql.sql.lower_duckdb.comparison_keys import (
 )
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql, round_to_display_scale
 from aurora_mysql.sql.lower_duckdb.scope import Grouping, Scope, display_name, normalize_names
+from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 
 #: (item without its alias, its alias or '')
@@ -51,10 +52,10 @@ def group_by(
     key_sqls: list[str] = []
     scope.clause = "group statement"
     for expression in group.expressions:
-        target = expression
-        position = position_of(translator, target, len(items), "group statement")
+        target = unwrap_scalar(expression)
+        position = position_of(translator, target, len(scope.entries), "group statement")
         if position is not None:
-            target = items[position][0]
+            target = _get_select_item(scope, position)
         elif isinstance(target, exp.Column) and not target.table and scope.find(target.name, "", "") is None:
             target = next((n for n, alias in items if alias.lower() == target.name.lower()), target)
         if contains_aggregate(target):
@@ -75,6 +76,8 @@ def group_by(
             key = "CAST(NULL AS VARCHAR)"
         elif out.rollup and not target.find(exp.Column):
             key = f"coalesce({key}, NULL)"  # DuckDB takes a bare literal for a position
+        # With ROLLUP, a repeated key keeps its value until its first occurrence is rolled up.
+        number = out.keys.index(key) if key in out.keys else len(out.keys)
         out.keys.append(key)
         one_case = None if out.rollup else e.one_case
         if one_case is not None:
@@ -89,9 +92,7 @@ def group_by(
         output = (
             TypedSql(first_of_group(e, key, out.rollup), e.type) if needs_group_key(e) else restore_collation(grouped)
         )
-        output.bound = grouped.bound = (
-            tree.RollupKey(e.type, block=scope.block, number=len(out.nodes)) if out.rollup else value
-        )
+        output.bound = grouped.bound = tree.RollupKey(e.type, block=scope.block, number=number) if out.rollup else value
         out.nodes.append((normalize_names(target, scope), output))
         out.columns[original_sql] = grouped
     pairs = [(_sql(a), _sql(c)) for a, c in _equal_pairs(translator, node, scope, outer=True)]
@@ -99,6 +100,15 @@ def group_by(
     if not out.rollup:
         key_sqls = _drop_redundant_keys(translator, node, scope, out, key_sqls)
     return out, key_sqls, out.rollup
+
+
+def _get_select_item(scope: Scope, position: int) -> exp.Expression:
+    """Return the select item at `position`, which may be one of the columns of a star."""
+    item, _, column = scope.entries[position]
+    if item is not None:
+        return item
+    assert column is not None and column.relation is not None
+    return exp.column(column.name, column.relation.alias, column.relation.database or None, quoted=True)
 
 
 def accept_dependent_columns(group: Grouping, dependences: Dependences) -> None:
@@ -151,7 +161,9 @@ def _drop_redundant_keys(
 def _group_identically(a: TypedSql, c: TypedSql) -> bool:
     """Return True if equality of the two implies that values fall into one group, unlike 1 = '01'."""
     if a.is_literal or c.is_literal:
-        return (a.type.kind == "string") == (c.type.kind == "string") and not (a.type.temporal or c.type.temporal)
+        kinds = {a.type.kind, c.type.kind}
+        # A DOUBLE equals several large integers or decimals.
+        return kinds == {"string"} or kinds <= {"int", "uint", "bool", "decimal"}
     if a.type.integral and c.type.integral:
         return True
     return (
@@ -172,8 +184,11 @@ def _equal_pairs(
     """Return the pairs of columns and literals that the conditions equate, with `outer` also in left joins."""
     pairs: list[tuple[TypedSql, TypedSql]] = []
     conditions = [node.args["where"].this] if node.args.get("where") is not None else []
+    where_count = len(conditions)
     for join in node.args.get("joins") or []:
         side = str(join.args.get("side") or "").upper()
+        if side == "RIGHT" and not outer:
+            del conditions[where_count:]  # the earlier joins' conditions don't hold for its rows without a match
         if join.args.get("on") is not None and (not side or (outer and side != "RIGHT")):
             conditions.append(join.args["on"])
     while conditions:
@@ -216,7 +231,8 @@ def _closure(translator: ScalarTranslator, scope: Scope, known: set[str], pairs:
 
 def _column_or_literal(translator: ScalarTranslator, node: exp.Expression, scope: Scope) -> TypedSql | None:
     if isinstance(node, exp.Literal):
-        return TypedSql("", types.STRING if node.is_string else types.INT, value=node.this)
+        t = types.STRING if node.is_string else types.DOUBLE if "e" in node.this.lower() else types.INT
+        return TypedSql("", t, value=node.this)
     if isinstance(node, exp.Column) and not isinstance(node.this, exp.Star):
         column = scope.find(node.name, node.table, node.db)
         return None if column is None else translator.column_sql(column)

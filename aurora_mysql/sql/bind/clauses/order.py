@@ -15,6 +15,7 @@ from aurora_mysql.sql.functions.aggregates import call_name, position_of
 from aurora_mysql.sql.lower_duckdb.comparison_keys import sort_key
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql
 from aurora_mysql.sql.lower_duckdb.scope import Relation, RelationColumn, Scope
+from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 
 #: DuckDB's time to plan a sort is quadratic in its columns: about 0.1 s for this many.
 MAX_SORTED_COLUMNS = 1_000
@@ -31,9 +32,7 @@ def order_terms(
     terms: list[str] = []
     bound: list[OrderTerm] = []
     for ordered in order.expressions:
-        node = ordered.this if isinstance(ordered, exp.Ordered) else ordered
-        if isinstance(node, exp.Paren) and isinstance(node.unnest(), exp.Column):
-            node = node.unnest()
+        node = unwrap_scalar(ordered.this if isinstance(ordered, exp.Ordered) else ordered)
         position = position_of(translator, node, len(items), "order clause")
         if position is None and isinstance(node, exp.Column) and not node.table:
             matches = [i for i, (_, n) in enumerate(items) if n.lower() == node.name.lower()]
