@@ -12,6 +12,7 @@ from aurora_mysql.sql.lower_rows.assembler import Buffer, Register
 from aurora_mysql.sql.lower_rows.expressions import ExpressionCompiler
 from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
 from aurora_mysql.sql.lower_rows.searches import compile_search
+from aurora_mysql.sql.plan.dependencies import STATE, VOLATILE
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
 
 #: Emits the instructions for one row. They end by falling through.
@@ -31,6 +32,7 @@ class LoopCompiler:
         kept = compiler.planner.dependencies.find_all(later, compiler.merged)
         used = kept | compiler.planner.dependencies.find_all(plan.loops.list_expressions(), compiler.merged)
         self._registers: dict[Source, list[Register]] = {}
+        self._filled: dict[Source, Buffer] = {}
         for source, _ in plan.loops.list_reads():
             if isinstance(source, CurrentRow):
                 continue
@@ -45,7 +47,19 @@ class LoopCompiler:
 
     def emit(self, body: Body, wanted: Register | None = None) -> None:
         """Emit the loops, which the body probably leaves after `wanted` rows."""
+        for source, loop in self._plan.loops.list_reads():
+            if isinstance(source, DerivedSource) and self._must_fill_first(source):
+                self._filled[source] = self._fill(source, loop.query)
         self._emit_nest(self._plan.loops, body, wanted)
+
+    def _must_fill_first(self, source: DerivedSource) -> bool:
+        """Return True for a table with RAND() or the like, in which every row of the outer loops must find the same."""
+        inputs = self._compiler.planner.dependencies.find_all([source.query], self._compiler.merged)
+        if VOLATILE not in inputs or STATE in inputs:
+            return False
+        if len(source.readers) > 1:
+            raise NeedsDuckDB  # each reader would compute its own copy of the CTE
+        return not any(owner in self._registers for owner, _ in inputs)
 
     def _emit_nest(self, nest: Loops, body: Body, wanted: Register | None) -> None:
         with self._code.skippable() as end:
@@ -85,7 +99,8 @@ class LoopCompiler:
             number, *registers = self._registers[loop.source]
             code.emit("Copy", number, code.add_constant(0))
             start, earlier = code.place(code.make_label()), code.compute("Copy", number)
-            with code.scan(self._fill(loop.source, loop.query), registers):
+            rows = self._filled[loop.source] if loop.source in self._filled else self._fill(loop.source, loop.query)
+            with code.scan(rows, registers):
                 code.emit("Increment", number, 1)
                 emit_rest()
             if isinstance(loop.source, SuppliedSource) and loop.source.is_batched:
@@ -96,7 +111,9 @@ class LoopCompiler:
     def _fill(self, source: DerivedSource | SuppliedSource, query: Query | None) -> Buffer:
         compiler, code = self._compiler, self._code
         if isinstance(source, DerivedSource):
-            may_change = bool(compiler.planner.dependencies.find(source.query))
+            inputs = compiler.planner.dependencies.find(source.query)
+            # A CTE is computed once, even with RAND().
+            may_change = bool(inputs - {VOLATILE} if source.readers else inputs)
         else:
             may_change = bool(source.arguments or source.is_stateful or source.is_batched)
         with nullcontext() if may_change else code.once():
