@@ -148,6 +148,8 @@ def make_column_converter(
         if is_logged and isinstance(value, bytes) and new.type.charset == "latin1":
             # Logged schema changes decoded these bytes as UTF-8, and must replay the same.
             value = to_column_string(value, "utf-8", ConversionReporter(new, strict), row, warn)
+        if not is_logged:
+            value = _match_by_digits(value, old, new.type)
         if textual and isinstance(value, dt.datetime):
             value = format_datetime(value, old.scale or 0)
         elif textual and isinstance(value, ZeroDate):
@@ -159,6 +161,19 @@ def make_column_converter(
         return convert(value, row, warn)
 
     return run
+
+
+def _match_by_digits(value: Any, old: ColumnType, new: ColumnType) -> Any:
+    """Apply the two rules in which ALTER TABLE differs from an assignment.
+
+    A number becomes the ENUM or SET member that has its digits, not the one at its position. A string of digits
+    becomes the BIT value of that number, not of its bytes.
+    """
+    if new.name in ("enum", "set") and isinstance(value, int | float | Decimal) and old.name != "bit":
+        digits = str(value).removesuffix(".0") if isinstance(value, float) else str(value)
+        return digits if digits in new.values else value
+    is_number = new.name == "bit" and old.name in _TEXTS and re.fullmatch(r"[0-9]{1,20}", value)
+    return int(value) if is_number else value
 
 
 def _ignore(level: str, errno: int, message: str) -> None:
