@@ -30,6 +30,7 @@ from aurora_mysql.sql.dml.view_definition import (
     resolve_assignable,
 )
 from aurora_mysql.sql.functions.aggregates import contains_aggregate
+from aurora_mysql.sql.parse.joins import is_comma, list_joins
 
 _MAX_DEPTH = 32
 _Node = TypeVar("_Node", bound=exp.Expression)
@@ -64,13 +65,13 @@ def flatten_join_view(view: View, services: InstanceServices, depth: int = 0) ->
     if source is None or (aggregates is not None and not _is_simple_select(select)):
         return None
     reader = _JoinFlattener(view, services, depth)
-    factors = [source.this, *(join.this for join in select.args.get("joins") or [])]
-    inner = source.this.args.get("joins") or []
-    if inner or not all(isinstance(f, exp.Table) and not f.args.get("joins") for f in factors):
+    joins = list(list_joins(select))
+    is_nested = source.this.args.get("joins") or any(j.this.args.get("joins") and not is_comma(j) for j in joins)
+    if is_nested or not all(isinstance(node.this, exp.Table) for node in (source, *joins)):
         return None
     if not reader.add(source.this, None):
         return None
-    if not all(reader.add(join.this, join) for join in select.args.get("joins") or []):
+    if not all(reader.add(join.this, join) for join in joins):
         return None
     return reader.finish(select)
 
@@ -96,6 +97,8 @@ class _JoinFlattener:
         self._factors: dict[str, dict[str, exp.Expression]] = {}
         #: Lower-case name of a column merged by USING or NATURAL -> the left-hand column.
         self._merged: dict[str, exp.Expression] = {}
+        #: The position in `_factors` of the first table that USING and NATURAL see.
+        self._first_joined = 0
         self._join_conditions: list[exp.Expression] = []
         self._nested_conditions: list[tuple[View, exp.Expression]] = []
 
@@ -103,6 +106,8 @@ class _JoinFlattener:
         """Add one table or view. Return False if it is not updatable."""
         if join is not None and join.args.get("side"):
             return False  # outer joins are not updatable
+        if node.args.get("joins"):
+            self._first_joined = len(self._factors)
         key = (node.args["db"].name, node.name)
         table = self._services.engine.catalog.tables.get(key)
         alias = node.alias_or_name
@@ -135,13 +140,14 @@ class _JoinFlattener:
         if join.args.get("on") is not None:
             return self.resolve(join.args["on"])
         right = self._factors[alias.lower()]
-        before = {name for factor, columns in self._factors.items() if factor != alias.lower() for name in columns}
+        joined = list(self._factors.values())[self._first_joined : -1]
+        before = {name for columns in joined for name in columns}
         names = [node.name.lower() for node in join.args.get("using") or []]
         if str(join.args.get("method") or "").upper() == "NATURAL":
             names = [name for name in right if name in before]
         condition: exp.Expression | None = None
         for name in names:
-            left = self._merged.get(name) or next(c[name] for c in self._factors.values() if name in c)
+            left = next(columns[name] for columns in joined if name in columns)
             self._merged[name] = left
             same = exp.EQ(this=left.copy(), expression=right[name].copy())
             condition = same if condition is None else exp.And(this=condition, expression=same)

@@ -19,6 +19,7 @@ from aurora_mysql.sql.dml.target_check import is_write_source
 from aurora_mysql.sql.dml.update import stored_values
 from aurora_mysql.sql.dml.view_definition import FlattenedView, build_table_node, flatten_view, resolve_assignable
 from aurora_mysql.sql.lower_duckdb.scope import RelationColumn, ResolvedNames, Scope
+from aurora_mysql.sql.parse.joins import find_outer_join, list_joins, list_tables
 
 
 def rewrite_target_views(tree: exp.Expression, plan_ctx: PlanContext) -> list[FlattenedView]:
@@ -28,8 +29,7 @@ def rewrite_target_views(tree: exp.Expression, plan_ctx: PlanContext) -> list[Fl
         MySQLError: 1288 for a target that is not updatable, 1348 for a computed column; 1235 for a join view.
     """
     source, deleted = _source_and_deleted(tree)
-    joins = source.args.get("joins") or []
-    nodes = [source, *(join.this for join in joins)]
+    joins, nodes = list(list_joins(source)), list(list_tables(source))
     stored = filter_stored_relations(tree, nodes)
     views = {node.alias_or_name: view for node in stored if (view := _find_view(node, plan_ctx)) is not None}
     tables = {node.alias_or_name for node in stored} - views.keys()
@@ -66,9 +66,9 @@ def rewrite_target_views(tree: exp.Expression, plan_ctx: PlanContext) -> list[Fl
             join.set("using", None)
             join.set("method", None)
             _add_condition(join, exp.EQ(this=reference(left), expression=reference(right)))
-    for position, node in enumerate(nodes):
+    for node in nodes:
         if (base := bases.get(node.alias_or_name)) is not None:
-            _replace_view(tree, node, base, joins, position)
+            _replace_view(tree, node, base)
     for node in deleted:
         if node.name in bases:
             node.set("this", exp.to_identifier(bases[node.name].alias, quoted=True))
@@ -138,19 +138,16 @@ def _flatten(view: View | None, alias: str, statement_type: str, plan_ctx: PlanC
     raise unsupported("UPDATE of a join view among several tables")
 
 
-def _replace_view(
-    tree: exp.Expression, node: exp.Expression, base: FlattenedView, joins: list[exp.Join], position: int
-) -> None:
-    """Put the base table in the place of `node`, the table at `position`, and add the view's conditions."""
+def _replace_view(tree: exp.Expression, node: exp.Expression, base: FlattenedView) -> None:
+    """Put the base table in the place of `node`, and add the view's conditions."""
     table = build_table_node(base.table, base.alias, base.actor)
     table.set("joins", node.args.get("joins"))
     node.replace(table)
     # On the optional side of an outer join, the conditions belong to that join.
-    outer_joins = [join for join in joins[:position][-1:] if join.side == "LEFT"]
-    outer_joins += [join for join in joins[position:] if join.side == "RIGHT"]
+    outer_join = find_outer_join(table)
     for _, condition in base.where:
-        if condition is not None and outer_joins:
-            _add_condition(outer_joins[0], condition.copy())
+        if condition is not None and outer_join is not None:
+            _add_condition(outer_join, condition.copy())
         elif condition is not None:
             where = tree.args.get("where")
             tree.set("where", exp.Where(this=exp.and_(where and where.this, condition.copy(), copy=False)))

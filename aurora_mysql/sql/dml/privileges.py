@@ -9,6 +9,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import STARRED, get_security_context, mark_target
+from aurora_mysql.sql.parse.joins import list_joins, list_tables
 
 _QualifiedName = tuple[str, str]
 
@@ -69,10 +70,10 @@ def _record_update_or_delete(tree: exp.Expression, plan_ctx: PlanContext) -> Non
     source, using = tree.this, tree.args.get("using")
     if using and not tree.args.get("tables"):
         source = using[0]
-    joins = source.args.get("joins") or []
+    joins = list_joins(source)
     relations = {
         node.alias_or_name.lower(): (node, (node.db or plan_ctx.database, node.name))
-        for node in filter_stored_relations(tree, (source, *(join.this for join in joins)))
+        for node in filter_stored_relations(tree, list_tables(source))
         if node.db or plan_ctx.database
     }
     if isinstance(tree, exp.Update):

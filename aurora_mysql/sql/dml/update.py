@@ -33,6 +33,7 @@ from aurora_mysql.sql.dml.target_check import is_write_source
 from aurora_mysql.sql.dml.view_checks import substitute_new_values
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.lower_rows.program import RowProgram
+from aurora_mysql.sql.parse.joins import list_tables
 from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
@@ -218,7 +219,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     effects = Effects.try_find(ast, plan_ctx)
     state = None if effects is None else begin_stateful_write(ast, source, effects)
     joins = source.args.get("joins") or []
-    nodes = [source, *(join.this for join in joins)]
+    nodes = list(list_tables(source))
     stored = filter_stored_relations(ast, nodes)
     views = {node.alias_or_name.lower() for node in stored if _find_view(node, plan_ctx) is not None}
     tables = {

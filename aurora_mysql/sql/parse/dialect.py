@@ -77,6 +77,7 @@ def _install() -> None:
     parser.RANGE_PARSERS[TokenType.LIKE] = _like
     # SET is reserved. sqlglot would take it for an alias in ``UPDATE (SELECT ...) x, t SET ...``.
     parser.TABLE_ALIAS_TOKENS = parser.TABLE_ALIAS_TOKENS - {TokenType.SET}
+    parser.UPDATE_ALIAS_TOKENS = parser.UPDATE_ALIAS_TOKENS - {TokenType.STRAIGHT_JOIN}
     # In MySQL, < and = have equal precedence. Merge them into the EQUALITY level: assignment targets are parsed at the
     # COMPARISON level, which must not consume =.
     parser.EQUALITY.update(parser.COMPARISON)

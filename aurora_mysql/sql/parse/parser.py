@@ -23,6 +23,7 @@ from aurora_mysql.sql.parse.dialect import DEFAULT_OF  # Importing it configures
 from aurora_mysql.sql.parse.direct.statements import try_parse
 from aurora_mysql.sql.parse.fingerprint import Fingerprint, find_values_keyword
 from aurora_mysql.sql.parse.grammar.statements import check_tokens
+from aurora_mysql.sql.parse.joins import apply_join_precedence
 from aurora_mysql.sql.parse.rewrites.depth_check import check_depth
 from aurora_mysql.sql.parse.rewrites.list_rewrite import CASE_OF_LIST, EACH
 from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF
@@ -380,6 +381,7 @@ def _parse(sql: str, text: str) -> exp.Expression:
         raise unsupported(text[:64])
     if isinstance(tree, exp.Subquery):
         _move_order_inside(tree)
+    apply_join_precedence(tree)
     return tree
 
 

@@ -15,6 +15,7 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext, ReadPlan
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import call_name
+from aurora_mysql.sql.parse.joins import list_joins
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.plan.locks import LockRules
@@ -112,7 +113,7 @@ def _plan(
     if skipping and locked is not None:
         assert isinstance(ast, exp.Select)
         reads_all = reads_all_rows(ast)
-        if reads_all or any(join.side for join in ast.args.get("joins") or []):
+        if reads_all or any(join.side for join in list_joins(ast)):
             locked_keys = [restrict_to_locked(ast, target) for target in locked.targets]
     if skipping and locked is not None and not locked_keys:
         for target in locked.targets:

@@ -19,6 +19,7 @@ from aurora_mysql.sql.bind.table_rows.target_rows import Target
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower_duckdb.parameters import to_session_time
+from aurora_mysql.sql.parse.joins import list_joins
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.services import InstanceServices
@@ -63,7 +64,7 @@ def restrict_to_locked(select: exp.Select, target: Target) -> LockedKeys:
     columns = [exp.column(name, table=target.alias, quoted=True) for name in target.table.key_columns]
     left = columns[0] if len(columns) == 1 else exp.Tuple(expressions=columns)
     condition = exp.In(this=left, query=exp.Subquery(this=keys))
-    for join in select.args.get("joins") or []:
+    for join in list_joins(select):
         if join.side == "LEFT" and join.args.get("on") and join.this.alias_or_name == target.alias:
             join.set("on", exp.And(this=exp.Paren(this=join.args["on"]), expression=condition))
             return locked
