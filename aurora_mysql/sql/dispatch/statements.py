@@ -27,6 +27,7 @@ from aurora_mysql.sql.dml.insert import plan_insert
 from aurora_mysql.sql.dml.literal_bytes import mark_literal_charset, wrap_insert
 from aurora_mysql.sql.dml.privileges import record_write_privileges
 from aurora_mysql.sql.dml.safe_updates import check_safe_update
+from aurora_mysql.sql.dml.table_aliases import make_aliases_distinct
 from aurora_mysql.sql.dml.target_check import refuse_read_target
 from aurora_mysql.sql.dml.update import plan_update
 from aurora_mysql.sql.dml.view_writes import rewrite_view_write
@@ -93,6 +94,8 @@ def _plan_tree(tree: exp.Expression, statement: Statement, plan_ctx: PlanContext
     name = tree.key
 
     if name in ("insert", "update", "delete"):
+        if name != "insert":
+            make_aliases_distinct(tree, plan_ctx)
         record_write_privileges(tree, plan_ctx)
         if name != "insert":
             refuse_read_target(tree, plan_ctx)

@@ -24,7 +24,9 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.dml.bulk.insert import ColumnInserter, PutColumns
 from aurora_mysql.sql.dml.bulk.values_expressions import ValuesEvaluator, uses_only_literals
 from aurora_mysql.sql.dml.on_duplicate import ProposedRow
+from aurora_mysql.sql.dml.view_definition import Namespace
 from aurora_mysql.sql.functions.column_coercion import for_column
+from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.row_expressions.row_expression import RowExpression
@@ -64,9 +66,10 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         proposed = ProposedRow(
             table, target.alias_or_name, columns, ast.meta.get("row_alias"), ast.meta.get("row_columns")
         )
-        assignments = [(item.this, proposed.rewrite(item.expression)) for item in conflict.expressions]
+        namespace = Namespace.of(plan_ctx)
+        assignments = [(item.this, proposed.rewrite(item.expression, namespace)) for item in conflict.expressions]
         if isinstance(source, exp.Select):
-            source = proposed.add_select_items(source, [value for _, value in assignments])
+            source = proposed.add_select_items(source, [value for _, value in assignments], namespace)
     if isinstance(source, exp.Values):
         rows = [_get_row_values(row) for row in source.expressions]
         if not names and not any(rows):
@@ -132,11 +135,6 @@ def _compile_value(node: exp.Expression, table: Table, plan_ctx: PlanContext) ->
     if isinstance(node, exp.Literal) and node.meta.get("param") is not None:
         return int(node.meta["param"])
     return None if is_default(node) else RowExpression(node, table, plan_ctx)
-
-
-def is_default(node: exp.Expression) -> bool:
-    """Return True if the value is the bare keyword DEFAULT."""
-    return isinstance(node, exp.Var | exp.Column) and node.name.upper() == "DEFAULT" and not node.args.get("table")
 
 
 def _compile_assignment(

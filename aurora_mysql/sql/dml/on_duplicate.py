@@ -9,6 +9,8 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.dml.view_definition import Namespace, iter_outer_columns
+from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import column_type_of
 
@@ -46,23 +48,24 @@ class ProposedRow:
         """The number of items that :meth:`add_select_items` added."""
         return len(self._extra_items)
 
-    def rewrite(self, node: exp.Expression) -> exp.Expression:
+    def rewrite(self, node: exp.Expression, namespace: Namespace) -> exp.Expression:
         """Return `node` rewritten over the columns of :meth:`build_input_table`. Raises 1054."""
         copy = node.copy()
         for inner in copy.find_all(exp.Anonymous):
             table = inner.expressions[0].text("table") if str(inner.this).upper() == "VALUES" else ""
             if table and table != self._name:
                 raise mysql_error(1054, f"{table}.{inner.expressions[0].name}", "field list")
-        return copy.transform(self._rename)
+        outer = {id(column) for column in iter_outer_columns(copy, namespace)}
+        return copy.transform(lambda part: self._rename(part, is_outer=id(part) in outer), copy=False)
 
-    def _rename(self, node: exp.Expression) -> exp.Expression:
+    def _rename(self, node: exp.Expression, *, is_outer: bool) -> exp.Expression:
         name = None
         if isinstance(node, exp.Anonymous) and str(node.this).upper() == "VALUES" and len(node.expressions) == 1:
             name = node.expressions[0].name
         elif isinstance(node, exp.Values) and len(node.expressions) == 1:
             inner = node.expressions[0]
             name = (inner.expressions[0] if isinstance(inner, exp.Tuple) else inner).name
-        elif isinstance(node, exp.Column) and isinstance(node.this, exp.Identifier):
+        elif is_outer and isinstance(node, exp.Column) and isinstance(node.this, exp.Identifier):
             if self._alias and node.table.lower() == self._alias.lower():
                 name = self._alias_columns.get(node.name.lower(), node.name)
             elif not node.table and self._table.column(node.name) is None:
@@ -73,21 +76,23 @@ class ProposedRow:
             raise mysql_error(1054, name, "field list")
         return exp.column(_VALUES_PREFIX + name, quoted=True)
 
-    def add_select_items(self, query: exp.Expression, values: Sequence[exp.Expression]) -> exp.Expression:
+    def add_select_items(
+        self, query: exp.Expression, values: Sequence[exp.Expression], namespace: Namespace
+    ) -> exp.Expression:
         """Return `query` with an extra item for each source column in `values`, which are rewritten in place."""
         if not isinstance(query, exp.Select) or query.args.get("group") or query.args.get("distinct"):
             return query
         extended = query.copy()
         for value in values:
-            for node in list(value.find_all(exp.Column)):
-                if node.find_ancestor(exp.Query) or not isinstance(node.this, exp.Identifier):
+            for node in list(iter_outer_columns(value, namespace)):
+                if not isinstance(node.this, exp.Identifier):
                     continue
-                if node.name.startswith(_VALUES_PREFIX) or node.name.upper() == "DEFAULT":
+                if node.name.startswith(_VALUES_PREFIX) or is_default(node):
                     continue
                 is_target_column = (
                     node.table.lower() == self._name.lower() if node.table else bool(self._table.column(node.name))
                 )
-                if is_target_column:
+                if is_target_column and node.db in ("", self._table.database):
                     continue
                 name = self._name_extra_item(node)
                 if name not in self._extra_items:
@@ -95,6 +100,7 @@ class ProposedRow:
                     extended.append("expressions", exp.alias_(node.copy(), name, quoted=True))
                 node.set("this", exp.to_identifier(name, quoted=True))
                 node.set("table", None)
+                node.set("db", None)
         return extended
 
     def _name_extra_item(self, node: exp.Column) -> str:

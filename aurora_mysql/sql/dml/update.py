@@ -33,6 +33,7 @@ from aurora_mysql.sql.dml.target_check import is_write_source
 from aurora_mysql.sql.dml.view_checks import substitute_new_values
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.lower_rows.program import RowProgram
+from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.joins import list_tables
 from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.plan.locks import Lock, LockRules
@@ -249,7 +250,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
         reads_assigned = reads_assigned or earlier.is_read_by(alias, item.expression)
         assignment = _Assignment(table.position[column.name.lower()])
         value, assignment.sets_insert_id = unwrap_last_insert_id(item.expression)
-        if _is_default(value):
+        if is_default(value):
             assignment.default = True
         else:
             target.writer.refuse_generated(column)
@@ -259,7 +260,9 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
                 unqualified = plan_ctx.track_temporary(_strip_qualifier(value, source.alias_or_name))
                 assignment.expression = RowExpression.try_compile(unqualified, table, plan_ctx)
             if assignment.expression is None:
-                value = earlier.substitute(alias, value)
+                if (marked := earlier.try_read_new_row(alias, value)) is not None and state is None:
+                    state = begin_stateful_write(ast, source, Effects(plan_ctx, frozenset(), has_calls=False))
+                value = earlier.substitute(alias, value) if marked is None else marked
                 if state is not None and state.is_stateful(value):
                     assignment.stateful = len(state.values)
                     state.values.append(value)
@@ -323,11 +326,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
 def stored_values(statement: exp.Expression) -> list[exp.Expression]:
     """Return the expressions of the SET items, without ``LAST_INSERT_ID()`` around them and without DEFAULT."""
     values = (unwrap_last_insert_id(item.expression)[0] for item in statement.expressions)
-    return [value for value in values if not _is_default(value)]
-
-
-def _is_default(value: exp.Expression) -> bool:
-    return isinstance(value, exp.Var | exp.Column) and value.name.upper() == "DEFAULT"
+    return [value for value in values if not is_default(value)]
 
 
 def _find_view(node: exp.Table, plan_ctx: PlanContext) -> View | None:

@@ -25,6 +25,7 @@ from aurora_mysql.sql.context.required_privileges import (
 )
 from aurora_mysql.sql.context.services import InstanceServices, SystemTables
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 
 #: Clauses that can reference select list aliases.
@@ -98,8 +99,9 @@ def _owns_column(query: exp.Select, column: exp.Column, namespace: Namespace, *,
         return True
     sources = _list_sources(query)
     if table:
-        return any(source.alias_or_name.lower() == table for source in sources)
-    return any(name in _get_column_names(source, namespace) for source in sources)
+        named = (source for source in sources if source.alias_or_name.lower() == table)
+        return any(column.db in ("", source.text("db") or namespace.database) for source in named)
+    return any(name in get_column_names(source, namespace) for source in sources)
 
 
 def _list_sources(query: exp.Select) -> list[exp.Expression]:
@@ -117,7 +119,7 @@ def _list_sources(query: exp.Select) -> list[exp.Expression]:
     return sources
 
 
-def _get_column_names(source: exp.Expression, namespace: Namespace) -> set[str]:
+def get_column_names(source: exp.Expression, namespace: Namespace) -> set[str]:
     """Return the lower-case column names of a table, view, derived table or CTE."""
     alias = source.args.get("alias")
     if isinstance(alias, exp.TableAlias) and alias.args.get("columns"):
@@ -141,7 +143,7 @@ def _get_column_names(source: exp.Expression, namespace: Namespace) -> set[str]:
         return set()
     names = {item.alias_or_name.lower() for item in query.expressions}
     if any(item.is_star for item in query.expressions):
-        names = names.union(*(_get_column_names(inner, namespace) for inner in _list_sources(query)))
+        names = names.union(*(get_column_names(inner, namespace) for inner in _list_sources(query)))
     return names
 
 
@@ -152,7 +154,7 @@ def _get_cte_columns(source: exp.Table, namespace: Namespace) -> set[str]:
         with_ = parent.args.get("with_")
         for cte in with_.expressions if with_ is not None else ():
             if cte.alias.lower() == source.name.lower():
-                return _get_column_names(cte, namespace)
+                return get_column_names(cte, namespace)
         parent = parent.parent
     return set()
 
@@ -188,6 +190,8 @@ class FlattenedView:
     alias: str
     where: list[tuple[View, exp.Expression | None]] = field(default_factory=list)
     actor: SecurityContext = INVOKER
+    #: The ORDER BY of the outermost view that has one.
+    order: exp.Expression | None = None
 
 
 def flatten_view(view: View, services: InstanceServices, alias: str = "", depth: int = 0) -> FlattenedView | None:
@@ -234,8 +238,24 @@ def flatten_view(view: View, services: InstanceServices, alias: str = "", depth:
     condition = None if where_clause is None else map_to_base(where_clause.this, inner, qualifiers, namespace)
     where = [(view, condition), *inner.where]
     actor = inner.actor.wrap_in_view(view)
-    attach_view_context(view, [*items, *(nested for _, nested in where if nested is not None)])
-    return FlattenedView(inner.table, list(view.columns), columns, inner.alias, where, actor)
+    order = inner.order
+    if (own_order := select.args.get("order")) is not None:
+        order = map_to_base(own_order, inner, qualifiers, namespace)
+        for term, mapped in zip(own_order.expressions, order.expressions, strict=True):
+            if (position := _find_sorted_item(term.this, select, inner.names)) is not None:
+                mapped.set("this", items[position].copy())
+    attach_view_context(view, [*items, *filter(None, (order, *(nested for _, nested in where)))])
+    return FlattenedView(inner.table, list(view.columns), columns, inner.alias, where, actor, order)
+
+
+def _find_sorted_item(key: exp.Expression, select: exp.Select, star_names: list[str]) -> int | None:
+    """Return the position of the select item that an ORDER BY key names by its number or alias."""
+    key = unwrap_scalar(key)
+    if isinstance(key, exp.Literal) and key.is_int:
+        return int(key.name) - 1
+    names = [name.lower() for one in select.expressions for name in (star_names if one.is_star else [one.alias])]
+    is_alias = isinstance(key, exp.Column) and not key.table and key.name.lower() in names
+    return names.index(key.name.lower()) if is_alias else None
 
 
 def _has_conflicting_subquery(select: exp.Select, base: FlattenedView, catalog: Catalog) -> bool:

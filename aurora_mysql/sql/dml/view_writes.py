@@ -155,6 +155,8 @@ def _rewrite_update_or_delete(
     order = tree.args.get("order")
     if order is not None:
         tree.set("order", map_to_base(order, base, qualifiers, Namespace.of(plan_ctx)))
+    elif base.order is not None:
+        tree.set("order", base.order.copy())
     conditions = [exp.Paren(this=c.copy()) for _, c in base.where if c is not None]
     where = tree.args.get("where")
     if where is not None:

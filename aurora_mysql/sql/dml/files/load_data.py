@@ -27,8 +27,8 @@ from aurora_mysql.sql.dml.files.delimiters_clause import parse_charset, parse_de
 from aurora_mysql.sql.dml.files.s3.requests import S3Requests
 from aurora_mysql.sql.dml.files.s3.source import S3_KINDS, find_files
 from aurora_mysql.sql.dml.files.secure_file_priv import resolve_input_file
-from aurora_mysql.sql.dml.insert import is_default
 from aurora_mysql.sql.functions.column_coercion import for_column
+from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import LocalInfile, Ok, Result, ResultColumn, Value

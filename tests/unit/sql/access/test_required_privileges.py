@@ -22,6 +22,17 @@ SETUP = [
 PARTITIONS = "PARTITION p1 VALUES IN (1), PARTITION p2 VALUES IN (2)"
 
 SCRIPTS: dict[str, Script] = {
+    "a target in a nested join or with a namesake needs its own privilege": [
+        ("admin", "GRANT SELECT ON shop.item TO ann", None),
+        ("ann", "CREATE TABLE own.item (id INT PRIMARY KEY)", None),
+        ("ann", "INSERT INTO own.item VALUES (1)", None),
+        ("ann", "DELETE s FROM own.item AS a JOIN (own.item AS b JOIN shop.item AS s)", 1142),
+        ("ann", "DELETE s FROM own.item AS a, own.item AS b RIGHT JOIN shop.item AS s ON TRUE", 1142),
+        ("ann", "UPDATE own.item AS a JOIN (own.item AS b JOIN shop.item AS s) SET s.name = 'x'", 1142),
+        ("ann", "DELETE shop.item FROM shop.item, own.item", 1142),
+        ("ann", "UPDATE shop.item, own.item SET shop.item.id = 2", 1142),
+        ("admin", "SELECT * FROM shop.item", [(1, "tea")]),
+    ],
     "a temporary table needs nothing": [
         ("ann", "CREATE TEMPORARY TABLE shop.item (id INT PRIMARY KEY, a INT)", None),
         ("ann", "INSERT INTO shop.item VALUES (7, 7), (8, 8)", None),
