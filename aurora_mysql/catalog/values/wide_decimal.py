@@ -36,6 +36,14 @@ def from_bignum(text: str) -> Decimal:
     return Decimal(text).scaleb(-SCALE, context=_EXACT)
 
 
+def strip_padding(value: Decimal, decimals: int) -> Decimal:
+    """Remove the trailing zeros beyond `decimals` from a wide decimal, which always arrives with the maximum scale."""
+    if value.as_tuple().exponent != -SCALE:
+        return value
+    int_part, _, fraction = f"{value:f}".partition(".")
+    return Decimal(f"{int_part}.{fraction.rstrip('0').ljust(decimals, '0')}")
+
+
 def round_to_scale(value: Decimal, scale: int) -> Decimal:
     """Round `value` half away from zero to `scale` decimals."""
     return value.quantize(Decimal(1).scaleb(-scale), ROUND_HALF_UP, context=_EXACT)

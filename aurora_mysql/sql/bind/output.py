@@ -20,7 +20,9 @@ from aurora_mysql.sql.bind.operations.nodes import get_bound, relabel
 from aurora_mysql.sql.bound_tree import tree, types
 from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, DerivedSource
 from aurora_mysql.sql.bound_tree.types import SqlType
+from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.lower_duckdb import wide_decimals
 from aurora_mysql.sql.lower_duckdb.builder import RowCall, SessionCall, SystemTableUse
 from aurora_mysql.sql.lower_duckdb.casts import cast_to
 from aurora_mysql.sql.lower_duckdb.comparison_keys import collated_sql, is_ci
@@ -243,9 +245,9 @@ def cast_columns(query: Query, targets: list[OutputColumn], alias: str, *more_it
     return f"SELECT {', '.join([*items, *more_items])} FROM ({query.sql}) AS {alias}"
 
 
-def unify_columns(name: str, sides: list[OutputColumn]) -> OutputColumn:
+def unify_columns(settings: SessionSettings, name: str, sides: list[OutputColumn]) -> OutputColumn:
     """Return the result column of a set operation. Raises 1271 for conflicting collations."""
-    t = types.unify([s.type for s in sides])
+    t = wide_decimals.unify(settings, [s.type for s in sides])
     if t.conflict:
         raise mysql_error(1271, "UNION")
     if all(s.type == sides[0].type for s in sides):

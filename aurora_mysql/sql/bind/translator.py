@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from sqlglot import exp
@@ -36,7 +37,7 @@ from aurora_mysql.sql.functions import aggregates, column_coercion, windows
 from aurora_mysql.sql.functions.builtins import FUNCTIONS, SYNTAX_FUNCTIONS, find_function
 from aurora_mysql.sql.functions.scalar import bits
 from aurora_mysql.sql.functions.scalar.intervals import translate_interval
-from aurora_mysql.sql.lower_duckdb import arithmetic, literals, operators
+from aurora_mysql.sql.lower_duckdb import arithmetic, literals, operators, wide_decimals
 from aurora_mysql.sql.lower_duckdb.builder import Builder, subtracts_signed
 from aurora_mysql.sql.lower_duckdb.casts import cast
 from aurora_mysql.sql.lower_duckdb.coercibility import apply_collation, check_mix
@@ -357,7 +358,8 @@ class Translator:
                     other = other.this
                 return translate_interval(self, other, side, -1 if op == "-" else 1, scope)
         sides = self._size_literals(self.expr(node.this, scope), self.expr(node.expression, scope))
-        return arithmetic.arithmetic(op, *sides, signed=op == "-" and subtracts_signed(self.builder.plan_ctx))
+        signed = op == "-" and subtracts_signed(self.builder.plan_ctx)
+        return self._operate(partial(arithmetic.arithmetic, op, signed=signed), *sides)
 
     def divide(self, node: exp.Binary, scope: Scope) -> TypedSql:
         function: dict[type, Callable[..., TypedSql]] = {
@@ -370,8 +372,11 @@ class Translator:
         while isinstance(user, exp.Paren | exp.Alias | exp.Select | exp.Subquery):
             user = user.parent
         if isinstance(node, exp.Div) and isinstance(user, exp.Mul):
-            return arithmetic.divide(self.builder, *sides, is_factor=True)
-        return function[type(node)](self.builder, *sides)
+            return self._operate(partial(arithmetic.divide, self.builder, is_factor=True), *sides)
+        return self._operate(partial(function[type(node)], self.builder), *sides)
+
+    def _operate(self, operator: Callable[[TypedSql, TypedSql], TypedSql], a: TypedSql, c: TypedSql) -> TypedSql:
+        return wide_decimals.operate(self.builder.plan_ctx.settings, operator, a, c)
 
     def _size_literals(self, a: TypedSql, c: TypedSql) -> tuple[TypedSql, TypedSql]:
         """Type an integer literal next to a DECIMAL by its number of digits, on which the result type depends."""

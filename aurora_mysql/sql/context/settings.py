@@ -22,7 +22,7 @@ from aurora_mysql.sql.udf.temporal import zone
 SETTING_NAMES = (
     "sql_mode", "time_zone", "character_set_connection", "collation_connection", "sql_select_limit", "sql_safe_updates",
     "cte_max_recursion_depth", "group_concat_max_len", "default_week_format", "block_encryption_mode",
-    "div_precision_increment", "sql_auto_is_null", "aurora_memory_plans", "lc_time_names",
+    "div_precision_increment", "sql_auto_is_null", "aurora_memory_plans", "aurora_wide_decimals", "lc_time_names",
 )  # fmt: skip
 _DEFAULTS = tuple(VARIABLES[name].default for name in SETTING_NAMES)
 
@@ -47,6 +47,7 @@ class SessionSettings:
     div_precision_increment: int
     sql_auto_is_null: bool
     aurora_memory_plans: bool
+    aurora_wide_decimals: bool
     lc_time_names: str
 
     # Code that runs for each statement or row reads the fields below, because testing a flag is several times slower.

@@ -45,6 +45,7 @@ from aurora_mysql.sql.executor.native_statements import NativeStatements, Result
 from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS
 from aurora_mysql.sql.executor.prepared_plans import bind_any, record_source, use_database_of
 from aurora_mysql.sql.executor.session_operations import SessionOperations
+from aurora_mysql.sql.executor.wide_retry import needs_wide_decimals, using_wide_decimals
 from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.bound_values import bind, convert_numbers, list_value_kinds
 from aurora_mysql.sql.parse.column_names import format_literals, literal_texts, name_result_columns
@@ -157,10 +158,16 @@ class Executor(SessionOperations):
                     return await self._run(ctx, (await self.planning.split_in_thread(ctx, sql))[0])
                 ctx.warnings.clear()  # those of an earlier attempt
                 _warn_about_forms(ctx, find_form_warnings(first))
+                user_variables = ctx.user_variables.copy()
                 try:
                     return await run_plan(self.services, ctx, plan, params)
                 except StalePlanError:
                     continue
+                except (MySQLError, duckdb.Error) as error:
+                    if not needs_wide_decimals(ctx, error):
+                        raise
+                with using_wide_decimals(ctx, user_variables, 0):
+                    return await self._run(ctx, (await self.planning.split_in_thread(ctx, sql))[0])
             raise mysql_error(1412)
 
         return await self._run_tracked(ctx, first.type, counter_of(first.type), sql, work())
@@ -203,15 +210,18 @@ class Executor(SessionOperations):
                 if tx.read_only:
                     raise mysql_error(1792)
             self.planning.check_privileges(ctx, cached)
-            savepoint = tx.statement_mark()
+            savepoint, user_variables, warning_count = tx.statement_mark(), ctx.user_variables.copy(), len(ctx.warnings)
             try:
                 result = await cached.plan.run(ctx, tx, params)
                 return name_result_columns(result, cached.headings, params, literal_texts(statement))
             except StalePlanError:
                 continue
-            except BaseException:
+            except BaseException as error:
                 tx.rollback_to_mark(savepoint)
-                raise
+                if not needs_wide_decimals(ctx, error):
+                    raise
+            with using_wide_decimals(ctx, user_variables, warning_count):
+                return await self._run_in_transaction(ctx, statement, tx)
         raise mysql_error(1412)
 
     async def _call(
@@ -267,6 +277,7 @@ class Executor(SessionOperations):
             assert entry.statement is not None
             return await verbs.run_transaction_control(self.services, ctx, statement() if params else entry.statement)
         self.planning.check_privileges(ctx, entry.found)
+        user_variables, warning_count = ctx.user_variables.copy(), len(ctx.warnings)
         _warn_about_forms(ctx, entry.warnings)
         try:
             result = await run_plan(self.services, ctx, entry.found.plan, params)
@@ -279,6 +290,11 @@ class Executor(SessionOperations):
             return result
         except StalePlanError:  # the table changed during the wait for its lock
             del ctx.warnings[: len(entry.warnings)]
+            return await self._run(ctx, statement())
+        except (MySQLError, duckdb.Error) as error:
+            if not needs_wide_decimals(ctx, error):
+                raise
+        with using_wide_decimals(ctx, user_variables, warning_count):
             return await self._run(ctx, statement())
 
     def _cache_text(
@@ -403,6 +419,7 @@ class Executor(SessionOperations):
             return await self._sql_prepared(ctx, statement)
         # In a stored program, the warnings would start its handlers.
         warnings = () if ctx.programs else find_form_warnings(statement)
+        user_variables, warning_count = ctx.user_variables.copy(), len(ctx.warnings)
         _warn_about_forms(ctx, warnings)
         for _ in range(MAX_REPLANS):
             cached, params = await self.planning.plan_any(ctx, statement)
@@ -412,6 +429,11 @@ class Executor(SessionOperations):
                 result = await run_plan(self.services, ctx, cached.plan, params, statement.text)
             except StalePlanError:
                 continue
+            except (MySQLError, duckdb.Error) as error:
+                if not needs_wide_decimals(ctx, error):
+                    raise
+                with using_wide_decimals(ctx, user_variables, warning_count):
+                    return await self._plan_and_run(ctx, statement, None)
             if text is not None and self.engine.catalog is catalog:
                 self._cache_text(environment, text, statement, cached, params, _new_shape(keyword, settings), warnings)
             if len(cached.headings) > _WIDE_RESULT_THRESHOLD:

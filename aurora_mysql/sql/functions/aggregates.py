@@ -200,7 +200,7 @@ def translate_aggregate_call(
                 )
             return TypedSql(f"{name}({e.sql})", e.type.without_zerofill(), collated=e.collated)
         case "sum":
-            n = as_number(e)
+            n = to_summand(translator, e)
             if n.type.kind == "double":
                 return TypedSql(f"sum({distinct}{n.sql})", types.computed_double([n.type]))
             if n.type.kind == "wide":
@@ -208,13 +208,13 @@ def translate_aggregate_call(
             scale = n.type.scale if n.type.kind == "decimal" else 0
             t = SqlType(
                 "decimal",
-                min(types.MAX_DIGITS, types.decimal_digits(n.type)[0] + scale + 22),
+                min(types.MAX_DIGITS, types.decimal_digits(n.type)[0] + scale + _SUM_DIGITS),
                 scale,
                 display_scale=n.type.display_scale,
             )
             return TypedSql(f"CAST(sum({distinct}{translator.builder.sum_argument(n)}) AS {types.duckdb_type(t)})", t)
         case "avg":
-            n = as_number(e)
+            n = to_summand(translator, e)
             if n.type.kind == "double":
                 return TypedSql(
                     f"avg({distinct}{n.sql})", types.computed_double([n.type], get_div_increment(translator))
@@ -238,6 +238,15 @@ def translate_aggregate_call(
         case "json_arrayagg" | "json_objectagg":
             return json_aggregate(items, "", aggregate_order(scope))
     raise unsupported(name)
+
+
+def to_summand(translator: ExpressionTranslator, e: TypedSql) -> TypedSql:
+    """Return the argument of SUM or AVG as a number, which is wide if the session asks for that and the sum may be."""
+    n, settings = as_number(e), translator.builder.plan_ctx.settings
+    if n.type.kind != "decimal":
+        return n
+    total = types.decimal(n.type.precision + _SUM_DIGITS, n.type.scale)
+    return wide_decimals.widen(n) if wide_decimals.should_widen(settings, total) else n
 
 
 def aggregate_order(scope: Scope) -> str:
@@ -301,6 +310,8 @@ def exact_average(n: TypedSql, distinct: str, over: str, increment: int) -> Type
     return TypedSql(f"CAST({quotient} AS {result_type})", t)
 
 
+#: The type of a sum has this many more digits than its argument.
+_SUM_DIGITS = 22
 #: The sum of numbers with this many digits fits 128 bits for any number of rows.
 _SUMMABLE_DIGITS = 20
 #: The same for a sum that is scaled to more decimals.

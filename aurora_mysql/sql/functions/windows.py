@@ -20,12 +20,14 @@ from aurora_mysql.sql.functions.aggregates import (
     is_aggregate,
     json_aggregate,
     order_term,
+    to_summand,
     translate_aggregate_call,
 )
 from aurora_mysql.sql.functions.scalar.intervals import unit_name
+from aurora_mysql.sql.lower_duckdb import wide_decimals
 from aurora_mysql.sql.lower_duckdb.casts import cast_to
 from aurora_mysql.sql.lower_duckdb.comparison_keys import group_key, sort_key
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_blob, as_integer, as_number
+from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_blob, as_integer
 from aurora_mysql.sql.lower_duckdb.order_terms import order_by_first_row
 from aurora_mysql.sql.lower_duckdb.scope import Scope
 from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
@@ -58,7 +60,7 @@ def window(translator: ExpressionTranslator, node: exp.Window, scope: Scope) -> 
     wrap = "{}"
     if name in WINDOW_ONLY:
         items = [translator.expr(a, scope) for a in inner.expressions]
-        function, t = _translate_window_only(name, items)
+        function, t = _translate_window_only(translator, name, items)
         if name in ("lag", "lead", "first_value", "last_value", "nth_value") and t.kind == "bool":
             t = types.INT
     elif name in ("json_arrayagg", "json_objectagg"):
@@ -84,7 +86,7 @@ def window(translator: ExpressionTranslator, node: exp.Window, scope: Scope) -> 
             # In a window over groups, the arguments resolve in the grouped scope and may contain aggregates.
             e = translate_aggregate_call(translator, name, inner, scope)
         if name == "avg" and e.type.kind != "double":
-            n = as_number(translator.expr(inner.expressions[0], scope))
+            n = to_summand(translator, translator.expr(inner.expressions[0], scope))
             scope.aggregates_allowed, scope.aggregate_depth = allowed, depth
             return exact_average(
                 n, "", f" OVER ({_specification(translator, node, scope)})", get_div_increment(translator)
@@ -116,7 +118,7 @@ def _split_outer_casts(sql: str) -> tuple[str, str]:
             return prefix + "{}" + suffix, sql
 
 
-def _translate_window_only(name: str, items: list[TypedSql]) -> tuple[str, SqlType]:
+def _translate_window_only(translator: ExpressionTranslator, name: str, items: list[TypedSql]) -> tuple[str, SqlType]:
     match name:
         case "row_number" | "rank" | "dense_rank":
             return f"{name}()", types.INT
@@ -127,7 +129,7 @@ def _translate_window_only(name: str, items: list[TypedSql]) -> tuple[str, SqlTy
         case "lag" | "lead":
             offset = as_integer(items[1]) if len(items) > 1 else "1"
             if len(items) > 2:
-                t = types.unify([items[0].type, items[2].type])
+                t = wide_decimals.unify(translator.builder.plan_ctx.settings, [items[0].type, items[2].type])
                 return f"{name}({cast_to(items[0], t)}, {offset}, {cast_to(items[2], t)})", t
             return f"{name}({items[0].sql}, {offset})", items[0].type
         case "nth_value":

@@ -337,6 +337,9 @@ def modulo(builder: Builder, a: TypedSql, c: TypedSql) -> TypedSql:
     if x.type.display_scale is not None or y.type.display_scale is not None:
         t = replace(t, display_scale=max(x.type.decimals, y.type.decimals))
     left, right = _as_decimal_sql(x), _as_decimal_sql(y)
+    if max(int_digits1, int_digits2) + scale > types.MAX_DIGITS:
+        # DuckDB would compute with DOUBLEs. The casts fail instead if a value doesn't fit.
+        left, right = (f"CAST({side} AS {types.duckdb_type(t)})" for side in (left, right))
     return _with_zero_warning(builder, f"CAST({left} % NULLIF({right}, 0) AS {types.duckdb_type(t)})", x, y, t)
 
 

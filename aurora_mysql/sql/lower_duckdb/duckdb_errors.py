@@ -49,7 +49,8 @@ def map_duckdb_error(error: duckdb.Error) -> MySQLError:
     if isinstance(error, duckdb.OutOfMemoryException):
         return mysql_error(1041)
     if isinstance(error, duckdb.OutOfRangeException | duckdb.ConversionException) and _OVERFLOW.search(text):
-        kind = "DECIMAL" if "DECIMAL" in text else "BIGINT UNSIGNED" if "UINT64" in text else "BIGINT"
+        is_decimal = "DECIMAL" in text or "HUGEINT addition" in text  # the latter is that of a sum
+        kind = "DECIMAL" if is_decimal else "BIGINT UNSIGNED" if "UINT64" in text else "BIGINT"
         if "DOUBLE" in text and "DECIMAL" not in text and "INT" not in text:
             kind = "DOUBLE"
         return mysql_error(1690, kind, "expression")

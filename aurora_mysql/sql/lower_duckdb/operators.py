@@ -493,7 +493,8 @@ def _stay_float(builder: Builder, items: list[TypedSql]) -> bool:
 
 def unify_branches(builder: Builder, items: list[TypedSql]) -> tuple[list[str], SqlType]:
     """Convert the branches of CASE, COALESCE or IF to their common type. Return their SQL and that type."""
-    t = _FLOAT if _stay_float(builder, items) else types.unify([e.type for e in items])
+    branch_types = [e.type for e in items]
+    t = _FLOAT if _stay_float(builder, items) else wide_decimals.unify(builder.plan_ctx.settings, branch_types)
     if t.kind == "string":
         t = inherit_collation(builder, items, TypedSql("", t)).type
     if t.kind == "null":

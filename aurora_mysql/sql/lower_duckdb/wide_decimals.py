@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from decimal import Decimal
 
 from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS, SCALE, to_bignum
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.types import SqlType
+from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_exact_string, as_number
 
 
@@ -43,6 +45,28 @@ def widen(e: TypedSql) -> TypedSql:
     int_digits, _ = types.decimal_digits(e.type)
     scale = e.type.decimals if e.type.kind == "decimal" else 0
     return e if e.type.kind == "wide" else TypedSql(as_wide(e), wide(int_digits + scale, scale))
+
+
+def should_widen(settings: SessionSettings, t: SqlType) -> bool:
+    """Return True if the session asks for wide decimals, and a result of type `t` may have been cut to 38 digits."""
+    return settings.aurora_wide_decimals and t.kind == "decimal" and t.precision >= types.MAX_DIGITS
+
+
+def operate(
+    settings: SessionSettings, operator: Callable[[TypedSql, TypedSql], TypedSql], a: TypedSql, c: TypedSql
+) -> TypedSql:
+    """Apply an arithmetic operator, with wide operands if :func:`should_widen` applies to its result."""
+    result = operator(a, c)
+    return operator(widen(as_number(a)), c) if should_widen(settings, result.type) else result
+
+
+def unify(settings: SessionSettings, branches: list[SqlType]) -> SqlType:
+    """Return the common type of `branches`, which is wide if :func:`should_widen` applies."""
+    t = types.unify(branches)
+    if not should_widen(settings, t):
+        return t
+    int_digits = max(types.decimal_digits(one)[0] for one in branches if one.kind != "null")
+    return wide(int_digits + t.decimals, t.decimals) if int_digits + t.decimals > types.MAX_DIGITS else t
 
 
 def is_wide(*operands: TypedSql) -> bool:

@@ -29,7 +29,7 @@ from aurora_mysql.sql.values.result_coercion import (
     convert_rows,
     find_converters,
     has_display_format,
-    without_json_tags,
+    to_user_variables,
 )
 from aurora_mysql.sql.values.truth import is_true
 from aurora_mysql.util.memoize import bounded_cache
@@ -212,7 +212,7 @@ def _convert_row(
 ) -> Sequence[Value]:
     """Convert a result row for variables as for columns of the same types, but without rounding numbers for display."""
     if None in types:  # A user variable has no type, and holds a document as a string.
-        plain = without_json_tags(row, columns)
+        plain = to_user_variables(row, columns)
         row = [plain[n] if kind is None else row[n] for n, kind in enumerate(types)]
     targets = [
         Column("", _ANY if has_display_format(column) else kind or _ANY)

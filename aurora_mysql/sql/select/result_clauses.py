@@ -10,7 +10,7 @@ from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Ok, ResultColumn, Value
-from aurora_mysql.sql.values.result_coercion import without_json_tags
+from aurora_mysql.sql.values.result_coercion import to_user_variables
 
 
 def counts_all_rows(ast: exp.Expression) -> bool:
@@ -32,7 +32,7 @@ def store_into(
     """Assign the only row to the user variables `names`. Raises 1172 if there are several rows."""
     if len(rows) > 1:
         raise mysql_error(1172)
-    for name, value in zip(names, without_json_tags(rows[0], columns) if rows else (), strict=False):
+    for name, value in zip(names, to_user_variables(rows[0], columns) if rows else (), strict=False):
         ctx.user_variables[name.lower()] = str(value) if isinstance(value, ZeroDate) else value
     if not rows:
         ctx.warn("Warning", 1329, "No data - zero rows fetched, selected, or processed")

@@ -14,7 +14,7 @@ from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.json_format import json_number_text
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.text_format import format_datetime, format_time, to_text
-from aurora_mysql.catalog.values.wide_decimal import SCALE
+from aurora_mysql.catalog.values.wide_decimal import SCALE, strip_padding
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.sql.bound_tree.types import from_column_type
@@ -63,10 +63,18 @@ def has_documents(columns: Sequence[ResultColumn]) -> bool:
 
 
 def without_json_tags(row: Sequence[Value], columns: Sequence[ResultColumn]) -> Sequence[Value]:
-    """Return a result row with its documents as plain strings, for user variables and files."""
+    """Return a result row with its documents as plain strings, as files have them."""
     return [
         strip_tags(value) if column.type_code == _JSON and isinstance(value, str) else value
         for value, column in zip(row, columns, strict=False)
+    ]
+
+
+def to_user_variables(row: Sequence[Value], columns: Sequence[ResultColumn]) -> Sequence[Value]:
+    """Return a result row as user variables hold it. They have no type that would give a wide decimal its scale."""
+    return [
+        strip_padding(value, column.decimals) if isinstance(value, Decimal) else value
+        for value, column in zip(without_json_tags(row, columns), columns, strict=False)
     ]
 
 
@@ -103,11 +111,9 @@ def _as_text(digits: int, value: Value) -> Value:
 
 
 def _trim_wide_decimal(decimals: int, value: Value) -> Value:
-    """Strip the trailing zeros of a wide decimal, which always arrives with the maximum scale."""
     if not isinstance(value, Decimal) or value.as_tuple().exponent != -SCALE:
         return value
-    int_part, _, fraction = f"{value:f}".partition(".")
-    return f"{int_part}.{fraction.rstrip('0').ljust(decimals, '0')}".rstrip(".")
+    return f"{strip_padding(value, decimals):f}"
 
 
 def _encode(codec: str, value: Value) -> Value:

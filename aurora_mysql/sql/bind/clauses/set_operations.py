@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from itertools import groupby
 
 from sqlglot import exp
@@ -29,6 +30,7 @@ class SetOperations:
 
     def __init__(self, selects: QueryTranslator) -> None:
         self._selects, self._builder = selects, selects.builder
+        self._unify = partial(unify_columns, selects.builder.plan_ctx.settings)
         #: DuckDB must return the rows in the order of the branches.
         self._keeps_order = False
 
@@ -52,7 +54,7 @@ class SetOperations:
         if any(len(q.columns) != len(query.columns) for q in branches):
             raise mysql_error(1222)
         # Cast each branch directly to the common type. Casting pair by pair would lose digits.
-        columns = [unify_columns(c.name, [q.columns[i] for q in branches]) for i, c in enumerate(query.columns)]
+        columns = [self._unify(c.name, [q.columns[i] for q in branches]) for i, c in enumerate(query.columns)]
         if _is_uniform_union(spine):
             bound = _bind(node, branches, columns)
             union = self._flat_union(node, [self._cast(q, columns) for q in branches], columns)
@@ -71,7 +73,7 @@ class SetOperations:
         branches = [self._selects.ordered_query(node, parent) for node in nodes]
         if any(len(q.columns) != len(branches[0].columns) for q in branches):
             raise mysql_error(1222)
-        columns = [unify_columns(c.name, [q.columns[i] for q in branches]) for i, c in enumerate(branches[0].columns)]
+        columns = [self._unify(c.name, [q.columns[i] for q in branches]) for i, c in enumerate(branches[0].columns)]
         parts = []
         for number, branch in enumerate(branches):
             alias = self._builder.alias("u")
@@ -129,7 +131,7 @@ class SetOperations:
     def _combine(self, node: exp.SetOperation, left: Query, right: Query) -> Query:
         if len(left.columns) != len(right.columns):
             raise mysql_error(1222)
-        columns = [unify_columns(a.name, [a, c]) for a, c in zip(left.columns, right.columns, strict=True)]
+        columns = [self._unify(a.name, [a, c]) for a, c in zip(left.columns, right.columns, strict=True)]
         keyword = {exp.Union: "UNION", exp.Except: "EXCEPT", exp.Intersect: "INTERSECT"}[type(node)]
         is_all = not node.args.get("distinct")
         sides = [cast_columns(q, columns, self._builder.alias("u")) for q in (left, right)]

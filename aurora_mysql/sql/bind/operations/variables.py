@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 from aurora_mysql.catalog.values.json_tags import strip_tags
+from aurora_mysql.catalog.values.wide_decimal import strip_padding
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.sql.bound_tree import tree, types
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
@@ -44,13 +45,13 @@ def to_unrounded(value: Expr) -> Expr:
 
 
 def bind_assignment(name: str, value: Expr, t: SqlType) -> Expr:
-    return tree.PythonCall(
-        t, (value,), function=PythonFunction(partial(_assign, name, t.kind == "json")), is_stateful=True
-    )
+    return tree.PythonCall(t, (value,), function=PythonFunction(partial(_assign, name, t)), is_stateful=True)
 
 
-def _assign(name: str, is_document: bool, run: Run, value: Value) -> Value:
-    stored = strip_tags(value) if is_document and isinstance(value, str) else value
+def _assign(name: str, t: SqlType, run: Run, value: Value) -> Value:
+    stored = strip_tags(value) if t.kind == "json" and isinstance(value, str) else value
+    if t.kind == "wide" and isinstance(value, Decimal):
+        stored = strip_padding(value, t.scale)
     run.ctx.user_variables[name] = str(stored) if isinstance(stored, ZeroDate) else stored
     return value
 

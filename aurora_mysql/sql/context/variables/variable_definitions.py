@@ -134,6 +134,7 @@ VARIABLES: dict[str, Variable] = {
     "aurora_fwd_writer_idle_timeout": _number(APPLIED, 60, 1, 86400, "global"),
     "aurora_memory_plans": Variable(APPLIED, True),
     "aurora_offload_reads": Variable(APPLIED, False),
+    "aurora_wide_decimals": Variable(APPLIED, False),
     "aurora_disable_hash_join": Variable(HARMLESS, False),
     "aurora_parallel_query": Variable(HARMLESS, False),
     "aurora_read_replica_read_committed": Variable(HARMLESS, False),
@@ -346,7 +347,7 @@ RESTRICTED = frozenset(
 )  # fmt: skip
 #: Variables that a SET_VAR hint can set. As hints are not checked for privileges, none of them is restricted.
 HINTABLE = frozenset(
-    ("aurora_memory_plans", "auto_increment_increment", "auto_increment_offset", "big_tables",
+    ("aurora_memory_plans", "aurora_wide_decimals", "auto_increment_increment", "auto_increment_offset", "big_tables",
      "cte_max_recursion_depth",
      "default_table_encryption", "default_tmp_storage_engine", "div_precision_increment", "end_markers_in_json",
      "eq_range_index_dive_limit", "foreign_key_checks", "group_concat_max_len", "insert_id",

@@ -123,7 +123,10 @@ def sign(x: float) -> int:
     return (x > 0) - (x < 0)
 
 
-in_duckdb("mod", arity=2)(lambda translator, args: arithmetic.modulo(translator.builder, args[0], args[1]))
+@in_duckdb("mod", arity=2)
+def mod(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
+    builder = translator.builder
+    return wide_decimals.operate(builder.plan_ctx.settings, partial(arithmetic.modulo, builder), *args)
 
 
 @in_duckdb("abs", arity=1)
@@ -167,6 +170,8 @@ def _round_sql(translator: ExpressionTranslator, args: list[TypedSql], *, half: 
     if n.type.kind != "double" and places is not None:
         places = min(places, n.type.decimals)
     if n.type.kind == "decimal" and places is not None and types.must_be_wide(n.type.precision - n.type.scale, places):
+        n = wide_decimals.widen(n)
+    if wide_decimals.should_widen(translator.builder.plan_ctx.settings, n.type):
         n = wide_decimals.widen(n)
     if n.type.kind == "wide":
         scale = n.type.scale if places is None else min(max(places, 0), 30)

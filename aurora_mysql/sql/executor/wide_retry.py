@@ -1,0 +1,43 @@
+"""Run a statement again with 65-digit decimals after a result has overflowed 38 digits.
+
+The types of most products and sums allow more than 38 digits, but their values almost never need them. Plans therefore
+use 128-bit decimals, which are far faster, unless `aurora_wide_decimals` is on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+
+import duckdb
+
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.result import Value
+
+_VARIABLE = "aurora_wide_decimals"
+_OUT_OF_RANGE = 1690
+
+
+def needs_wide_decimals(ctx: SessionContext, error: BaseException) -> bool:
+    """Return True if the statement that has failed with `error` may succeed with wide decimals."""
+    if isinstance(error, duckdb.Error):
+        error = map_duckdb_error(error)
+    if not isinstance(error, MySQLError) or ctx.settings.aurora_wide_decimals:
+        return False
+    return error.errno == _OUT_OF_RANGE and error.message.startswith("DECIMAL")
+
+
+@contextmanager
+def using_wide_decimals(ctx: SessionContext, user_variables: Mapping[str, Value], warning_count: int) -> Iterator[None]:
+    """Restore the user variables and warnings from before the failed attempt, and use wide decimals in the block."""
+    ctx.user_variables.clear()
+    ctx.user_variables.update(user_variables)
+    del ctx.warnings[warning_count:]
+    own_value = {_VARIABLE: False} if _VARIABLE in ctx.variables else {}
+    ctx.set_variables({_VARIABLE: True})
+    try:
+        yield
+    finally:
+        ctx.replace_variables({name: value for name, value in ctx.variables.items() if name != _VARIABLE} | own_value)
