@@ -11,17 +11,13 @@ from __future__ import annotations
 import re
 from collections import Counter
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.lower_duckdb.duckdb_forms import SUBEXPRESSION_MARK, is_random
-from aurora_mysql.sql.lower_duckdb.expression import WARN, is_long
+from aurora_mysql.sql.lower_duckdb.expression import WARN, TypedSql, is_long
 from aurora_mysql.util.recursion_limit import stack_overrun_error
-
-if TYPE_CHECKING:
-    from aurora_mysql.sql.lower_duckdb.expression import TypedSql
 
 _PLACEHOLDER = re.compile(f"{SUBEXPRESSION_MARK}(\\d+){SUBEXPRESSION_MARK}")
 #: Up to this many characters may be repeated: DuckDB eliminates the duplicates and can optimize across them.
@@ -66,6 +62,11 @@ class Subexpressions:
         Raises:
             MySQLError: 1436 if the expression is nested too deeply.
         """
+        if (text := e.branch_text) is not None:
+            shown, stored = (self.finish(TypedSql(sql, e.type), marked=marked).sql for sql in (text.shown, text.stored))
+            e = self.finish(replace(e), marked=marked)
+            e.branch_text = replace(text, shown=shown, stored=stored)
+            return e
         self._level = self._levels.get(e.sql, 0)
         if SUBEXPRESSION_MARK in e.sql or SUBEXPRESSION_MARK in e.narrow_sql or SUBEXPRESSION_MARK in e.fitted_sql:
             e = replace(

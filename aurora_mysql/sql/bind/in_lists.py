@@ -19,6 +19,7 @@ from aurora_mysql.sql.bind.mixed_in_lists import try_translate_mixed_in
 from aurora_mysql.sql.bind.protocols import ScalarTranslator
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.lower_duckdb import operators
+from aurora_mysql.sql.lower_duckdb.branch_text import with_branch_text
 from aurora_mysql.sql.lower_duckdb.comparison_keys import bytewise, collated_sql, is_ci, is_irregular
 from aurora_mysql.sql.lower_duckdb.expression import CONNECTION_COLLATION, TypedSql, as_number
 from aurora_mysql.sql.lower_duckdb.parameters import ConvertedParam
@@ -198,7 +199,10 @@ def _case(translator: ScalarTranslator, node: exp.Anonymous, scope: Scope) -> Ty
     lookup = TypedSql(
         f"(SELECT arg_min({alias}.v, {alias}.n) FROM ({lists}) AS {alias} WHERE {alias}.k = {sides[0]})", t
     )
-    sqls, t = operators.unify_branches(translator.builder, [lookup, translator.expr(default, scope)])
-    return TypedSql(
-        sqls[0] if isinstance(default, exp.Null) else f"coalesce({', '.join(sqls)})", t.without_declaration()
-    )
+    choices = [lookup, translator.expr(default, scope)]
+    sqls, t = operators.unify_branches(translator.builder, choices)
+
+    def choose(sqls: list[str]) -> str:
+        return sqls[0] if isinstance(default, exp.Null) else f"coalesce({', '.join(sqls)})"
+
+    return with_branch_text(TypedSql(choose(sqls), t.without_declaration()), choices, choose, is_shown=True)

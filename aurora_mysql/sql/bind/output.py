@@ -150,6 +150,12 @@ class Query:
     order: Sequence[str] = ()
     determined_outputs: DeterminedOutputs | None = None
     bound: tree.Query = UNSUPPORTED_QUERY
+    #: `RelationColumn.text_position`, by the position of the column. These hidden columns follow `columns`.
+    text_positions: dict[int, int] = field(default_factory=dict)
+
+    @property
+    def width(self) -> int:
+        return len(self.columns) + len(self.text_positions)
 
     def _complete_origin(self, column: OutputColumn, origin: ColumnOrigin) -> ColumnOrigin:
         return replace(
@@ -170,12 +176,13 @@ class Query:
                 one_case=c.one_case,
                 max_chars=c.max_chars if c.origin is None else self._complete_origin(c, c.origin),
                 merged_from=None if self.materialized or not c.origin or c.origin.is_materialized else c.origin.source,
+                text_position=self.text_positions.get(i),
             )
             for i, c in enumerate(self.columns)
         ]
         relation = Relation(alias, "", sql_alias, columns, materialized=self.materialized, order=self.order)
         relation.determined_outputs = self.determined_outputs
-        relation.source = DerivedSource(alias, self.bound, len(columns))
+        relation.source = DerivedSource(alias, self.bound, self.width)
         return relation
 
 

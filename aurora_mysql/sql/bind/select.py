@@ -15,7 +15,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import View
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.bind.clauses import row_order, select_order, stateful_select
+from aurora_mysql.sql.bind.clauses import row_order, select_order, shown_items, stateful_select
 from aurora_mysql.sql.bind.clauses.cte import with_clause
 from aurora_mysql.sql.bind.clauses.derived_order import export_order
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
@@ -342,6 +342,12 @@ class SelectTranslator:
             terms += [add_hidden_key(key, hidden) + direction for key, direction in map(split_term, ties)]
         elif self.keeps_order(node) or (terms and node is self._derived):
             terms = list(dict.fromkeys([*terms, *ties]))
+        values = [e for e, _ in expressions]
+        is_returned = node is self.top and shown_items.is_returned(node)
+        is_merged = node is self._derived and not query.materialized and source is not None and not level
+        if (is_returned or is_merged) and (texts_shown := shown_items.find_shown_texts(values, bound, self.planner)):
+            terms = shown_items.select_texts(query, texts_shown, item_sqls, terms, are_hidden=is_merged)
+            sql = query.sql = f"SELECT {', '.join(item_sqls)}{rest}"
         if node is self._derived:
             sort_keys, query.order = export_order(terms or ties)
         if hidden:
@@ -365,7 +371,7 @@ class SelectTranslator:
             and node is self.top
             and not (joins or distinct or scope.group)
         ):
-            early = try_sort_before_projection(item_sqls, [e for e, _ in expressions], rest, terms, scope.relations)
+            early = try_sort_before_projection(item_sqls, values, rest, terms, scope.relations)
             if early is not None:
                 query.sql, terms = early, []
         if terms and query.sql == sql and (page := select_order.try_qualify_page(self, node, scope, item_sqls, terms)):
@@ -421,7 +427,7 @@ class SelectTranslator:
             relation.order = ()
             for source_column in relation.columns:
                 item_sqls.append(f"{source_column.sql} AS c{len(item_sqls) + 1}")
-                source_column.sql = f"{alias}.c{len(item_sqls)}"
+                source_column.sql, source_column.text_position = f"{alias}.c{len(item_sqls)}", None
                 if source_column.key_sql:
                     item_sqls.append(f"{source_column.key_sql} AS c{len(item_sqls) + 1}")
                     source_column.key_sql = f"{alias}.c{len(item_sqls)}"
@@ -489,6 +495,7 @@ class SelectTranslator:
                 e = check_grouping(
                     translator.column_sql(column), scope, self.builder.plan_ctx.track_temporary(exp.column(column.name))
                 )
+                e = shown_items.read_branch_text(e, column) if scope.group is None else e
             else:
                 assert item is not None
                 e = translator.expr(item, scope)

@@ -17,6 +17,7 @@ from aurora_mysql.catalog.collations.charsets import get_collation
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind import in_lists, long_conditions, nested_calls, predicates, subqueries
 from aurora_mysql.sql.bind.clauses.grouping import check_grouping
+from aurora_mysql.sql.bind.clauses.shown_items import read_branch_text
 from aurora_mysql.sql.bind.column_names import named_part, unparenthesized_name
 from aurora_mysql.sql.bind.common_subexpressions import Subexpressions, takes_placeholders
 from aurora_mysql.sql.bind.metadata.terms import TermBuilder
@@ -38,6 +39,7 @@ from aurora_mysql.sql.functions.builtins import FUNCTIONS, SYNTAX_FUNCTIONS, fin
 from aurora_mysql.sql.functions.scalar import bits
 from aurora_mysql.sql.functions.scalar.intervals import translate_interval
 from aurora_mysql.sql.lower_duckdb import arithmetic, literals, operators, wide_decimals
+from aurora_mysql.sql.lower_duckdb.branch_text import with_branch_text
 from aurora_mysql.sql.lower_duckdb.builder import Builder, subtracts_signed
 from aurora_mysql.sql.lower_duckdb.casts import cast
 from aurora_mysql.sql.lower_duckdb.coercibility import apply_collation, check_mix
@@ -242,7 +244,7 @@ class Translator:
             if READS_NEW_VALUE in node.meta:
                 value = tree.ColumnRef(column.type, source=self.state.new_row, position=column.position)
                 e.bound = replace(e.bound, operands=(value,)) if isinstance(e.bound, tree.LocalTime) else value
-        return e
+        return read_branch_text(e, column) if owner.group is None else e
 
     def _outer_item(self, node: exp.Column, scope: Scope) -> TypedSql | None:
         """Resolve a name as an earlier select alias of an enclosing query. Raises 1247 for an aggregate."""
@@ -429,7 +431,8 @@ class Translator:
             return f"CASE {body} ELSE {sqls[-1]} END"
 
         narrow = arithmetic.narrow_branches(results, t)
-        return TypedSql(case_of(sqls), t.as_branch_result(), narrow_sql=case_of(narrow) if narrow else "")
+        e = TypedSql(case_of(sqls), t.as_branch_result(), narrow_sql=case_of(narrow) if narrow else "")
+        return with_branch_text(e, results, case_of, is_shown=True)
 
     def if_(self, node: exp.If, scope: Scope) -> TypedSql:
         false = node.args.get("false")
@@ -438,9 +441,13 @@ class Translator:
         results = [self.expr(node.args["true"], scope), self.expr(false, scope)]
         sqls, t = operators.unify_branches(self.builder, results)
         start = f"CASE WHEN {self._branch_condition(node.this, scope)} THEN"
+
+        def case_of(sqls: list[str]) -> str:
+            return f"{start} {sqls[0]} ELSE {sqls[1]} END"
+
         narrow = arithmetic.narrow_branches(results, t)
-        narrow_sql = f"{start} {narrow[0]} ELSE {narrow[1]} END" if narrow else ""
-        return TypedSql(f"{start} {sqls[0]} ELSE {sqls[1]} END", t.as_branch_result(), narrow_sql=narrow_sql)
+        e = TypedSql(case_of(sqls), t.as_branch_result(), narrow_sql=case_of(narrow) if narrow else "")
+        return with_branch_text(e, results, case_of, is_shown=True)
 
     def collate(self, node: exp.Collate, scope: Scope) -> TypedSql:
         e = self.expr(node.this, scope)

@@ -112,6 +112,14 @@ class DateString(Relabel):
 
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class BranchValue(Relabel):
+    """A DECIMAL with the texts of `BranchText`. A conversion to a string takes one of them instead of the operand."""
+
+    shown: Expr | None
+    stored: Expr
+
+
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class Call(Expr):
     """A function of the row executor. `fallback` computes it for unusual arguments; without one, DuckDB takes over."""
 

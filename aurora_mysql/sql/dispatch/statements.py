@@ -13,6 +13,7 @@ from aurora_mysql.sql.admin import signal
 from aurora_mysql.sql.admin import unsupported as unsupported_sql
 from aurora_mysql.sql.admin.dispatch import plan_admin
 from aurora_mysql.sql.admin.fault_injection import plan_alter_system
+from aurora_mysql.sql.bind.clauses.shown_items import RETURNED
 from aurora_mysql.sql.bind.index_hints import unknown_key
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
@@ -32,6 +33,7 @@ from aurora_mysql.sql.dml.target_check import refuse_read_target
 from aurora_mysql.sql.dml.update import plan_update
 from aurora_mysql.sql.dml.view_writes import rewrite_view_write
 from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
+from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import parse_fingerprint
 from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, STORED_VALUE, Statement, split
@@ -109,6 +111,7 @@ def _plan_tree(tree: exp.Expression, statement: Statement, plan_ctx: PlanContext
     if statement.type not in _QUERIES:
         raise mysql_error(1064, statement.text[:80], 1)
     apply_select_limit(tree, plan_ctx)
+    unwrap(tree).meta[RETURNED] = not plan_ctx.stores_values
     return plan_select(tree, plan_ctx)
 
 

@@ -35,9 +35,13 @@ _PLAIN_TYPES: dict[int, str] = {
 }
 
 
-def describe_output(columns: Sequence[ResultColumn], *, is_binary: bool) -> Data:
-    """Return the action of a query."""
-    return {"Select": {"columns": list(map(_describe_type, columns)), "is_binary": is_binary}}
+def describe_output(columns: Sequence[ResultColumn], text_results: frozenset[int], *, is_binary: bool) -> Data:
+    """Return the action of a query. A DECIMAL among its `text_results` has a scale of its own in each row."""
+    described = [
+        "String" if at in text_results and column.type_code == WireType.NEWDECIMAL else _describe_type(column)
+        for at, column in enumerate(columns)
+    ]
+    return {"Select": {"columns": described, "is_binary": is_binary}}
 
 
 def _describe_type(column: ResultColumn) -> Data:

@@ -79,7 +79,7 @@ def _describe_action(
     if not isinstance(plan, UpdatePlan | DeletePlan | RowQuery | LockingQuery) or plan.program is None:
         raise NotNativeError(PythonReason.CLAUSE)
     if isinstance(plan, RowQuery | LockingQuery):
-        return describe_output(plan.columns or [], is_binary=is_binary), plan.program, ()
+        return describe_output(plan.columns or [], plan.program.text_results, is_binary=is_binary), plan.program, ()
     action = "Update" if isinstance(plan, UpdatePlan) else "Delete"
     _refuse_triggers(plan.targets, action.upper())
     return action, plan.program, plan.targets

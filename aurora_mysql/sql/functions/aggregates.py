@@ -336,7 +336,8 @@ def _group_concat(translator: ExpressionTranslator, node: exp.GroupConcat, scope
     items = []
     for argument in arguments:
         parts = argument.expressions if isinstance(argument, exp.Concat) else [argument]
-        items += [_argument(translator, p, scope) for p in parts]
+        # MySQL puts the values in a temporary table, so they lose the scale of their branch, as a copy does.
+        items += [replace(e) if (e := _argument(translator, p, scope)).branch_text else e for p in parts]
     value = as_string(items[0]) if len(items) == 1 else "(" + " || ".join(as_string(i) for i in items) + ")"
     keys = []
     for o in ordered:

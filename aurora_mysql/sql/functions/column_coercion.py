@@ -122,6 +122,8 @@ def is_member(node: exp.Expression) -> bool:
 
 def convert_for(e: TypedSql, target: str) -> TypedSql:
     """Convert `e` for a column or a stored function's parameter of the kind `target`."""
+    if e.branch_text is not None and target in ("string", "binary"):
+        return TypedSql(e.branch_text.stored, types.STRING)
     if not needs_conversion(e.type, target):
         return e
     if e.type.kind == "json" and target in _NON_STRING_KINDS:

@@ -12,7 +12,7 @@ from aurora_mysql.catalog.values.wide_decimal import SCALE as WIDE_SCALE
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, ZERO_DATE, ZERO_DATETIME, DateRules, encode_zero_date
 from aurora_mysql.engine.rows.case_stats import SingleCase
 from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.bound_tree.tree import BranchValue, Expr
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.lower_duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower_duckdb.parameters import ConvertedParam, number_warning, string_double
@@ -35,6 +35,18 @@ class _Missing:
 
 
 MISSING = _Missing()
+
+
+@dataclass(slots=True)
+class BranchText:
+    """The text of a DECIMAL with the scale of its chosen branch (see `branch_text`)."""
+
+    #: The SQL of the text that clients and string functions see, or '' if it has the scale of the type.
+    shown: str
+    #: The SQL of the text that a document or a string column gets.
+    stored: str
+    #: The expression with both texts in the bound tree, if the row executor can compute them.
+    bound: BranchValue | None = None
 
 
 @dataclass(slots=True)
@@ -81,6 +93,8 @@ class TypedSql:
     bound: Expr | None = field(default=None, init=False)
     #: For a binary literal that is valid UTF-8, the same literal as a character string.
     as_text: TypedSql | None = field(default=None, init=False)
+    #: Set for a DECIMAL whose scale depends on the row. A changed copy has the scale of its type.
+    branch_text: BranchText | None = field(default=None, init=False)
 
     @property
     def is_literal(self) -> bool:
@@ -134,8 +148,17 @@ def _with_value(value: str, form: str) -> str:
     return f"list_transform([{value}], lambda {_VALUE}: {form})[1]"
 
 
-@writes_operand_once
 def as_string(e: TypedSql) -> str:
+    return e.branch_text.shown if e.branch_text is not None and e.branch_text.shown else _format(e)
+
+
+def as_stored_string(e: TypedSql) -> str:
+    """Convert to the string that a document or a string column gets."""
+    return _format(e) if e.branch_text is None else e.branch_text.stored
+
+
+@writes_operand_once
+def _format(e: TypedSql) -> str:
     declared = e.type.declared
     if e.type.kind == "bit" and declared is not None:
         return as_string(bit_bytes(e))
@@ -302,6 +325,8 @@ def as_number(e: TypedSql) -> TypedSql:
             return TypedSql(f"CAST({e.sql} AS DOUBLE)", types.computed_double([e.type]))
         case "null":
             return TypedSql("CAST(NULL AS DOUBLE)", types.INTEGRAL_DOUBLE)
+    if e.branch_text is not None:
+        return replace(e)
     return e if e.type.declared is None or not e.type.declared.zerofill else TypedSql(e.sql, e.type.without_zerofill())
 
 
@@ -480,8 +505,12 @@ def as_time(e: TypedSql) -> str:
 _TYPE_CODES = {"bit": 16, "tinyblob": 249, "mediumblob": 250, "longblob": 251, "blob": 252, "binary": 254}
 
 
-@writes_operand_once
 def as_json(e: TypedSql) -> str:
+    return _format_json(e) if e.branch_text is None else duckdb_forms.json_tagged(JsonTag.DECIMAL, e.branch_text.stored)
+
+
+@writes_operand_once
+def _format_json(e: TypedSql) -> str:
     match e.type.kind:
         case "json":
             return e.sql

@@ -61,6 +61,8 @@ class RelationColumn:
     position: int = 0
     #: The table column that it selects unchanged, if MySQL merges its view or derived table.
     merged_from: tuple[Column, Table] | None = None
+    #: The position of the hidden column that has its `BranchText`, if there is one.
+    text_position: int | None = None
 
     def find_stored(self) -> tuple[Column, Table] | None:
         """Return the stored column and its table, also through a view or derived table that MySQL merges."""
@@ -188,6 +190,8 @@ class Cte:
     readers: list[DerivedSource] = field(default_factory=list)
     #: Returns another bound tree, which a further reader can merge, or None if the readers must share one.
     bind_again: Callable[[], Query | None] | None = None
+    #: `RelationColumn.text_position`, by the position of the column.
+    text_positions: dict[int, int] = field(default_factory=dict)
 
 
 @dataclass

@@ -305,13 +305,13 @@ def _is_from_literals(expr: Expr) -> bool:
     return isinstance(expr, tree.Constant | tree.Parameter)
 
 
-_LEAVES = frozenset((tree.Constant, tree.Parameter, tree.ColumnRef, tree.Relabel, tree.DateString))
+_LEAVES = frozenset((tree.Constant, tree.Parameter, tree.ColumnRef, tree.Relabel, tree.DateString, tree.BranchValue))
 _HANDLERS: dict[type, Callable[[ExpressionCompiler, Any], Register]] = {
     **dict.fromkeys(
         (tree.Call, tree.Cast, tree.LocalTime, tree.PrefixMatch, tree.RoundedVariable), ExpressionCompiler._compile_call
     ),
     **dict.fromkeys(
-        (tree.Relabel, tree.DateString, tree.InQuery, tree.Indexable),
+        (tree.Relabel, tree.DateString, tree.BranchValue, tree.InQuery, tree.Indexable),
         lambda compiler, expr: compiler.compile(expr.operands[0]),
     ),
     **dict.fromkeys((tree.And, tree.Or), ExpressionCompiler._compile_connective),

@@ -54,6 +54,7 @@ class RowProgram:
 
     Attributes:
         needs_python: every execution requests more than a pure function, so the core can't run the program alone.
+        text_results: the positions of a query's strings, which may be formatted DECIMALs.
     """
 
     native: _native.Program
@@ -61,6 +62,7 @@ class RowProgram:
     calls: tuple[Requested, ...]
     needs_python: bool
     size_bytes: int
+    text_results: frozenset[int] = frozenset()
 
     def __sizeof__(self) -> int:
         return self.size_bytes

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from datetime import tzinfo
 
 from aurora_mysql.errors import mysql_error
@@ -113,7 +114,8 @@ def compile_query(
         compiler.emit_query(query, lambda compile_row: code.emit("Append", RESULT, compile_row()), is_top=True)
     except RecursionError:
         raise NeedsDuckDB from None
-    return code.finish()
+    items = query.items if isinstance(query, Select) else ()
+    return replace(code.finish(), text_results=frozenset(at for at, e in enumerate(items) if e.type.kind == "string"))
 
 
 def compile_function(

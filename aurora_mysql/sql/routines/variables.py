@@ -29,6 +29,7 @@ from aurora_mysql.sql.values.result_coercion import (
     convert_rows,
     find_converters,
     has_display_format,
+    parse_shown_decimals,
     to_user_variables,
 )
 from aurora_mysql.sql.values.truth import is_true
@@ -211,6 +212,7 @@ def _convert_row(
     row: Sequence[Value], columns: Sequence[ResultColumn], types: Sequence[ColumnType | None]
 ) -> Sequence[Value]:
     """Convert a result row for variables as for columns of the same types, but without rounding numbers for display."""
+    row = parse_shown_decimals(row, columns)
     if None in types:  # A user variable has no type, and holds a document as a string.
         plain = to_user_variables(row, columns)
         row = [plain[n] if kind is None else row[n] for n, kind in enumerate(types)]

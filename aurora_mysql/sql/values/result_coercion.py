@@ -58,6 +58,14 @@ def convert_rows(rows: Sequence[Sequence[Value]], converters: Mapping[int, Conve
     ]
 
 
+def parse_shown_decimals(row: Sequence[Value], columns: Sequence[ResultColumn]) -> Sequence[Value]:
+    """Return a result row with numbers for the DECIMALs that were formatted with the scale of their branch."""
+    return [
+        Decimal(value) if column.type_code == _DECIMAL and isinstance(value, str) else value
+        for value, column in zip(row, columns, strict=False)
+    ]
+
+
 def has_documents(columns: Sequence[ResultColumn]) -> bool:
     return any(column.type_code == _JSON for column in columns)
 

@@ -54,6 +54,7 @@ def with_clause(selects: QueryTranslator, with_: exp.Expression, parent: Scope |
             determined_outputs=query.determined_outputs,
             bound=query.bound,
             bind_again=bind_again,
+            text_positions=query.text_positions,
         )
         definitions.append(f"{sql_name} AS ({query.sql})")
     return scope, definitions

@@ -228,14 +228,17 @@ class FromClause:
                 ]
                 for column, chars in zip(columns, cte.max_chars, strict=False):
                     column.max_chars = chars
+                for position, text_position in cte.text_positions.items():
+                    columns[position].text_position = text_position
+                width = len(columns) + len(cte.text_positions)
                 relation = Relation(alias, "", sql_alias, columns, materialized=cte.materialized, order=cte.order)
                 relation.determined_outputs = cte.determined_outputs
                 if isinstance(cte.bound, CurrentRow):
                     relation.source = cte.bound
                 elif cte.readers and cte.bind_again and (again := cte.bind_again()):
-                    relation.source = DerivedSource(alias, again, len(columns))
+                    relation.source = DerivedSource(alias, again, width)
                 else:
-                    relation.source = DerivedSource(alias, cte.bound, len(columns), cte.readers)
+                    relation.source = DerivedSource(alias, cte.bound, width, cte.readers)
                     cte.readers.append(relation.source)
                 if cte.has_level:
                     relation.level_sql = f"{sql_alias}.lvl"
@@ -331,7 +334,7 @@ class FromClause:
         if len(names) != len(query.columns):
             raise mysql_error(1356, view.database, view.name)
         relation = query.relation(alias, sql_alias, names)
-        relation.database, relation.source = view.database, DerivedSource(alias, query.bound, len(names), is_view=True)
+        relation.database, relation.source = view.database, DerivedSource(alias, query.bound, query.width, is_view=True)
         for column, output in zip(relation.columns, query.columns, strict=True):
             column.result_column = replace(
                 output.definition(), org_name=column.name, table=alias, org_table=alias, schema=view.database

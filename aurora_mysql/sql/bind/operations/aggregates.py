@@ -12,7 +12,15 @@ from sqlglot import exp
 from aurora_mysql.sql.bind.operations import conversions
 from aurora_mysql.sql.bind.operations.conversions import make_equality_key, make_order_term, to_displayed, to_text, udf
 from aurora_mysql.sql.bind.operations.dates import make_shift_opcode
-from aurora_mysql.sql.bind.operations.nodes import call, constant, failure, make_opcode, relabel, require
+from aurora_mysql.sql.bind.operations.nodes import (
+    call,
+    constant,
+    drop_branch_text,
+    failure,
+    make_opcode,
+    relabel,
+    require,
+)
 from aurora_mysql.sql.bind.operations.operators import make_quotient
 from aurora_mysql.sql.bind.operations.site import Site
 from aurora_mysql.sql.bound_tree import tree, types
@@ -108,7 +116,10 @@ def _bind_group_concat(site: Site, node: exp.GroupConcat, make: Maker) -> Expr:
             else site.get_value(one.this)
         )
         order.append(make_order_term(key, descends=bool(one.args.get("desc"))))
-    texts, joiner = [to_text(value) for value in values], "," if separator is None else site.get_arg(separator).value
+    texts, joiner = (
+        [to_text(drop_branch_text(value)) for value in values],
+        "," if separator is None else site.get_arg(separator).value,
+    )
     require(isinstance(joiner, str))
     text = texts[0] if len(texts) == 1 else call(types.STRING, {"string": "concat"}, *texts)
     distinct = (make_equality_key(relabel(text, site.type)),) if is_distinct else ()

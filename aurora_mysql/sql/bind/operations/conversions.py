@@ -7,7 +7,16 @@ from typing import Any
 
 from aurora_mysql.catalog.values.json_format import json_number_text
 from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
-from aurora_mysql.sql.bind.operations.nodes import NoRowFormError, call, constant, make_opcode, python, relabel, require
+from aurora_mysql.sql.bind.operations.nodes import (
+    NoRowFormError,
+    call,
+    constant,
+    drop_branch_text,
+    make_opcode,
+    python,
+    relabel,
+    require,
+)
 from aurora_mysql.sql.bind.operations.variables import to_unrounded
 from aurora_mysql.sql.bound_tree import tree, types
 from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm, PythonFunction
@@ -48,7 +57,7 @@ def to_number(value: Expr) -> Expr:
     """Convert to an integer, a decimal or a double."""
     t = value.type
     if t.kind in ("int", "uint", "decimal", "double"):
-        return value
+        return drop_branch_text(value)
     if t.kind in ("bool", "bit", "float", "null"):
         return relabel(value, {"bool": types.INT, "bit": types.UINT}.get(t.kind, types.DOUBLE))
     if t.temporal:
@@ -99,6 +108,8 @@ def to_condition(value: Expr) -> Expr:
 
 
 def to_text(value: Expr) -> Expr:
+    if isinstance(value, tree.BranchValue) and value.shown is not None:
+        return value.shown
     t = value.type
     if t.kind in ("string", "null"):
         return value
@@ -112,6 +123,11 @@ def to_text(value: Expr) -> Expr:
     if t.kind == "float":
         return cast(types.STRING, value, "float_text")
     return cast(types.STRING, to_displayed(value), "text", t.scale if t.temporal else 0)
+
+
+def to_stored_text(value: Expr) -> Expr:
+    """Convert to the string that a document or a string column gets."""
+    return value.stored if isinstance(value, tree.BranchValue) else to_text(value)
 
 
 def to_bytes(value: Expr) -> Expr:
@@ -151,7 +167,7 @@ def to_json(value: Expr) -> Expr:
             types.JSON,
             {"string": "concat"},
             constant(JsonTag.DECIMAL.text),
-            to_text(relabel(value, t.without_declaration())),
+            to_stored_text(relabel(value, t.without_declaration())),
         )
     require(t.kind == "string")
     return tree.Cast(types.JSON, (value,), opcode={"json": "quote"}, fallback=udf("my_json_quote"))
@@ -192,7 +208,7 @@ def convert_for_column(value: Expr, target: str) -> Expr:
         return tree.PythonCall(types.STRING, (value,), function=python(json_number_text))
     if target in types.NUMERIC:
         return to_number(value)
-    return to_bytes(value) if value.type.kind == "string" else to_text(value)
+    return to_bytes(value) if value.type.kind == "string" else to_stored_text(value)
 
 
 def conform(value: Expr, t: SqlType) -> Expr:

@@ -15,7 +15,7 @@ from aurora_mysql.sql.bind.operations.conversions import conform, convert, to_do
 from aurora_mysql.sql.bind.operations.nodes import (
     call,
     constant,
-    get_bound,
+    get_operand,
     is_null,
     logic,
     make_opcode,
@@ -24,7 +24,7 @@ from aurora_mysql.sql.bind.operations.nodes import (
     require,
     share,
 )
-from aurora_mysql.sql.bind.operations.operators import bind_modulo, get_signedness, to_operands
+from aurora_mysql.sql.bind.operations.operators import bind_branches, bind_modulo, get_signedness, to_operands
 from aurora_mysql.sql.bind.operations.site import Site
 from aurora_mysql.sql.bound_tree import tree, types
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
@@ -169,7 +169,7 @@ def _bind_search(site: Site, name: str) -> Expr:
             site.type, tuple(map(to_text, site.values)), function=udf("my_find_set_member", definition)
         )
     require(all(e.type.kind not in ("binary", "bit", "json") for e in args[:2]))
-    needle, text = (to_text(get_bound(e)) for e in args[:2])
+    needle, text = (to_text(get_operand(e)) for e in args[:2])
     collation = (find_search_collation if name == "find_in_set" else find_locate_collation)(site.translator, args)
     require(has_plain_ascii(collation))
     if name == "find_in_set":
@@ -310,7 +310,7 @@ def _bind_nullif(site: Site) -> Expr:
 
 
 def _bind_coalesce(site: Site) -> Expr:
-    return tree.Coalesce(site.type, tuple(convert(value, site.type) for value in site.values))
+    return bind_branches(site, lambda t, convert: tree.Coalesce(t, tuple(map(convert, site.values))))
 
 
 def _bind_last_insert_id(site: Site) -> Expr:

@@ -27,6 +27,23 @@ def get_bound(e: TypedSql) -> Expr:
     return tree.Unsupported(e.type) if e.bound is None else relabel(e.bound, e.type)
 
 
+def get_operand(e: TypedSql) -> Expr:
+    """Return the tree of an operand, from which a conversion can also take the text of its chosen branch."""
+    if e.branch_text is not None and e.branch_text.bound is not None:
+        return e.branch_text.bound
+    return drop_branch_text(get_bound(e))
+
+
+def drop_branch_text(value: Expr) -> Expr:
+    return value.operands[0] if isinstance(value, tree.BranchValue) else value
+
+
+def get_shown_text(e: TypedSql) -> Expr:
+    """Return the tree of `BranchText.shown`."""
+    value = get_operand(e)
+    return value.shown if isinstance(value, tree.BranchValue) and value.shown else tree.Unsupported(types.STRING)
+
+
 def relabel(expr: Expr, t: SqlType) -> Expr:
     if expr.type is t or expr.type == t:
         return expr

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from sqlglot import exp
@@ -134,11 +134,29 @@ def bind_connector(site: Site) -> Expr:
     return (tree.And if isinstance(site.node, exp.And) else tree.Or)(types.BOOL, conditions)
 
 
+def bind_branches(site: Site, choose: Callable[[SqlType, Callable[[Expr], Expr]], Expr]) -> Expr:
+    """Bind a choice among branches, and its texts if it has any. `choose` takes a type and the conversion to it."""
+    value, text = choose(site.type, lambda branch: convert(branch, site.type)), site.result.branch_text
+    if text is not None and site.type.kind == "decimal":
+        shown = choose(types.STRING, lambda branch: conversions.to_text(_to_exact(branch))) if text.shown else None
+        stored = choose(types.STRING, lambda branch: conversions.to_stored_text(_to_exact(branch)))
+        text.bound = tree.BranchValue(site.type, (value,), shown=shown, stored=stored)
+    return value
+
+
+def _to_exact(branch: Expr) -> Expr:
+    """Return a branch of a DECIMAL as a number without the display format of its column."""
+    if branch.type.kind == "null" or isinstance(branch, tree.BranchValue):
+        return branch
+    number = to_number(to_unrounded(branch))
+    return relabel(number, number.type.without_zerofill())
+
+
 def bind_case(site: Site) -> Expr:
     node = site.node
     branches, subject = node.args.get("ifs") or [node], node.this if isinstance(node, exp.Case) else None
     default = node.args.get("default") or node.args.get("false")
-    operands: list[Expr] = []
+    conditions: list[Expr] = []
     for branch in branches:
         if subject is None:
             condition = to_condition(site.get_value(branch.this))
@@ -146,9 +164,15 @@ def bind_case(site: Site) -> Expr:
             sides = site.get_arg(subject), site.get_arg(branch.this)
             require(all(side.type.kind != "json" for side in sides))
             condition = compare(site.translator.builder, "=", *sides, is_listed=True)
-        operands += [condition, convert(site.get_value(branch.args["true"]), site.type)]
-    operands.append(constant(None) if default is None else convert(site.get_value(default), site.type))
-    return share([] if subject is None else [site.get_value(subject)], tree.Case(site.type, tuple(operands)))
+        conditions.append(condition)
+
+    def choose(t: SqlType, to_type: Callable[[Expr], Expr]) -> Expr:
+        results = [to_type(site.get_value(branch.args["true"])) for branch in branches]
+        operands = [one for pair in zip(conditions, results, strict=True) for one in pair]
+        operands.append(constant(None) if default is None else to_type(site.get_value(default)))
+        return share([] if subject is None else [site.get_value(subject)], tree.Case(t, tuple(operands)))
+
+    return bind_branches(site, choose)
 
 
 def bind_collate(site: Site) -> Expr:

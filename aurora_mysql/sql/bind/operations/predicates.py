@@ -15,6 +15,7 @@ from aurora_mysql.sql.bind.operations.nodes import (
     call,
     constant,
     get_bound,
+    get_operand,
     is_null,
     logic,
     make_opcode,
@@ -174,7 +175,7 @@ def bind_like(site: Site) -> Expr:
 
 def _match_text(site: Site, e: TypedSql, pattern: TypedSql, escape: str) -> Expr:
     collation = operators.collation_of(search_operand(e), pattern) or connection_collation(site.translator.builder)
-    operands, fallback = (to_text(get_bound(e)), to_text(get_bound(pattern))), udf("my_like_in", escape, collation)
+    operands, fallback = (to_text(get_operand(e)), to_text(get_operand(pattern))), udf("my_like_in", escape, collation)
     opcode = make_opcode("string", "like", is_ci(collation))
     if len(escape) == 1 and escape in _PLAIN_ESCAPES:
         operands = operands[0], call(operands[1].type, {"string": "like_escape"}, operands[1], constant(escape))
@@ -187,7 +188,7 @@ def _match_text(site: Site, e: TypedSql, pattern: TypedSql, escape: str) -> Expr
 
 
 def _match_bytes(site: Site, e: TypedSql, pattern: TypedSql, escape: str) -> Expr:
-    operands, fallback = (to_bytes(get_bound(e)), to_bytes(get_bound(pattern))), udf("my_like_bytes", escape)
+    operands, fallback = (to_bytes(get_operand(e)), to_bytes(get_operand(pattern))), udf("my_like_bytes", escape)
     if escape != "\\":
         return tree.PythonCall(types.BOOL, operands, function=fallback)
     opcode, collation = make_opcode("string", "like_bytes"), e.type.collation

@@ -7,7 +7,7 @@ from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.sql.bind.operations.nodes import NoRowFormError, get_bound
+from aurora_mysql.sql.bind.operations.nodes import NoRowFormError, get_operand
 from aurora_mysql.sql.bound_tree.tree import Expr, Query
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.registry import Function
@@ -40,7 +40,7 @@ class Site:
 
     @property
     def values(self) -> list[Expr]:
-        return [get_bound(e) for _, e in self.operands]
+        return [get_operand(e) for _, e in self.operands]
 
     def get_arg(self, node: exp.Expression) -> TypedSql:
         for operand, e in self.operands:
@@ -49,4 +49,4 @@ class Site:
         raise NoRowFormError
 
     def get_value(self, node: exp.Expression) -> Expr:
-        return get_bound(self.get_arg(node))
+        return get_operand(self.get_arg(node))

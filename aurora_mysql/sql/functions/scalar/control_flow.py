@@ -12,6 +12,7 @@ from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import ANY, DOUBLE
 from aurora_mysql.sql.functions.registry import ALL, UNLIMITED, builtin, first_length, in_duckdb
 from aurora_mysql.sql.lower_duckdb import operators
+from aurora_mysql.sql.lower_duckdb.branch_text import with_branch_text
 from aurora_mysql.sql.lower_duckdb.expression import CONNECTION_COLLATION, TypedSql, as_datetime, as_number, as_string
 from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.result import Value
@@ -24,11 +25,15 @@ def _longest(lengths: Sequence[int], _: Sequence[int]) -> int:
 
 def _coalesce_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     branches, t = operators.unify_branches(translator.builder, args)
-    return (
-        TypedSql("NULL", types.NULL)
-        if t.kind == "null"
-        else TypedSql(f"COALESCE({', '.join(branches)})", t.as_branch_result())
+    if t.kind == "null":
+        return TypedSql("NULL", types.NULL)
+    return with_branch_text(
+        TypedSql(_choose_first(branches), t.as_branch_result()), args, _choose_first, is_shown=False
     )
+
+
+def _choose_first(sqls: list[str]) -> str:
+    return f"COALESCE({', '.join(sqls)})"
 
 
 _coalescing = partial(in_duckdb, max_length=_longest, nullable=all, passes_argument=True)
