@@ -48,17 +48,15 @@ def validate_partitioning(table: Table) -> None:
 def validate_subpartitions(partitioning: Partitioning) -> None:
     """Validate the subpartitions of a new list of partitions. Raises 1499, 1500, 1517.
 
-    Earlier releases stored definitions that break these rules, so other changes of a table don't check them.
+    Without names, only their number is checked, because earlier releases accepted every such definition.
     """
     partitions = partitioning.partitions
-    if not partitioning.sub_method:
-        if any(partition.subpartitions for partition in partitions):
-            raise mysql_error(1500)
-        return
-    if partitioning.kind not in ("RANGE", "LIST"):
-        raise mysql_error(1500)
-    if len(partitions) * partitioning.sub_count > MAX_PARTITIONS:
+    if partitioning.sub_method and len(partitions) * partitioning.sub_count > MAX_PARTITIONS:
         raise mysql_error(1499)
+    if not any(partition.subpartitions for partition in partitions):
+        return
+    if not partitioning.sub_method or partitioning.kind not in ("RANGE", "LIST"):
+        raise mysql_error(1500)
     _check_names(one.name for parent in partitions for one in (parent, *partitioning.list_subpartitions(parent)))
 
 

@@ -8,7 +8,7 @@ from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, s
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize
 from aurora_mysql.sql.parse.grammar.statements import check_expression, parse_enclosed_expression
-from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 _OPTIONS = {"ENGINE", "MAX_ROWS", "MIN_ROWS", "TABLESPACE", "NODEGROUP"}
 MAINTENANCE_ACTIONS = ("ANALYZE", "CHECK", "OPTIMIZE")
@@ -37,7 +37,7 @@ def parse_partition_by(cur: TokenCursor) -> Partitioning:
     """Parse a ``PARTITION BY`` clause.
 
     Raises:
-        MySQLError: 1064; 1492 for RANGE or LIST without definitions; 1504.
+        MySQLError: 1064; 1492 for RANGE or LIST without definitions.
     """
     cur.expect_word("PARTITION", "BY")
     method, expression = _parse_method(cur)
@@ -61,16 +61,7 @@ def parse_partition_by(cur: TokenCursor) -> Partitioning:
 
 def _parse_subpartition_by(cur: TokenCursor) -> tuple[str, str, int]:
     """Return the method, the expression and the number of subpartitions, which is 0 if it is not given."""
-    if cur.peek_any("RANGE", "LIST"):
-        raise cur.syntax_error()
-    method, expression = _parse_method(cur)
-    if not expression:
-        raise syntax_error(cur.sql, cur.tokens[cur.position - 1].start)
-    if not cur.accept_word("SUBPARTITIONS"):
-        return method, expression, 0
-    if not (count := cur.expect_integer()):
-        raise mysql_error(1504, "subpartitions")
-    return method, expression, count
+    return *_parse_method(cur), cur.expect_integer() if cur.accept_word("SUBPARTITIONS") else 0
 
 
 def _parse_method(cur: TokenCursor) -> tuple[str, str]:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from aurora_mysql.catalog.partitions import Partition, Partitioning
+from tests.support.local_server import query, run_local_server
 from tests.support.schema_session import SchemaSession, with_session
 
 SHOW_CREATE_CASES = [
@@ -79,3 +80,15 @@ def test_partition_clause_round_trips(tmp_path: Path, clause: str, shown: str) -
 def test_partition_membership_conditions(made: Partitioning, conditions: list[str | None], rule: str | None) -> None:
     assert [made.partition_condition(position) for position in range(len(made.partitions))] == conditions
     assert made.row_condition() == rule
+
+
+def test_unnamed_subpartitions_that_mysql_refuses_are_still_accepted(tmp_path: Path) -> None:
+    ranges = "(PARTITION p0 VALUES LESS THAN (10), PARTITION p0sp0 VALUES LESS THAN (20))"
+    forms = ("RANGE(a)", "KEY()", "HASH(a) SUBPARTITIONS 0")
+    clauses = ["HASH(a) SUBPARTITION BY HASH(a)", *(f"RANGE(a) SUBPARTITION BY {one} {ranges}" for one in forms)]
+    with run_local_server(tmp_path) as server, server.connect() as client:
+        for number, clause in enumerate(clauses):
+            query(client, f"CREATE TABLE t{number} (a INT PRIMARY KEY) PARTITION BY {clause}")
+            query(client, f"INSERT INTO t{number} VALUES (1)")
+        sql = "SELECT COUNT(DISTINCT table_name) FROM information_schema.partitions WHERE table_schema = 'd'"
+        assert query(client, sql) == [(len(clauses),)]
