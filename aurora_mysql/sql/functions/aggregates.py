@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.collations.keys import is_binary_collation, sorts_by_code_point
+from aurora_mysql.catalog.collations.keys import sorts_by_code_point
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.types import SqlType
@@ -17,7 +17,7 @@ from aurora_mysql.sql.lower_duckdb.coercibility import check_mix, inherit_collat
 from aurora_mysql.sql.lower_duckdb.comparison_keys import (
     collated_sql,
     group_key,
-    is_irregular,
+    needs_group_key,
     sort_key,
     string_sort_key,
 )
@@ -38,6 +38,7 @@ from aurora_mysql.sql.lower_duckdb.order_terms import combine_as_bytes
 from aurora_mysql.sql.lower_duckdb.scope import Grouping, Scope, normalize_names
 from aurora_mysql.sql.lower_duckdb.size_guard import guard_packet_size
 from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 
 AGGREGATES = {"sum", "avg", "min", "max", "bit_and", "bit_or", "bit_xor", "std", "stddev", "stddev_pop", "stddev_samp"}
 AGGREGATES |= {"variance", "var_pop", "var_samp", "json_arrayagg", "json_objectagg", "grouping", "count"}
@@ -341,27 +342,25 @@ def _group_concat(translator: ExpressionTranslator, node: exp.GroupConcat, scope
     value = as_string(items[0]) if len(items) == 1 else "(" + " || ".join(as_string(i) for i in items) + ")"
     keys = []
     for o in ordered:
-        position = position_of(translator, o.this, len(items), "order clause")
+        position = position_of(translator, unwrap_scalar(o.this), len(items), "order clause")
         key = translator.expr(o.this, scope) if position is None else items[position]
         if key.type.kind != "null":
             keys.append(order_term(sort_key(key), o))
     limit = translator.builder.plan_ctx.settings.group_concat_max_len
-    is_plain = len(items) == 1 and not (items[0].type.kind == "string" and is_irregular(items[0]))
+    is_plain = len(items) == 1 and not (items[0].type.kind == "string" and needs_group_key(items[0]))
     if not distinct:
         order = " ORDER BY " + ", ".join([*keys, *scope.list_read_order()]) if keys else aggregate_order(scope)
         sql = f"string_agg({value}, {text_literal(separator_text)}{order})"
     elif is_plain and not keys and items[0].type.kind != "null":
         sql = _join_sorted_distinct(items[0], separator_text)
     else:
-        # DuckDB can order a DISTINCT aggregate only by its own argument, so a UDF keeps the first of equal strings.
-        keys += [sort_key(i) for i in items if i.type.kind != "null" and not i.is_literal]
-        collations = (i.type.collation or CONNECTION_COLLATION for i in items if i.type.kind == "string")
-        collation = next((name for name in collations if not is_binary_collation(name)), "binary")
+        # DuckDB can order a DISTINCT aggregate only by its own argument, so a UDF keeps the first of equal rows.
+        own_keys = [sort_key(i) for i in items if i.type.kind != "null" and not i.is_literal]
         lists = (
             f"list({one}{aggregate_order(scope)}) FILTER (WHERE {value} IS NOT NULL)"
-            for one in (value, combine_as_bytes(keys))
+            for one in (value, combine_as_bytes(own_keys), combine_as_bytes([*keys, *own_keys]))
         )
-        sql = f"my_join_first_distinct({', '.join(lists)}, {text_literal(separator_text)}, '{collation}')"
+        sql = f"my_join_distinct_rows({', '.join(lists)}, {text_literal(separator_text)})"
     return inherit_collation(translator.builder, items, _truncate(sql, limit))
 
 

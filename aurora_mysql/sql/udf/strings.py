@@ -35,12 +35,12 @@ def join_distinct_in(values: list[str], divider: str, collation: str) -> str:
     return divider.join(seen.values())
 
 
-@udf("my_join_first_distinct", ["VARCHAR[]", "BLOB[]", "VARCHAR", "VARCHAR"], "VARCHAR")
-def join_first_distinct(values: list[str], sort_keys: list[bytes], divider: str, collation: str) -> str:
-    """Join the first of the `values` that are equal in `collation`, in the order of their `sort_keys`."""
-    seen: dict[str, tuple[bytes, str]] = {}
-    for value, sort_key in zip(values, sort_keys, strict=True):
-        seen.setdefault(collation_key(value, collation), (sort_key, value))
+@udf("my_join_distinct_rows", ["VARCHAR[]", "BLOB[]", "BLOB[]", "VARCHAR"], "VARCHAR")
+def join_distinct_rows(values: list[str], keys: list[bytes], sort_keys: list[bytes], divider: str) -> str:
+    """Join the first of the `values` that have equal `keys`, in the order of their `sort_keys`."""
+    seen: dict[bytes, tuple[bytes, str]] = {}
+    for value, key, sort_key in zip(values, keys, sort_keys, strict=True):
+        seen.setdefault(key, (sort_key, value))
     return divider.join(value for _, value in sorted(seen.values(), key=lambda pair: pair[0]))
 
 

@@ -18,7 +18,6 @@ from aurora_mysql.sql.bind.operations.nodes import (
     drop_branch_text,
     failure,
     make_opcode,
-    relabel,
     require,
 )
 from aurora_mysql.sql.bind.operations.operators import make_quotient
@@ -27,6 +26,7 @@ from aurora_mysql.sql.bound_tree import tree, types
 from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, FrameBound, OrderTerm
 from aurora_mysql.sql.functions.aggregates import call_name, find_aggregating_scope, find_rollup_keys
 from aurora_mysql.sql.functions.windows import WINDOW_ONLY, resolve_window
+from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 
 #: Creates the node of one aggregate, as a part of a group or of a window.
 Maker = Callable[..., Expr]
@@ -110,11 +110,8 @@ def _bind_group_concat(site: Site, node: exp.GroupConcat, make: Maker) -> Expr:
     ]
     order = []
     for one in ordered:
-        key = (
-            values[int(one.this.name) - 1]
-            if isinstance(one.this, exp.Literal) and one.this.is_int
-            else site.get_value(one.this)
-        )
+        term = unwrap_scalar(one.this)
+        key = values[int(term.name) - 1] if isinstance(term, exp.Literal) and term.is_int else site.get_value(one.this)
         order.append(make_order_term(key, descends=bool(one.args.get("desc"))))
     texts, joiner = (
         [to_text(drop_branch_text(value)) for value in values],
@@ -122,7 +119,7 @@ def _bind_group_concat(site: Site, node: exp.GroupConcat, make: Maker) -> Expr:
     )
     require(isinstance(joiner, str))
     text = texts[0] if len(texts) == 1 else call(types.STRING, {"string": "concat"}, *texts)
-    distinct = (make_equality_key(relabel(text, site.type)),) if is_distinct else ()
+    distinct = tuple(map(make_equality_key, values)) if is_distinct else ()
     order += [make_order_term(value) for value in values if is_distinct]
     joined = make(site.type, text, {"join": joiner}, distinct=distinct, order=tuple(order))
     max_bytes = constant(min(site.translator.builder.plan_ctx.settings.group_concat_max_len, 2**31 - 2))

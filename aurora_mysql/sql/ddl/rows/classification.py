@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from aurora_mysql.catalog.duckdb_schema import collation_key_columns, duckdb_type, key_collations
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Index, Table
+from aurora_mysql.catalog.values.converters import INTEGER_RANGES
 from aurora_mysql.sql.ddl.alter_definition import AlteredTable
 from aurora_mysql.sql.ddl.rows.generated import list_generated_positions
 from aurora_mysql.sql.ddl.table_builder import storage_bytes
@@ -58,12 +59,20 @@ def list_unproved_indexes(old: Table, altered: AlteredTable) -> list[Index]:
         parts = []
         for part in index.parts:
             column, source = new.columns[new.position[part.column.lower()]], find_origin(part.column, old, altered)
-            if source is None or column.generated is not None or values_may_change(source, column):
+            if source is None or column.generated is not None or not _keeps_values_apart(source, column):
                 return False
             parts.append((source.name, part.length))
         return (parts, key_collations(new, index.columns)) in enforced
 
     return [index for index in new.indexes if index.declared_unique and not is_proved(index)]
+
+
+def _keeps_values_apart(old: Column, new: Column) -> bool:
+    """Return True if distinct values stay distinct, because they don't change or the new integer type is wider."""
+    before, after = (INTEGER_RANGES.get((column.type.name, column.type.unsigned)) for column in (old, new))
+    if before is not None and after is not None and after[0] <= before[0] and before[1] <= after[1]:
+        old = replace(old, type=new.type)
+    return not values_may_change(old, new)
 
 
 def _get_layout(table: Table) -> list[tuple[str, str, str | None]]:
