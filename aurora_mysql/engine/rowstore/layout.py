@@ -42,7 +42,7 @@ _BUFFER_TYPES = {
 #: Arrow prints small decimals of a larger scale with an exponent.
 _MAX_PLAIN_SCALE = 6
 _CONVERT_ROWS = 16_384
-_TEXT_ROW_COST = 20
+_MAX_QUICK_TEXT_CHARS = 100_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,6 +100,7 @@ class StoreLayout:
         self.in_order: dict[Positions, int] = {}
         self.inverted: dict[str, int] = {}
         self.inversions: dict[int, Inversion] = {}
+        self._text_positions: list[int] = []
         self._numbers: dict[tuple[Parts, str], int] = {(self.indexes[0], ""): 0}
         self._add_ordered(key)
         for index in (*table.indexes, *more_indexes):
@@ -107,6 +108,7 @@ class StoreLayout:
                 self._add_by_values(positions, self._add_ordered(positions))
             elif (inversion := find_inversion(table, index)) is not None:
                 self.inverted[index.name] = self._add_inverted(inversion)
+                self._text_positions += inversion.positions if index.kind == "FULLTEXT" else ()
 
     def _find_or_add(self, parts: Parts, splitting: str = "") -> int:
         number = self._numbers.setdefault((parts, splitting), len(self.indexes))
@@ -192,10 +194,11 @@ class StoreLayout:
             names[number].append(("", inversion.name))
         return names
 
-    @property
-    def row_cost(self) -> int:
-        """How many rows of an ordinary table take about as long to store as one of this table."""
-        return _TEXT_ROW_COST if any(one.name.startswith("words") for one in self.inversions.values()) else 1
+    def has_much_text(self, rows: Sequence[Row]) -> bool:
+        """Return True if splitting the rows for the full-text indexes would hold up the event loop."""
+        if not self._text_positions:
+            return False
+        return sum([len(row[at] or "") for row in rows for at in self._text_positions]) > _MAX_QUICK_TEXT_CHARS
 
     def extend(self, rows: Sequence[Row]) -> Sequence[Row]:
         """Append the derived values to each row."""

@@ -79,7 +79,7 @@ class TableCopy:
         """Apply a change, or queue it if the `commit_rows` up to here take too long."""
         inserted = len(change.upserts) if change.before is None or change.before.upserts is None else 0
         self.rows += inserted - len(change.deletes)
-        if self._applying is None and commit_rows * self.layout.row_cost <= MAX_INLINE_ROWS:
+        if self._applying is None and commit_rows <= MAX_INLINE_ROWS and not self.layout.has_much_text(change.upserts):
             try:
                 _apply_change(self.native, self.layout, lsn, change, horizon_lsn)
             except (UnstorableError, pa.ArrowException) as error:
@@ -159,7 +159,7 @@ class TableCopy:
             (lsn, first), horizon_lsn, count = self._backlog[0], self._file.get_horizon_lsn(), 1
             if isinstance(first, Redefinition):
                 await self._redefine(lsn, first)
-            elif self._backlog_rows * self.layout.row_cost <= MAX_INLINE_ROWS:
+            elif self._backlog_rows <= MAX_INLINE_ROWS and not self.layout.has_much_text(first.upserts):
                 _apply_change(self.native, self.layout, lsn, first, horizon_lsn)
             else:
                 changes: Any = list(takewhile(lambda item: isinstance(item[1], TableChange), self._backlog))

@@ -17,7 +17,7 @@ from sqlglot.trie import new_trie
 
 from aurora_mysql.sql.parse.grammar.json_table import parse_json_table
 from aurora_mysql.sql.parse.grammar.json_value import parse_json_value
-from aurora_mysql.sql.parse.grammar.match import parse_match
+from aurora_mysql.sql.parse.grammar.match import try_parse_match
 
 #: Functions with special syntax, which keep sqlglot's parsers.
 _SPECIAL_SYNTAX = {"CAST", "CHAR", "CONVERT", "EXTRACT", "GROUP_CONCAT", "POSITION", "SUBSTR", "SUBSTRING", "TRIM"}
@@ -99,7 +99,7 @@ def _install() -> None:
     MySQL.SUPPORTS_USER_DEFINED_TYPES = True
     parser.FUNC_TOKENS.add(TokenType.DEFAULT)
     parser.FUNCTION_PARSERS["JSON_TABLE"] = parse_json_table  # type: ignore[assignment]
-    parser.FUNCTION_PARSERS["MATCH"] = parse_match  # type: ignore[assignment]
+    parser.NO_PAREN_FUNCTION_PARSERS["MATCH"] = try_parse_match
     parser.FUNCTION_PARSERS["JSON_VALUE"] = parse_json_value  # type: ignore[assignment]
     parser.FUNCTION_PARSERS["VALUES"] = lambda self: exp.Anonymous(this="VALUES", expressions=[self._parse_column()])
     for kind in (exp.DataType.Type.DATE, exp.DataType.Type.TIME, exp.DataType.Type.TIMESTAMPTZ):

@@ -12,7 +12,7 @@ const COLLECTION: u32 = 7;
 const LITTLE_ENDIAN: u8 = 1;
 const MAX_DEPTH: usize = 64;
 /// The box of a geographic shape with an edge over more degrees of longitude is the whole globe.
-const MAX_EDGE_DEGREES: f64 = 90.0;
+const MAX_EDGE_DEGREES: f64 = 160.0;
 
 /// The lowest and the highest coordinates.
 #[derive(Clone, Copy, PartialEq)]
@@ -113,7 +113,7 @@ pub struct Extent {
     pub kind: u32,
     /// The box of the vertices.
     pub inner: Bounds,
-    /// A box that also contains the edges, which on the globe bend towards a pole.
+    /// A box that also contains the edges, which on the globe bend towards a pole. It may reach beyond 180 degrees east.
     pub outer: Bounds,
 }
 
@@ -122,25 +122,48 @@ impl Extent {
     pub fn is_regional(&self) -> bool {
         self.outer.0[0] > GLOBE.0[0] && self.outer.1[0] < GLOBE.1[0]
     }
+
+    /// Returns the outer box of a geographic shape, cut in two if it meets the 180th meridian.
+    pub fn list_geographic_boxes(&self) -> Vec<Bounds> {
+        let Bounds([west, south], [east, north]) = self.outer;
+        if east < 180.0 || west <= -180.0 {
+            return vec![self.outer];
+        }
+        // The subtraction undoes an addition that may have been rounded.
+        vec![Bounds([west, south], [180.0, north]), Bounds([-180.0, south], [east - 360.0 + 1e-9, north])]
+    }
 }
 
 /// Returns the extent of a stored geometry, or `None` if it is empty or malformed.
 pub fn measure(stored: &[u8], is_geographic: bool) -> Option<Extent> {
-    let (mut low, mut high, mut edge_degrees) = ([f64::INFINITY; 2], [f64::NEG_INFINITY; 2], 0.0f64);
+    let (kind, inner, edge_degrees) = measure_vertices(stored, |longitude| longitude)?;
+    if !is_geographic || !inner.is_on_globe() {
+        return Some(Extent { kind, inner, outer: if is_geographic { GLOBE } else { inner } });
+    }
+    let mut outer = widen(inner, edge_degrees);
+    if outer.0[0] <= -180.0 {
+        let (_, turned, edge_degrees) = measure_vertices(stored, |x| if x < 0.0 { x + 360.0 } else { x })?;
+        outer = Some(widen(turned, edge_degrees)).filter(|turned| *turned != GLOBE).unwrap_or(outer);
+    }
+    Some(Extent { kind, inner, outer })
+}
+
+/// Returns the WKB type, the box of the vertices, and the greatest width of an edge, after `turn` has moved each x.
+fn measure_vertices(stored: &[u8], turn: impl Fn(f64) -> f64) -> Option<(u32, Bounds, f64)> {
+    let (mut low, mut high, mut edge_width) = ([f64::INFINITY; 2], [f64::NEG_INFINITY; 2], 0.0f64);
     let kind = visit(stored, |path| {
-        for position in path.list() {
+        for position in path.list().map(|[x, y]| [turn(x), y]) {
             low = [0, 1].map(|axis| low[axis].min(position[axis]));
             high = [0, 1].map(|axis| high[axis].max(position[axis]));
         }
-        edge_degrees =
-            path.list_edges().fold(edge_degrees, |widest, (start, end)| widest.max((end[0] - start[0]).abs()));
+        edge_width =
+            path.list_edges().map(|(start, end)| (turn(end[0]) - turn(start[0])).abs()).fold(edge_width, f64::max);
     })?;
-    let inner = Some(Bounds(low, high)).filter(|_| low[0] <= high[0])?;
-    Some(Extent { kind, inner, outer: if is_geographic { widen(inner, edge_degrees) } else { inner } })
+    (low[0] <= high[0]).then_some((kind, Bounds(low, high), edge_width))
 }
 
 fn widen(Bounds(low, high): Bounds, edge_degrees: f64) -> Bounds {
-    if edge_degrees > MAX_EDGE_DEGREES || high[0] - low[0] >= 180.0 {
+    if edge_degrees > MAX_EDGE_DEGREES {
         return GLOBE;
     }
     // On a sphere, an edge between two points at one latitude rises to this one. The factor covers the ellipsoid.
@@ -149,6 +172,7 @@ fn widen(Bounds(low, high): Bounds, edge_degrees: f64) -> Bounds {
         if latitude > 0.0 && edge_degrees > 0.0 { latitude + (top - latitude) * 1.1 + 1e-9 } else { latitude }
     };
     let (south, north) = (-raise(-low[1]), raise(high[1]));
-    let has_all_longitudes = south <= -90.0 || north >= 90.0 || low[0] <= -180.0 || high[0] >= 180.0;
+    // The box of a wider shape may go around the other side of the globe.
+    let has_all_longitudes = south <= -90.0 || north >= 90.0 || low[0] <= -180.0 || high[0] - low[0] >= 180.0;
     if has_all_longitudes { Bounds([-180.0, south], [180.0, north]) } else { Bounds([low[0], south], [high[0], north]) }
 }

@@ -47,6 +47,8 @@ SELECT name FROM post WHERE MATCH (body) AGAINST ((SELECT body FROM post WHERE n
 SELECT name FROM post p WHERE MATCH (body) AGAINST ((SELECT shop FROM item WHERE id = p.n));
 SELECT name FROM post WHERE MATCH (body) AGAINST ('tea') OR MATCH (body) AGAINST ('pie') ORDER BY name;
 SELECT name FROM post WHERE MATCH (body) AGAINST (CONCAT(REPEAT('(', 40), 'tea', REPEAT(')', 40)) IN BOOLEAN MODE);
+SELECT name FROM post WHERE (match `post`.`body` against ('pie' in boolean mode));
+SELECT COUNT(post.match) FROM (SELECT 1 AS `match`) post;
 SELECT name FROM post WHERE MATCH (body) AGAINST ('tea') AND n > 3 FOR UPDATE;
 SELECT SUM(i.id) FROM item i JOIN post p ON p.n = i.id WHERE MATCH (p.body) AGAINST ('green');
 -- each f: MBRContains | MBRCovers | MBRIntersects | MBRWithin | MBRCoveredBy | MBRDisjoint | ST_Contains | ST_Within | ST_Intersects | ST_Touches

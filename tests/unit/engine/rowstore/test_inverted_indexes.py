@@ -3,11 +3,13 @@
 import asyncio
 import json
 import random
+import struct
 
 import pymysql
 import pytest
 
 from aurora_mysql.engine.rowstore import loader, table_copy
+from aurora_mysql.spatial import relations
 from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.restartable import with_restartable
 
@@ -221,3 +223,36 @@ def test_the_cores_spatial_relations_agree_with_the_python_bodies(server, srid):
             for relation in ("ST_Contains", "ST_Intersects", "MBRContains", "MBRCovers", "MBRIntersects"):
                 sql = f"SELECT id FROM p{srid} WHERE {relation}(ST_GeomFromText('POLYGON(({ring}))', {srid}), g)"
                 assert query(client, sql) == query(client, in_duckdb(sql)) != [], sql
+
+
+@pytest.mark.parametrize("coordinates", [(0, 100, 1, 120), (-500, -100, 1, -91), (1e308, 0, -1e308, float("nan"))])
+def test_a_geometry_off_the_globe_is_stored_and_reported(server, coordinates):
+    line = struct.pack("<IBII4d", 4326, 1, 2, 2, *coordinates).hex()
+    search = "SELECT 1 FROM off WHERE ST_Intersects(g, ST_GeomFromText('POINT(1 1)', 4326))"
+    with server.connect() as client:
+        query(client, "CREATE TABLE off (g GEOMETRY NOT NULL SRID 4326, SPATIAL KEY (g))")
+        assert query(client, search) == []
+        query(client, f"INSERT INTO off VALUES (0x{line})")
+        with pytest.raises(pymysql.MySQLError, match=r"3731|3732|3037"):
+            query(client, search)
+        query(client, "DROP TABLE off")
+
+
+def test_wide_regions_and_the_180th_meridian_read_only_nearby_rows(server, monkeypatch):
+    rng, tested = random.Random(0), []
+    monkeypatch.setattr(
+        relations, "_find_boxes", lambda *shapes, find=relations._find_boxes: tested.append(1) or find(*shapes)
+    )
+    shapes = [f"POINT({rng.randint(-70, 70)} {rng.choice([-180, 180, rng.randint(-180, 180)])})" for _ in range(300)]
+    shapes += ["LINESTRING(50 179, 51 -179)", "LINESTRING(48 -180, 49 -170)", "MULTIPOINT(50 170, 50 -170)"]
+    with server.connect() as client:
+        query(client, "CREATE TABLE wide (id INT PRIMARY KEY, g GEOMETRY NOT NULL SRID 4326, SPATIAL KEY (g))")
+        rows = (f"({number}, ST_GeomFromText('{shape}', 4326))" for number, shape in enumerate(shapes))
+        query(client, f"INSERT INTO wide VALUES {', '.join(rows)}")
+        for west, east in ((175, -175), (179, 180), (-180, -179), (0, 120), (100, -140), (-179.5, -178)):
+            ring = f"45 {west}, 45 {east}, 55 {east}, 55 {west}, 45 {west}"
+            sql = f"SELECT id FROM wide WHERE MBRIntersects(ST_GeomFromText('POLYGON(({ring}))', 4326), g)"
+            tested.clear()
+            found = query(client, sql)
+            assert len(tested) < len(shapes) / 4, sql
+            assert found == query(client, in_duckdb(sql)) != [], sql

@@ -121,11 +121,13 @@ impl<'a> Execution<'a, '_> {
                 Ok(options.into_iter().min_by_key(|option| option.0).ok_or(Declined::Value)?.1)
             }
             (Terms::Region { srid, is_geographic }, Value::Bytes(stored)) if read_srid(stored) == Some(srid) => {
-                let region = cells::find_box(stored, is_geographic).ok_or(Declined::Value)?;
-                let make = |range| Probe { index: &scan.index, range, is_ordered: false, region: Some(region) };
-                let mut levels = self.list_levels(&scan.index, 1..=1)?;
+                let (mut levels, mut probes) = (self.list_levels(&scan.index, 1..=1)?, Vec::new());
                 levels.extend(self.list_levels(&scan.index, 2..=*cells::LEVELS.end())?);
-                Ok(levels.into_iter().flat_map(|level| region.list_ranges(level)).map(make).collect())
+                for region in cells::list_boxes(stored, is_geographic).ok_or(Declined::Value)? {
+                    let make = |range| Probe { index: &scan.index, range, is_ordered: false, region: Some(region) };
+                    probes.extend(levels.iter().flat_map(|&level| region.list_ranges(level)).map(make));
+                }
+                Ok(probes)
             }
             _ => Err(Declined::Value),
         }

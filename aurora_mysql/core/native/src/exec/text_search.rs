@@ -113,9 +113,7 @@ impl<'a> Execution<'a, '_> {
                     let columns: Vec<_> = parts.iter().map(|part| row[part.position]).collect();
                     self.charge_for_text(&search.query, &columns)?;
                     if search.query.matches(&search.tokenizer, &columns) {
-                        search
-                            .tokenizer
-                            .visit(&columns, |it| it.is_indexed.then(|| words.include(it.key)).unwrap_or(()));
+                        search.tokenizer.visit_indexed(&columns, |key| words.include(key));
                     }
                 }
             }

@@ -18,11 +18,13 @@ const MAX_SQUARES: u128 = 12;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct GridBox([u64; 2], [u64; 2]);
 
-/// Returns a box that contains a stored geometry, or `None` if the geometry is empty or malformed.
-pub fn find_box(stored: &[u8], is_geographic: bool) -> Option<GridBox> {
-    let Bounds(low, high) = geometry::measure(stored, is_geographic)?.outer;
+/// Returns one or two boxes that contain a stored geometry, or `None` if the geometry is empty or malformed.
+pub fn list_boxes(stored: &[u8], is_geographic: bool) -> Option<Vec<GridBox>> {
+    let extent = geometry::measure(stored, is_geographic)?;
+    let boxes = if is_geographic { extent.list_geographic_boxes() } else { vec![extent.outer] };
     let to_cell = |coordinate: f64| ((coordinate * CELLS_PER_UNIT).floor() as i64).cast_unsigned() ^ (1 << 63);
-    Some(GridBox(low.map(to_cell), high.map(to_cell)))
+    let round = |Bounds(low, high)| GridBox(low.map(to_cell), [0, 1].map(|axis| to_cell(high[axis].max(low[axis]))));
+    Some(boxes.into_iter().map(round).collect())
 }
 
 /// For each step of `spread`, the number of bits that it moves, and the bits that remain.

@@ -17,7 +17,7 @@ use words::Tokenizer;
 
 /// The only term of a row whose values can't be split. Every search finds such a row. No other term starts like it.
 pub const ANY_TERM: [u8; 1] = [0];
-/// A commit splits its rows on the event loop, so larger texts and geometries get `ANY_TERM`.
+/// The terms of one row must fit the memtable, so larger texts and geometries get `ANY_TERM`.
 const MAX_SPLIT_BYTES: usize = 4 << 20;
 
 pub enum Splitter {
@@ -38,21 +38,21 @@ impl Splitter {
             return accept(&ANY_TERM);
         }
         let mut term = Vec::with_capacity(32);
-        let mut accept_text = |text: &[u8]| {
+        let accept_text = |text: &[u8]| {
             term.clear();
             key::append_unchecked(&mut term, Value::Text(text));
             accept(&term);
         };
         match (self, inputs) {
-            (Self::Words(tokenizer), _) => {
-                tokenizer.visit(inputs, |token| token.is_indexed.then(|| accept_text(token.key)).unwrap_or_default());
-            }
+            (Self::Words(tokenizer), _) => tokenizer.visit_indexed(inputs, accept_text),
             (Self::Elements, [Value::Text(array)]) => elements::list(array).for_each(accept_text),
-            (&Self::Cells { is_geographic }, [Value::Bytes(stored)]) => match cells::find_box(stored, is_geographic) {
-                Some(area) => accept(&area.encode_term()),
-                None if crate::geometry::is_empty(stored) => {}
-                None => accept(&ANY_TERM),
-            },
+            (&Self::Cells { is_geographic }, [Value::Bytes(stored)]) => {
+                match cells::list_boxes(stored, is_geographic) {
+                    Some(boxes) => boxes.into_iter().for_each(|area| accept(&area.encode_term())),
+                    None if crate::geometry::is_empty(stored) => {}
+                    None => accept(&ANY_TERM),
+                }
+            }
             _ => {}
         }
     }

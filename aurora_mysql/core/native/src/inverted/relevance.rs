@@ -49,7 +49,9 @@ impl Query {
         tokenizer.visit(columns, |token| {
             let id = self.words.get(token.key).copied().filter(|_| !token.key.is_empty());
             sequence.push(if token.key.is_empty() { COLUMN_END } else { id });
-            id.filter(|_| token.is_indexed).into_iter().for_each(|id| frequencies[id] += 1);
+            id.filter(|&id| token.is_indexed && self.terms[id].searches > 0)
+                .into_iter()
+                .for_each(|id| frequencies[id] += 1);
             if token.is_indexed && !self.prefixes.is_empty() {
                 let ids = (1..=token.key.len()).filter_map(|length| self.prefixes.get(&token.key[..length]));
                 prefixed.extend(ids.map(|&id| (id, token.key.to_vec())));
@@ -90,9 +92,8 @@ impl Query {
     /// Returns the relevance of a row in the second search of a query expansion, as DuckDB's form computes it.
     pub fn rank_expanded(&self, tokenizer: &Tokenizer, statistics: &Statistics, columns: &[Value]) -> f32 {
         let mut sum = 0.0;
-        tokenizer.visit(columns, |token| {
-            let id = self.words.get(token.key).filter(|_| token.is_indexed);
-            sum += id.map_or(0.0, |&id| statistics.compute_weight(id, 1).powi(2));
+        tokenizer.visit_indexed(columns, |key| {
+            sum += self.words.get(key).map_or(0.0, |&id| statistics.compute_weight(id, 1).powi(2));
         });
         sum as f32
     }

@@ -89,6 +89,15 @@ impl Tokenizer {
         }
     }
 
+    /// Passes the keys of the indexed tokens of a row's columns to `accept`.
+    pub fn visit_indexed(&self, columns: &[Value], mut accept: impl FnMut(&[u8])) {
+        self.visit(columns, |token| {
+            if token.is_indexed {
+                accept(token.key);
+            }
+        });
+    }
+
     /// Passes the tokens of a row's columns to `accept`, in their order.
     pub fn visit(&self, columns: &[Value], mut accept: impl FnMut(Token)) {
         let mut key = Vec::with_capacity(32);

@@ -32,8 +32,7 @@ impl Tokenizer {
     fn list_words(&self, py: Python, texts: Vec<PyBackedStr>) -> Vec<Vec<String>> {
         map_texts(py, &texts, |columns| {
             let mut words = Vec::new();
-            self.0
-                .visit(columns, |it| words.extend(it.is_indexed.then(|| String::from_utf8_lossy(it.key).into_owned())));
+            self.0.visit_indexed(columns, |key| words.push(String::from_utf8_lossy(key).into_owned()));
             words
         })
     }

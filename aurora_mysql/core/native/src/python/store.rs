@@ -26,6 +26,9 @@ use crate::store::scan::{KeyRange, Scan};
 use crate::value::{Kind, Value, Values};
 use crate::{key, store};
 
+/// Splitting text into terms takes a few milliseconds for this much.
+const MAX_SPLIT_BYTES_WITH_GIL: usize = 128 << 10;
+
 /// A number of rows, and the three buffers of each of their columns.
 type Batch = (usize, Vec<(PyBackedBytes, PyBackedBytes, PyBackedBytes)>);
 
@@ -252,9 +255,22 @@ impl Table {
         for key in deleted.try_iter()? {
             writes.push((self.encode_key(0, key?.cast()?)?.into(), Record::TOMBSTONE.0.into()));
         }
+        let (py, mut held_bytes) = (rows.py(), 0);
+        let splits_rows = self.table.schema().splitters.iter().any(Option::is_some);
         for row in rows.try_iter()? {
             encode_tuple(row?.cast()?, &mut encoded)?;
-            writes.push(self.table.definition.encode(&Values(&encoded).collect::<Vec<_>>(), &mut scratch)?);
+            held_bytes += encoded.len();
+            let mut encode = || self.table.definition.encode(&Values(&encoded).collect::<Vec<_>>(), &mut scratch);
+            if splits_rows && held_bytes > MAX_SPLIT_BYTES_WITH_GIL {
+                held_bytes = 0;
+                py.detach(|| {
+                    writes.push(encode()?);
+                    self.store.apply(&self.table, std::mem::take(&mut writes), lsn, horizon_lsn);
+                    Result::Ok(())
+                })?;
+            } else {
+                writes.push(encode()?);
+            }
         }
         self.store.apply(&self.table, writes, lsn, horizon_lsn);
         Ok(())

@@ -20,6 +20,8 @@ use crate::rows::RowSet;
 
 // A scan declines beyond these limits, because other sessions wait while it runs.
 const MAX_ENTRIES: usize = 200_000;
+/// Searching this much of a record's keys takes as long as reading an entry.
+const RECORD_BYTES_PER_ENTRY: usize = 256;
 const MAX_RESULT_BYTES: usize = 8 << 20;
 const MAX_READ_TIME: Duration = Duration::from_millis(50);
 
@@ -245,6 +247,7 @@ impl<F: FnMut(&[u8], Record, &[u8]) -> bool> Reader<'_, F> {
         self.count_entry()?;
         let (index_key, key) = split_entry(entry);
         let version = self.memtable.rows.get(key).and_then(|versions| find_visible(versions, self.scan.lsn));
+        self.examined += version.map_or(0, |version| version.record.len() / RECORD_BYTES_PER_ENTRY);
         let has_key =
             |version: &Version| self.definition.has_index_key(Record(&version.record), self.scan.index, index_key);
         let continues = !version.map_or(is_stored, has_key) || (self.accept)(entry, Record::TOMBSTONE, &[]);
