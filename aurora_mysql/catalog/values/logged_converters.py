@@ -1,8 +1,8 @@
 """The conversions of logged schema changes, which must give the same rows whenever and wherever they are applied.
 
-They differ from `converters` in five ways: numbers and dates may have Unicode digits, spaces and punctuation, a CHAR is
-not trimmed again after it is cut, a latin1 TEXT is measured in UTF-8, a FLOAT(M,D) may overflow to infinity, and JSON
-keys have no limit.
+They differ from `converters` in six ways: numbers and dates may have Unicode digits, spaces and punctuation, a CHAR is
+not trimmed again after it is cut, a latin1 TEXT is measured in UTF-8, a FLOAT(M,D) may overflow to infinity, JSON
+keys have no limit, and a number becomes a TIME as its text does.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 import ctypes
 import re
 from dataclasses import replace
+from decimal import Decimal
 from typing import Any
 
 from aurora_mysql.catalog.model import Column, ColumnType
@@ -50,6 +51,8 @@ def logged_converter(column: Column, **options: Any) -> Converter:
     def parse(value: Any, row: int, warn: Warn) -> Any:
         if isinstance(value, str | bytes):
             value = _UNUSUAL.sub(_to_ascii, to_text(value))
+        elif kind.name == "time" and isinstance(value, int | float | Decimal):
+            value = format(Decimal(str(value)), "f")
         stored = convert(value, row, warn)
         return ctypes.c_float(stored).value if is_sized_float else stored
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import datetime as dt
 import re
+from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
 from typing import Any
@@ -32,9 +33,11 @@ from aurora_mysql.catalog.values.temporal_parser import (
     truncate_fraction,
 )
 from aurora_mysql.catalog.values.text_format import to_text
-from aurora_mysql.catalog.values.zero_date import ZERO_DATE, ZERO_DATETIME, DateRules, ZeroDate
+from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, ZERO_DATE, ZERO_DATETIME, DateRules, ZeroDate
 
 _MIN_TIMESTAMP = dt.datetime(1970, 1, 1, 0, 0, 1)
+#: The smallest numbers that are beyond TIME's range as hhmmss, and that may be a datetime as YYMMDDhhmmss.
+_TIME_NUMBER_LIMIT, _MIN_DATETIME_NUMBER = 8_385_960, 10**10
 _MAX_TIMESTAMP = dt.datetime(2038, 1, 19, 3, 14, 7, 999999)
 _BEYOND_MICROSECONDS = re.compile(r"(?<=\.\d{6})\d+", re.ASCII)
 
@@ -184,7 +187,7 @@ def time_converter(column: Column, strict: bool, offset_zone: dt.tzinfo | None) 
                 assert parsed is not None
                 span, dated = time_of_day(parsed), True
             elif isinstance(value, int | float | Decimal):
-                span = time_from_number(value)
+                span, dated = _time_from_stored_number(value)
             else:
                 text = to_text(value)
                 span, complete = time_from_text(text, offset_zone)
@@ -220,3 +223,17 @@ def truncating_converter(convert_exactly: Converter, scale: int) -> Converter:
         return truncate_fraction(exact, scale) if isinstance(exact, dt.datetime | dt.timedelta) else exact
 
     return convert
+
+
+def _time_from_stored_number(value: int | float | Decimal) -> tuple[dt.timedelta, bool]:
+    """Return the time that a number stands for in a TIME column, and whether the number is a datetime.
+
+    Any other number beyond TIME's range gives a time beyond that range, whatever its minutes and seconds are.
+    """
+    if -_TIME_NUMBER_LIMIT < value < _TIME_NUMBER_LIMIT:
+        return time_from_number(value), False
+    if _MIN_DATETIME_NUMBER <= value < 10**14:
+        with suppress(TemporalError):  # An invalid datetime is an overflow.
+            return time_of_day(datetime_from_number(value, LOOSE_DATE)), True
+    beyond = MAX_TIME + dt.timedelta(seconds=1)
+    return (beyond if value > 0 else -beyond), False

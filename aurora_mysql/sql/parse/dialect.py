@@ -71,10 +71,18 @@ def _like(parser: Any, subject: Any) -> Any:
     return exp.Escape(this=like, expression=parser._parse_unary()) if parser._match(TokenType.ESCAPE) else like
 
 
+def _between(parser: Any, subject: Any) -> Any:
+    """Parse the rest of BETWEEN. Its upper bound may be another predicate, such as ``b IN (...)``."""
+    low = parser._parse_range_rhs()
+    parser._match(TokenType.AND)
+    return parser.expression(exp.Between(this=subject, low=low, high=parser._parse_range()))
+
+
 def _install() -> None:
     parser = MySQL.Parser
     parser.UNARY_PARSERS[TokenType.PARAMETER] = _variable
     parser.RANGE_PARSERS[TokenType.LIKE] = _like
+    parser.RANGE_PARSERS[TokenType.BETWEEN] = _between
     # SET is reserved. sqlglot would take it for an alias in ``UPDATE (SELECT ...) x, t SET ...``.
     parser.TABLE_ALIAS_TOKENS = parser.TABLE_ALIAS_TOKENS - {TokenType.SET}
     parser.UPDATE_ALIAS_TOKENS = parser.UPDATE_ALIAS_TOKENS - {TokenType.STRAIGHT_JOIN}

@@ -199,8 +199,8 @@ class RowWriter:
         self, writer: TableWriter, position: int, number: int, allows_null: int, row: Row
     ) -> Rows:
         value = await dict(writer.generated)[position].evaluate(row, (), self.ctx, self.tx)
-        if value is None and not allows_null and not writer.columns[position].nullable:
-            raise mysql_error(1048, writer.columns[position].name)
+        if value is None and not allows_null:
+            return await self._on_replace_null(writer, position)
         return await self._convert(writer, position, value, number)
 
     async def _on_store_id(self, writer: TableWriter, value: int, number: int) -> Rows:
