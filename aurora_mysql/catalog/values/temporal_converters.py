@@ -33,7 +33,7 @@ from aurora_mysql.catalog.values.temporal_parser import (
     truncate_fraction,
 )
 from aurora_mysql.catalog.values.text_format import to_text
-from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, ZERO_DATE, ZERO_DATETIME, DateRules, ZeroDate
+from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, REAL_DATE, ZERO_DATE, ZERO_DATETIME, DateRules, ZeroDate
 
 _MIN_TIMESTAMP = dt.datetime(1970, 1, 1, 0, 0, 1)
 #: The smallest numbers that are beyond TIME's range as hhmmss, and that may be a datetime as YYMMDDhhmmss.
@@ -187,7 +187,7 @@ def time_converter(column: Column, strict: bool, offset_zone: dt.tzinfo | None) 
                 assert parsed is not None
                 span, dated = time_of_day(parsed), True
             elif isinstance(value, int | float | Decimal):
-                span, dated = _time_from_stored_number(value)
+                span, dated = _time_from_stored_number(value, strict)
             else:
                 text = to_text(value)
                 span, complete = time_from_text(text, offset_zone)
@@ -225,15 +225,20 @@ def truncating_converter(convert_exactly: Converter, scale: int) -> Converter:
     return convert
 
 
-def _time_from_stored_number(value: int | float | Decimal) -> tuple[dt.timedelta, bool]:
+def _time_from_stored_number(value: int | float | Decimal, strict: bool) -> tuple[dt.timedelta, bool]:
     """Return the time that a number stands for in a TIME column, and whether the number is a datetime.
 
     Any other number beyond TIME's range gives a time beyond that range, whatever its minutes and seconds are.
     """
     if -_TIME_NUMBER_LIMIT < value < _TIME_NUMBER_LIMIT:
         return time_from_number(value), False
-    if _MIN_DATETIME_NUMBER <= value < 10**14:
+    # Strict mode has always accepted a sign or a zero month or day in twelve or more digits, which MySQL refuses.
+    number: int | float | Decimal = value
+    rules = REAL_DATE
+    if strict and not -(10**11) < value < 10**11:
+        number, rules = (-value if value < 0 else value), LOOSE_DATE
+    if _MIN_DATETIME_NUMBER <= number < 10**14:
         with suppress(TemporalError):  # An invalid datetime is an overflow.
-            return time_of_day(datetime_from_number(value, LOOSE_DATE)), True
+            return time_of_day(datetime_from_number(number, rules)), True
     beyond = MAX_TIME + dt.timedelta(seconds=1)
     return (beyond if value > 0 else -beyond), False

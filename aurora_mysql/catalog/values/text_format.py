@@ -38,6 +38,21 @@ def format_digits(text: str) -> str:
     return f"{sign}{digits[:point]}.{digits[point:]}"
 
 
+def format_fitted(value: float, chars: int) -> str:
+    """Format a DOUBLE with as many digits as fit into `chars` characters, or with all of them if none does."""
+    text = format_double(value)
+    if len(text) <= chars:
+        return text
+    for decimals in reversed(range(16)):
+        rounded = Decimal(f"{value:.{decimals}e}").normalize()
+        scientific = f"{rounded:e}".replace("+", "")
+        # Once digits must go, MySQL spends no room on more than two leading zeros.
+        for form in (scientific,) if rounded.adjusted() < -3 else (format_double(float(rounded)), scientific):
+            if len(form) <= chars:
+                return form
+    return text
+
+
 def format_fixed(value: float, decimals: int) -> str:
     """Format a DOUBLE with fixed decimals. From 1e15 up, digits beyond the significant ones are zeros."""
     if math.isfinite(value) and abs(value) >= 1e15:

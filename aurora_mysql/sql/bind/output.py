@@ -20,7 +20,7 @@ from aurora_mysql.sql.bind.operations.nodes import get_bound, relabel
 from aurora_mysql.sql.bound_tree import tree, types
 from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, DerivedSource
 from aurora_mysql.sql.bound_tree.types import SqlType
-from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.lower_duckdb import wide_decimals
 from aurora_mysql.sql.lower_duckdb.builder import RowCall, SessionCall, SystemTableUse
@@ -44,7 +44,7 @@ from aurora_mysql.sql.result_types import (
     table_column,
 )
 
-_TYPE_NULL = 6
+_TYPE_NULL, _TYPE_BLOB, _TYPE_STRING = 6, 252, 254
 #: A column of a longer set operation is described by its longest branch.
 _MAX_UNION_TERMS = 64
 #: The flags that a column loses in a temporary table.
@@ -65,6 +65,10 @@ class OutputColumn:
     nullable: bool = True
     #: A string column built only from non-strings, which is as wide as a number.
     numeric_width: bool = False
+    #: For a set operation's BINARY column, the length to which values are padded.
+    padded_bytes: int = 0
+    #: For a set operation's CHAR or VARCHAR column that gets a FLOAT, the length into which its digits must fit.
+    float_chars: int = 0
     #: For a view's column, its metadata as clients see it.
     view_column: ResultColumn | None = None
     one_case: SingleCase | None = None
@@ -237,8 +241,12 @@ def cast_columns(query: Query, targets: list[OutputColumn], alias: str, *more_it
             text = "CAST(NULL AS VARCHAR)"
         elif target.numeric_width and column.type.kind == "double" and not column.type.scale:
             text = f"my_short_dstr({e.sql})"
+        elif target.float_chars and column.type.kind == "float":
+            text = f"my_fitted_dstr(CAST({e.sql} AS DOUBLE), {target.float_chars})"
         else:
             text = cast_to(e, target.type)
+        if needs_padding(column, target):
+            text = f"({text} || repeat(from_hex('00'), {target.padded_bytes} - octet_length({text})))"
         if target.collated and not (column.collated and text == e.sql):
             text = collated_sql(TypedSql(text, target.type))
         elif column.collated and not target.collated and text == e.sql:
@@ -252,9 +260,14 @@ def cast_columns(query: Query, targets: list[OutputColumn], alias: str, *more_it
     return f"SELECT {', '.join([*items, *more_items])} FROM ({query.sql}) AS {alias}"
 
 
-def unify_columns(settings: SessionSettings, name: str, sides: list[OutputColumn]) -> OutputColumn:
+def needs_padding(column: OutputColumn, target: OutputColumn) -> bool:
+    """Return True if the values of a branch's `column` may be shorter than the BINARY column `target`."""
+    return column.type.kind != "null" and column.padded_bytes < target.padded_bytes
+
+
+def unify_columns(plan_ctx: PlanContext, name: str, sides: list[OutputColumn]) -> OutputColumn:
     """Return the result column of a set operation. Raises 1271 for conflicting collations."""
-    t = wide_decimals.unify(settings, [s.type for s in sides])
+    t = wide_decimals.unify(plan_ctx.settings, [s.type for s in sides])
     if t.conflict:
         raise mysql_error(1271, "UNION")
     if all(s.type == sides[0].type for s in sides):
@@ -271,7 +284,15 @@ def unify_columns(settings: SessionSettings, name: str, sides: list[OutputColumn
         terms = [max(terms, key=measure_chars)] if t.textual else [Term("column", t)]
     nullable = any(s.nullable for s in sides)
     origin = ColumnOrigin(Term("union", t, nullable, tuple(terms)), measure_chars, is_materialized=True)
-    return OutputColumn(name, t, collated=ci, numeric_width=short, nullable=nullable, max_chars=origin)
+    out = OutputColumn(name, t, collated=ci, numeric_width=short, nullable=nullable, max_chars=origin)
+    if t.kind == "binary" and t.declared is None:
+        definition = out.definition()
+        out.padded_bytes = definition.length_bytes if definition.type_code == _TYPE_STRING else 0
+    elif t.kind == "string" and any(s.type.kind == "float" for s in sides) and out.definition().type_code != _TYPE_BLOB:
+        lengths = Lengths()
+        out.float_chars = lengths.chars(origin.term)
+        plan_ctx.pinned_params.update(lengths.used_params)
+    return out
 
 
 def check_column_names(names: Sequence[str], width: int) -> None:

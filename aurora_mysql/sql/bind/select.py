@@ -595,8 +595,9 @@ class SelectTranslator:
             rows.append([self._row_value(node, f"column_{i}", cell, scope) for i, cell in enumerate(cells)])
         if any(len(r) != len(rows[0]) for r in rows):
             raise mysql_error(1136, 2)
-        settings = self.builder.plan_ctx.settings
-        columns = [unify_columns(settings, f"column_{i}", [r[i][1] for r in rows]) for i in range(len(rows[0]))]
+        columns = [
+            unify_columns(self.builder.plan_ctx, f"column_{i}", [r[i][1] for r in rows]) for i in range(len(rows[0]))
+        ]
         parts = []
         for cells_ in rows:
             sql = "SELECT " + ", ".join(f"{text} AS c{i}" for i, (text, _, _) in enumerate(cells_, 1))

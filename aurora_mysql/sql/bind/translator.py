@@ -49,10 +49,10 @@ from aurora_mysql.sql.lower_duckdb.parameters import ConvertedParam
 from aurora_mysql.sql.lower_duckdb.scope import RelationColumn, Scope, display_name, record_column_read
 from aurora_mysql.sql.lower_duckdb.short_circuit import guard_warnings
 from aurora_mysql.sql.lower_duckdb.size_guard import UNCHECKED_LEVELS, guard_memory
+from aurora_mysql.sql.parse.bare_calls import is_bare_call, is_bare_word
 from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
 from aurora_mysql.sql.parse.fingerprint import count_digits
 from aurora_mysql.sql.parse.parentheses import unwrap
-from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 
 #: String types of at most 64 KB.
@@ -209,10 +209,8 @@ class Translator:
         if isinstance(node.this, exp.Star):
             raise mysql_error(1064, "*", 1)
         name, table = node.name, node.table
-        if not table and not node.this.args.get("quoted") and name.upper() in BARE_FUNCTIONS:
-            resolved = self._find(node, scope)
-            if resolved is None:
-                return FUNCTIONS[name.lower()].call(self, [])
+        if is_bare_call(node) or (is_bare_word(node) and self._find(node, scope) is None):
+            return FUNCTIONS[name.lower()].call(self, [])
         if not table and scope.alias_first and not scope.aggregate_depth and name.lower() in scope.aliases:
             column = None if scope.group is None or not scope.group.nodes else scope.find(name, "", "")
             if column is None or scope.group is None or not scope.group.has(column):

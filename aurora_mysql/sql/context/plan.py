@@ -47,7 +47,7 @@ class PlanContext:
         headings: result column names that depend on literals; the plan's columns have the names for `params`.
         spelling: the part of the text that result column names depend on, apart from its literals.
         sized_params: indexes of literals for which the plan depends on `measure_literal`, but not on the value.
-        placeholders: the number of the ``?`` that a string has replaced, by the index of that parameter.
+        placeholders: the number of the ``?`` that a `BoundText` has replaced, by the index of that parameter.
         numeric_placeholders: the numbers of those whose context is numeric.
         repeatable_params: indexes of the last values of IN lists whose comparisons convert nothing and never warn.
         needs: the required privileges. Nested contexts share them; those of a run-time context are not checked.

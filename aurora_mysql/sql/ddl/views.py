@@ -21,6 +21,7 @@ from aurora_mysql.sql.ddl.plan import DdlPlan, DdlRun, ok_with_note
 from aurora_mysql.sql.ddl.table_builder import check_identifier
 from aurora_mysql.sql.dml.join_view_writes import is_updatable
 from aurora_mysql.sql.dml.view_definition import parse_view_definition, reads_table
+from aurora_mysql.sql.parse.bare_calls import mark_view_text
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.grammar.statements import check_text
 from aurora_mysql.sql.parse.parser import parse_one_mysql
@@ -196,7 +197,7 @@ def _resolve_columns(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext) -> tupl
     result_names = [c.name for c in translate_select(tree, inner).columns]
     names = spec.columns or _make_names_unique(result_names, tree)
     check_column_names(names, len(result_names))
-    return tuple(names), _expand_star(spec.definition, tree, result_names)
+    return tuple(names), mark_view_text(_expand_star(spec.definition, tree, result_names), tree)
 
 
 def _make_names_unique(result_names: Sequence[str], tree: exp.Expression) -> list[str]:

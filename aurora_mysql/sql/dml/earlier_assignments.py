@@ -82,7 +82,7 @@ class EarlierAssignments:
 
     def _is_stored_unchanged(self, value: exp.Expression, name: str) -> bool:
         """Return True for a column of the same type, for such a string after edits, and for integer arithmetic."""
-        target = self._find_type(exp.column(name, self._direct))
+        target = self._find_type(exp.column(name, self._direct, quoted=True))
         if target is None or self._may_clamp:
             return False
         source = unwrap_scalar(value)

@@ -9,6 +9,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import STARRED, get_security_context, mark_target
+from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.joins import list_joins, list_tables
 
@@ -168,5 +169,5 @@ def _get_column_names(node: exp.Table, qualified: _QualifiedName, plan_ctx: Plan
 def _iter_read_columns(nodes: Iterable[exp.Expression | None]) -> Iterator[exp.Column]:
     for node in nodes:
         for column in node.find_all(exp.Column) if node is not None else ():
-            if column.find_ancestor(exp.Query) is None and not is_default(column):
+            if column.find_ancestor(exp.Query) is None and not is_default(column) and not is_bare_call(column):
                 yield column

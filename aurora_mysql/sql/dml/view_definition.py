@@ -25,8 +25,8 @@ from aurora_mysql.sql.context.required_privileges import (
 )
 from aurora_mysql.sql.context.services import InstanceServices, SystemTables
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.parse.bare_calls import is_bare_call, parse_stored_view
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
-from aurora_mysql.sql.parse.parser import parse_one_mysql
 
 #: Clauses that can reference select list aliases.
 _ALIAS_CLAUSES = (exp.Group, exp.Having, exp.Order)
@@ -47,7 +47,7 @@ class Namespace:
 
 def parse_view_definition(view: View) -> exp.Expression:
     """Parse the view's SELECT and qualify every table with its database."""
-    tree = parse_one_mysql(view.definition, [])
+    tree = parse_stored_view(view.definition)
     cte_names = {cte.alias.lower() for cte in tree.find_all(exp.CTE)}
     for node in tree.find_all(exp.Table):
         if not node.db and node.name.lower() not in cte_names:
@@ -79,7 +79,7 @@ def reads_table(tree: exp.Expr, table: tuple[str, str], catalog: Catalog, depth:
 
 def iter_outer_columns(node: exp.Expression, namespace: Namespace) -> Iterator[exp.Column]:
     """Yield the columns in `node` that belong to the enclosing statement rather than to a subquery."""
-    for column in list(node.find_all(exp.Column)):
+    for column in [column for column in node.find_all(exp.Column) if not is_bare_call(column)]:
         child: exp.Expr = column
         owned = False
         while child is not node and not owned:

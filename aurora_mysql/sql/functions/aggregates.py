@@ -383,9 +383,16 @@ def _truncate(sql: str, max_bytes: int) -> TypedSql:
     return TypedSql(f"list_transform([{sql}], lambda all_: {digits})[1]", types.STRING)
 
 
+def is_bound_value(translator: ExpressionTranslator, node: exp.Expression) -> bool:
+    """Return True if `node` has replaced a ``?``, which is a constant in ORDER BY and GROUP BY, not a position."""
+    return isinstance(node, exp.Literal) and node.meta.get("param") in translator.builder.plan_ctx.placeholders
+
+
 def position_of(translator: ExpressionTranslator, node: exp.Expression, count: int, clause: str) -> int | None:
     """Return the 0-based select item that an integer literal refers to, or None. Raises 1054 if it is out of range."""
     if not isinstance(node, exp.Literal) or node.is_string or not str(node.this).isdigit():
+        return None
+    if is_bound_value(translator, node):
         return None
     translator.builder.pin_literals(node)
     number = int(node.this)

@@ -16,6 +16,7 @@ from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.lower_duckdb.casts import cast_to
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_blob, as_number, as_string, json_number_string
+from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
 from aurora_mysql.sql.parse.typed_literals import type_from_call_name
 
@@ -49,7 +50,8 @@ def for_column(node: exp.Expression, column: Column, table: Table | None = None)
     variable = type_of(node) if isinstance(node, exp.Anonymous) else None
     if variable is not None and (variable.name == "float" or variable.zerofill):
         return node  # MySQL stores the number, not its displayed form.
-    source = table.column(node.name) if table is not None and isinstance(node, exp.Column) else None
+    is_column = isinstance(node, exp.Column) and not is_bare_call(node)
+    source = table.column(node.name) if table is not None and is_column else None
     kind = variable if source is None else source.type
     if kind is not None:
         is_needed = needs_conversion(types.from_column_type(kind), target)

@@ -16,6 +16,7 @@ from aurora_mysql.sql.bound_tree.tree import Aggregate, Block, OrderTerm, Query,
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.context.required_privileges import Privilege, SecurityContext
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql
+from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.result import ResultColumn
 
@@ -333,7 +334,7 @@ def normalize_names(node: exp.Expression, scope: Scope) -> exp.Expression:
     for column in list(copy.find_all(exp.Column)):
         if not isinstance(column.this, exp.Identifier) or column.find_ancestor(exp.Query) is not None:
             continue
-        if not column.table and scope.alias_first and column.name.lower() in scope.aliases:
+        if is_bare_call(column) or (not column.table and scope.alias_first and column.name.lower() in scope.aliases):
             continue
         try:
             resolved = scope.find(column.name, column.table, column.db)

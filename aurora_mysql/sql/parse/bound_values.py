@@ -14,6 +14,7 @@ from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, St
 from aurora_mysql.sql.result import Value
 
 _NUMBER = re.compile(r"(?!-[0.]*$)-?(?:0|[1-9][0-9]{0,34})(\.[0-9]{1,30})?")
+_BY = re.compile(r"\bBY\b", re.IGNORECASE)
 #: Longer strings are never numbers, and are not worth a copy for the mark.
 _MAX_MARKED_CHARS = 256
 #: Longer bytes don't go through the text cache, which would convert them on the event loop.
@@ -21,7 +22,7 @@ _MAX_CACHED_BYTES = 4096
 
 
 class BoundText(str):
-    """The token of a string that has replaced the placeholder with this `number`."""
+    """The token of a string, or of what looks like a position, that replaced the placeholder with this `number`."""
 
     number: int
 
@@ -101,7 +102,7 @@ def bind(statement: Statement, values: Sequence[Value]) -> Statement:
         raise mysql_error(1210, "EXECUTE")
     remaining = enumerate(values)
     tokens, literals = list(statement.tokens), {}
-    numeric = set()
+    numeric, positional = set(), _find_possible_positions(statement)
     for index, (kind, value) in statement.literals.items():
         if kind != "p":
             literals[index] = (kind, value)
@@ -113,7 +114,7 @@ def bind(statement: Statement, values: Sequence[Value]) -> Statement:
         elif isinstance(value, dt.date) and tokens[index - 2][:20].upper() == "UNIX_TIMESTAMP":
             value = f"{value:%Y-%m-%d %H:%M:%S.%f}"  # MySQL types this parameter as DATETIME(6).
         bound_kind, bound_value, tokens[index] = to_literal(value)
-        if bound_kind == "s":
+        if bound_kind == "s" or (isinstance(value, int) and value >= 0 and index in positional):
             tokens[index] = BoundText.mark(tokens[index], number)
         if bound_kind:
             literals[index] = (bound_kind, bound_value)
@@ -125,6 +126,27 @@ def bind(statement: Statement, values: Sequence[Value]) -> Statement:
     bound = Statement(text, tokens, literals, statement.type, bound_positions=positions, hints=statement.hints)
     bound.numeric_placeholders = frozenset(numeric)
     return bound
+
+
+def _find_possible_positions(statement: Statement) -> set[int]:
+    """Return the indexes of the placeholders that may be a whole item of ORDER BY or GROUP BY."""
+    tokens = statement.tokens
+    if statement.type not in PARAMETERIZED_STATEMENTS or _BY.search(statement.text) is None:
+        return set()
+    found: set[int] = set()
+    #: For each open parenthesis, whether its content is in such a clause, and not in a call or an IN list.
+    is_in_clause = [False]
+    for index, token in enumerate(tokens):
+        starts_item = is_in_clause[-1] and tokens[index - 1].upper() in ("BY", ",", "(")
+        if token == "(":
+            is_in_clause.append(starts_item)
+        elif token == ")" and len(is_in_clause) > 1:
+            is_in_clause.pop()
+        elif token == "?" and starts_item:
+            found.add(index)
+        elif token.upper() in ("BY", "LIMIT", "SELECT"):
+            is_in_clause[-1] = token.upper() == "BY"
+    return found
 
 
 def _is_limit_argument(tokens: Sequence[str], index: int) -> bool:

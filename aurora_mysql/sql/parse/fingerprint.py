@@ -34,7 +34,7 @@ class Fingerprint:
     `rewrites_literals` is True if the tokens make `params` differ from the literals of the text: a minus sign is part
     of a value, or the order differs. Comparing the values can't show that, because -0 equals 0.
 
-    `placeholders` has the number of the ``?`` that a string has replaced, by the index of that parameter. `hex_params`
+    `placeholders` has the number of the ``?`` that a `BoundText` has replaced, by the parameter's index. `hex_params`
     says for the index of each lifted hexadecimal literal whether it had _binary.
 
     If the statement may contain list parameters, `without_lists` returns its fingerprint

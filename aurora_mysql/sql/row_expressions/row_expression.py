@@ -27,6 +27,7 @@ from aurora_mysql.sql.functions.column_coercion import of_column
 from aurora_mysql.sql.functions.scalar.information import store_insert_id, with_defaults
 from aurora_mysql.sql.lower_duckdb.literals import try_literal_bytes
 from aurora_mysql.sql.lower_rows.assembler import Data
+from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.fingerprint import literal_key, measure_literal
 from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.result import ResultSet, Value
@@ -121,7 +122,7 @@ class RowExpression:
     @property
     def is_column(self) -> bool:
         """True if the expression is a bare column reference."""
-        return isinstance(self.node, exp.Column)
+        return isinstance(self.node, exp.Column) and not is_bare_call(self.node)
 
     @property
     def constant(self) -> RowFunction | None:
@@ -299,7 +300,7 @@ def _make_nested_context(plan_ctx: PlanContext) -> PlanContext:
 
 def find_column_positions(node: exp.Expression, table: Table) -> tuple[int, ...]:
     """Return the positions of the columns that `node` reads. Non-columns such as CURRENT_DATE are skipped."""
-    names = {column.name.lower() for column in node.find_all(exp.Column)}
+    names = {column.name.lower() for column in node.find_all(exp.Column) if not is_bare_call(column)}
     return tuple(table.position[name] for name in names if name in table.position)
 
 

@@ -11,6 +11,7 @@ from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.bare_calls import strip_view_mark
 from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
 from aurora_mysql.sql.parse.mode_rewrite import quote_for_mode
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
@@ -336,7 +337,9 @@ def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         def view_row(ctx: SessionContext, services: InstanceServices) -> list[Row]:
             # MariaDB's dump program gets the original text: a view imported from MariaDB must load there again.
             definition, named = (
-                (view.definition, False) if is_mariadb_dump(ctx) else view_text(view, ctx, services, qualified=False)
+                (strip_view_mark(view.definition), False)
+                if is_mariadb_dump(ctx)
+                else view_text(view, ctx, services, qualified=False)
             )
             ddl = _quote_for_session(create_view_text(view, definition, with_columns=not named), ctx)
             return [(view.name, ddl, view.charset, view.collation)]

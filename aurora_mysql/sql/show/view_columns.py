@@ -9,7 +9,7 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.bare_calls import parse_stored_view
 
 
 def view_columns(view: View, ctx: SessionContext, services: InstanceServices) -> list[Column]:
@@ -19,7 +19,7 @@ def view_columns(view: View, ctx: SessionContext, services: InstanceServices) ->
         engine.catalog, view.database, ctx, engine, services, view.definition, needs=RequiredPrivileges()
     )
     try:
-        results = describe_query(parse_one_mysql(view.definition, []), plan_ctx)
+        results = describe_query(parse_stored_view(view.definition), plan_ctx)
     except MySQLError:
         # Omit the cause, which could name tables that the user may not see.
         ctx.warn("Warning", 1356, mysql_error(1356, view.database, view.name).message)

@@ -15,8 +15,8 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower_duckdb.scope import RelationColumn, ResolvedNames
+from aurora_mysql.sql.parse.bare_calls import parse_stored_view, strip_view_mark
 from aurora_mysql.sql.parse.ddl.printer import backtick
-from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.show.expression_text import Unprintable, print_expression
 
 
@@ -31,12 +31,12 @@ def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qu
         engine.catalog, view.database, ctx, engine, services, view.definition, needs=RequiredPrivileges()
     )
     try:
-        tree = parse_one_mysql(view.definition, [])
+        tree = parse_stored_view(view.definition)
         column_names = [c.name for c in translate_select(tree, plan_ctx, names=names).columns]
         cross_database = any(t.db and t.db != view.database for t in tree.find_all(exp.Table))
         text = _Printer(names, view.database, qualified or cross_database).query(tree)
     except (MySQLError, Unprintable):
-        return view.definition, False
+        return strip_view_mark(view.definition), False
     return text, list(view.columns) == column_names
 
 

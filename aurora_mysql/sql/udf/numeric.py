@@ -8,7 +8,7 @@ import string
 import sys
 from decimal import ROUND_DOWN, ROUND_HALF_UP, Decimal, localcontext
 
-from aurora_mysql.catalog.values.text_format import format_fixed
+from aurora_mysql.catalog.values.text_format import format_fitted, format_fixed
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.registry import udf
 
@@ -181,6 +181,12 @@ def my_dstr(value: float) -> str:
 def short_double_text(value: float) -> str:
     """Format a DOUBLE for a string column that has the display width of a DOUBLE."""
     return double_text(value, 23)
+
+
+@udf("my_fitted_dstr", ["DOUBLE", "BIGINT"], "VARCHAR")
+def fitted_double_text(value: float, chars: int) -> str:
+    """Format a DOUBLE for a string column of `chars` characters."""
+    return format_fitted(value, chars)
 
 
 @udf("my_fixed", ["DOUBLE", "BIGINT"], "VARCHAR")

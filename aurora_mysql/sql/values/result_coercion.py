@@ -5,6 +5,7 @@ The Python value alone is not enough: a datetime lacks the scale of its DATETIME
 
 from __future__ import annotations
 
+import ctypes
 import datetime as dt
 from collections.abc import Callable, Mapping, Sequence
 from decimal import Decimal
@@ -13,7 +14,7 @@ from functools import partial
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.json_format import json_number_text
 from aurora_mysql.catalog.values.json_tags import strip_tags
-from aurora_mysql.catalog.values.text_format import format_datetime, format_time, to_text
+from aurora_mysql.catalog.values.text_format import format_datetime, format_fitted, format_time, to_text
 from aurora_mysql.catalog.values.wide_decimal import SCALE, strip_padding
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.engine.keys import INTEGER_TYPES
@@ -25,6 +26,7 @@ from aurora_mysql.sql.udf.numeric import my_fstr
 Converter = Callable[[Value], Value]
 
 _STRING_TYPES = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext")
+_SIZED_STRING_TYPES = ("char", "varchar", "binary", "varbinary")
 _MEMBER_TYPES = ("enum", "set")
 _NUMERIC_TYPES = INTEGER_TYPES | {"decimal", "float", "double", "bit", "year"}
 _FLOAT, _TIMESTAMP, _TIME, _DATETIME, _YEAR, _JSON, _DECIMAL = 4, 7, 11, 12, 13, 245, 246  # type codes of the protocol
@@ -35,7 +37,9 @@ def find_converters(columns: Sequence[ResultColumn], targets: Sequence[Column]) 
     converters: dict[int, Converter] = {}
     for index, (column, target) in enumerate(zip(columns, targets, strict=False)):
         is_binary = from_column_type(target.type).kind == "binary"
-        if (is_binary or target.type.name in _STRING_TYPES) and (formatter := _string_formatter(column)) is not None:
+        if column.type_code == _FLOAT and target.type.name in _SIZED_STRING_TYPES:
+            converters[index] = partial(_fit_float, 1 if target.type.length is None else target.type.length)
+        elif (is_binary or target.type.name in _STRING_TYPES) and (formatter := _string_formatter(column)) is not None:
             converters[index] = formatter
         elif is_binary and column.byte_codec is not None:
             converters[index] = partial(_encode, column.byte_codec)
@@ -104,6 +108,11 @@ def _string_formatter(column: ResultColumn) -> Converter | None:
     if column.flags & ZEROFILL and column.type_code != _YEAR:
         return lambda value: None if value is None else to_text(value).zfill(column.length_bytes)
     return None
+
+
+def _fit_float(chars: int, value: Value) -> Value:
+    """Format a FLOAT as a DOUBLE, as MySQL does for all string columns but TEXT and BLOB."""
+    return format_fitted(ctypes.c_float(value).value, chars) if isinstance(value, float) else value
 
 
 def _document_text(value: Value) -> Value:

@@ -32,6 +32,7 @@ from aurora_mysql.sql.lower_duckdb.builder import SystemTableUse
 from aurora_mysql.sql.lower_duckdb.comparison_keys import is_implicit_collation
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql
 from aurora_mysql.sql.lower_duckdb.scope import JoinCondition, Relation, RelationColumn, Scope, record_column_read
+from aurora_mysql.sql.parse.bare_calls import parse_stored_view
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.util.memoize import identity_cache
 
@@ -317,7 +318,7 @@ class FromClause:
             raise mysql_error(1462, selects.views[0].database, selects.views[0].name)
         if len(selects.views) >= MAX_VIEW_DEPTH:
             raise mysql_error(1356, view.database, view.name)
-        ast = parse_one_mysql(view.definition, [])
+        ast = parse_stored_view(view.definition)
         saved = selects.database, selects.column_names
         selects.views.append(view)
         selects.database, selects.column_names = view.database, ColumnNames(ast, view.definition)

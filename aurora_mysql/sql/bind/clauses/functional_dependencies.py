@@ -19,6 +19,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
 from aurora_mysql.sql.functions.builtins import is_volatile_call
 from aurora_mysql.sql.lower_duckdb.scope import JoinCondition, Relation, RelationColumn, Scope, normalize_names
+from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import conjuncts, row_items
 from aurora_mysql.sql.parse.parser import LIST_PARAM
 from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF
@@ -235,7 +236,7 @@ def _column(node: exp.Expression, scope: Scope) -> RelationColumn | None:
     """Return the column of `scope` that `node` names, or None for any other expression and for an outer reference."""
     while isinstance(node, exp.Paren):
         node = node.this
-    if not isinstance(node, exp.Column) or isinstance(node.this, exp.Star):
+    if not isinstance(node, exp.Column) or isinstance(node.this, exp.Star) or is_bare_call(node):
         return None
     try:
         return scope.find(node.name, node.table, node.db)

@@ -14,7 +14,14 @@ from aurora_mysql.sql.bind.operations.nodes import get_bound
 from aurora_mysql.sql.bind.protocols import ScalarTranslator
 from aurora_mysql.sql.bound_tree import tree, types
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.functions.aggregates import aggregate_order, contains_aggregate, position_of
+from aurora_mysql.sql.functions.aggregates import (
+    aggregate_order,
+    call_name,
+    contains_aggregate,
+    contains_window,
+    is_bound_value,
+    position_of,
+)
 from aurora_mysql.sql.lower_duckdb.comparison_keys import (
     bytewise,
     collated_sql,
@@ -25,6 +32,7 @@ from aurora_mysql.sql.lower_duckdb.comparison_keys import (
 )
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql, round_to_display_scale
 from aurora_mysql.sql.lower_duckdb.scope import Grouping, Scope, display_name, normalize_names
+from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 
@@ -54,6 +62,8 @@ def group_by(
     for expression in group.expressions:
         target = unwrap_scalar(expression)
         position = position_of(translator, target, len(scope.entries), "group statement")
+        if out.strict and is_bound_value(translator, target):
+            position = _find_bound_position(translator, target, scope)
         if position is not None:
             target = _get_select_item(scope, position)
         elif isinstance(target, exp.Column) and not target.table and scope.find(target.name, "", "") is None:
@@ -100,6 +110,20 @@ def group_by(
     if not out.rollup:
         key_sqls = _drop_redundant_keys(translator, node, scope, out, key_sqls)
     return out, key_sqls, out.rollup
+
+
+def _find_bound_position(translator: ScalarTranslator, node: exp.Expression, scope: Scope) -> int | None:
+    """Return the select item that the value of ``GROUP BY ?`` numbers, if ONLY_FULL_GROUP_BY requires it to be grouped.
+
+    Earlier releases read the value as a position. For such an item that either changes nothing, because the other keys
+    determine it, or accepts a query that MySQL refuses.
+    """
+    translator.builder.pin_literals(node)
+    if node.is_string or not node.name.isdigit() or not 1 <= int(node.name) <= len(scope.entries):
+        return None
+    item = _get_select_item(scope, position := int(node.name) - 1)
+    is_exempt = any(call_name(call) == "any_value" for call in item.find_all(exp.Anonymous))
+    return None if is_exempt or contains_aggregate(item) or contains_window(item) else position
 
 
 def _get_select_item(scope: Scope, position: int) -> exp.Expression:
@@ -233,7 +257,7 @@ def _column_or_literal(translator: ScalarTranslator, node: exp.Expression, scope
     if isinstance(node, exp.Literal):
         t = types.STRING if node.is_string else types.DOUBLE if "e" in node.this.lower() else types.INT
         return TypedSql("", t, value=node.this)
-    if isinstance(node, exp.Column) and not isinstance(node.this, exp.Star):
+    if isinstance(node, exp.Column) and not isinstance(node.this, exp.Star) and not is_bare_call(node):
         column = scope.find(node.name, node.table, node.db)
         return None if column is None else translator.column_sql(column)
     return None

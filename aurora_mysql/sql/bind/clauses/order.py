@@ -15,6 +15,7 @@ from aurora_mysql.sql.functions.aggregates import call_name, position_of
 from aurora_mysql.sql.lower_duckdb.comparison_keys import sort_key
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql
 from aurora_mysql.sql.lower_duckdb.scope import Relation, RelationColumn, Scope
+from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 
 #: DuckDB's time to plan a sort is quadratic in its columns: about 0.1 s for this many.
@@ -34,7 +35,7 @@ def order_terms(
     for ordered in order.expressions:
         node = unwrap_scalar(ordered.this if isinstance(ordered, exp.Ordered) else ordered)
         position = position_of(translator, node, len(items), "order clause")
-        if position is None and isinstance(node, exp.Column) and not node.table:
+        if position is None and isinstance(node, exp.Column) and not node.table and not is_bare_call(node):
             matches = [i for i, (_, n) in enumerate(items) if n.lower() == node.name.lower()]
             if len({items[i][0].sql for i in matches}) > 1:
                 raise mysql_error(1052, node.name, "order clause")
@@ -100,7 +101,7 @@ def _distinct_key(
     ]
 
     def selected(part: exp.Expression) -> exp.Expression:
-        if not isinstance(part, exp.Column):
+        if not isinstance(part, exp.Column) or is_bare_call(part):
             return part
         if not part.table and part.name.lower() in names and scope.find(part.name, "", "") is None:
             return part  # inside an expression, a column takes precedence over an alias

@@ -8,10 +8,11 @@ from itertools import groupby
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.values.text_format import format_fitted
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bind.operations.conversions import convert, make_equality_key
-from aurora_mysql.sql.bind.operations.nodes import NoRowFormError
-from aurora_mysql.sql.bind.output import OutputColumn, Query, cast_columns, unify_columns
+from aurora_mysql.sql.bind.operations.conversions import convert, make_equality_key, to_double
+from aurora_mysql.sql.bind.operations.nodes import NoRowFormError, python
+from aurora_mysql.sql.bind.output import OutputColumn, Query, cast_columns, needs_padding, unify_columns
 from aurora_mysql.sql.bind.protocols import QueryTranslator
 from aurora_mysql.sql.bound_tree import tree, types
 from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, CurrentRow, DerivedSource, Select, SetOperation
@@ -30,7 +31,7 @@ class SetOperations:
 
     def __init__(self, selects: QueryTranslator) -> None:
         self._selects, self._builder = selects, selects.builder
-        self._unify = partial(unify_columns, selects.builder.plan_ctx.settings)
+        self._unify = partial(unify_columns, selects.builder.plan_ctx)
         #: DuckDB must return the rows in the order of the branches.
         self._keeps_order = False
 
@@ -187,7 +188,7 @@ def bind_cast(query: Query, columns: Sequence[OutputColumn]) -> tree.Query:
     source = DerivedSource("", query.bound, len(columns))
     values = [tree.ColumnRef(column.type, source=source, position=at) for at, column in enumerate(query.columns)]
     try:
-        items = tuple(convert(value, column.type) for value, column in zip(values, columns, strict=True))
+        items = tuple(map(_convert_value, values, query.columns, columns))
     except NoRowFormError:
         return UNSUPPORTED_QUERY
     if any(column.numeric_width and value.type.kind == "double" for value, column in zip(values, columns, strict=True)):
@@ -196,6 +197,16 @@ def bind_cast(query: Query, columns: Sequence[OutputColumn]) -> tree.Query:
         return query.bound
     number = tree.ColumnRef(types.INT, source=source, position=tree.ROW_NUMBER)
     return Select(sources=source, input_order=(tree.OrderTerm(number, number),), items=items)
+
+
+def _convert_value(value: tree.Expr, column: OutputColumn, target: OutputColumn) -> tree.Expr:
+    """Convert the `value` of a branch's `column` as `cast_columns` does."""
+    if target.float_chars and value.type.kind == "float":
+        return tree.PythonCall(target.type, (to_double(value),), function=python(format_fitted, target.float_chars))
+    value = convert(value, target.type)
+    if needs_padding(column, target):
+        return tree.PythonCall(target.type, (value,), function=python(bytes.ljust, target.padded_bytes, b"\0"))
+    return value
 
 
 def make_row_keys(row: CurrentRow, columns: Sequence[OutputColumn]) -> tuple[tree.Expr, ...]:

@@ -24,7 +24,7 @@ from aurora_mysql.sql.bind.operations.operators import make_quotient
 from aurora_mysql.sql.bind.operations.site import Site
 from aurora_mysql.sql.bound_tree import tree, types
 from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, FrameBound, OrderTerm
-from aurora_mysql.sql.functions.aggregates import call_name, find_aggregating_scope, find_rollup_keys
+from aurora_mysql.sql.functions.aggregates import call_name, find_aggregating_scope, find_rollup_keys, is_bound_value
 from aurora_mysql.sql.functions.windows import WINDOW_ONLY, resolve_window
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 
@@ -111,7 +111,8 @@ def _bind_group_concat(site: Site, node: exp.GroupConcat, make: Maker) -> Expr:
     order = []
     for one in ordered:
         term = unwrap_scalar(one.this)
-        key = values[int(term.name) - 1] if isinstance(term, exp.Literal) and term.is_int else site.get_value(one.this)
+        is_position = isinstance(term, exp.Literal) and term.is_int and not is_bound_value(site.translator, term)
+        key = values[int(term.name) - 1] if is_position else site.get_value(one.this)
         order.append(make_order_term(key, descends=bool(one.args.get("desc"))))
     texts, joiner = (
         [to_text(drop_branch_text(value)) for value in values],

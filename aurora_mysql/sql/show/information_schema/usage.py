@@ -12,7 +12,7 @@ from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.builtins import is_builtin
-from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.bare_calls import parse_stored_view
 from aurora_mysql.sql.show.information_schema.objects import database_names, visible_tables
 
 Row = tuple[Any, ...]
@@ -21,7 +21,7 @@ Row = tuple[Any, ...]
 def _parse_views(services: InstanceServices, visibility: Visibility) -> Iterator[tuple[View, exp.Expression]]:
     for _, view in sorted(services.engine.catalog.views.items()):
         if visibility.can_see_table(view.database, view.name) and visibility.can_see_view_definition(view):
-            yield view, parse_one_mysql(view.definition, [])
+            yield view, parse_stored_view(view.definition)
 
 
 def _view_tables(ctx: SessionContext, services: InstanceServices) -> list[Row]:

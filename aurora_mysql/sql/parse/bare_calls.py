@@ -1,0 +1,48 @@
+"""CURRENT_DATE and the other calls without parentheses, which the parser returns as columns.
+
+Such a word calls its function, even if a column has that name. In earlier releases the column took precedence, and it
+still does in the views that they stored. The text of a newer view with such a word starts with a mark.
+"""
+
+from __future__ import annotations
+
+from sqlglot import exp
+
+from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
+
+#: A key in the meta of such a word: a column takes precedence over the function.
+_PREFERS_COLUMN = "prefers_column"
+#: No other stored view starts with a comment. Readers of earlier releases skip it, but would fail on a new field.
+_VIEW_MARK = "/* bare calls */ "
+
+
+def is_bare_word(node: exp.Expression) -> bool:
+    """Return True if `node` is the unquoted and unqualified name of a function that needs no parentheses."""
+    if not isinstance(node, exp.Column) or node.name.upper() not in BARE_FUNCTIONS:
+        return False
+    return not node.table and not node.this.args.get("quoted")
+
+
+def is_bare_call(node: exp.Expression) -> bool:
+    """Return True if `node` calls a function without parentheses, whatever columns there are."""
+    return is_bare_word(node) and _PREFERS_COLUMN not in node.meta
+
+
+def parse_stored_view(definition: str) -> exp.Expression:
+    """Parse the SELECT of a view in the catalog."""
+    tree = parse_one_mysql(definition, [])
+    if not definition.startswith(_VIEW_MARK):
+        for node in filter(is_bare_word, tree.find_all(exp.Column)):
+            node.meta[_PREFERS_COLUMN] = True
+    return tree
+
+
+def mark_view_text(definition: str, tree: exp.Expression) -> str:
+    """Return the text to store for a new view with this SELECT."""
+    return _VIEW_MARK + definition if any(map(is_bare_word, tree.find_all(exp.Column))) else definition
+
+
+def strip_view_mark(definition: str) -> str:
+    """Return the text of a stored view as clients see it."""
+    return definition.removeprefix(_VIEW_MARK)
