@@ -1,0 +1,25 @@
+-- CURRENT_DATE and similar words call their function, although a column has that name.
+CREATE TABLE c (id INT PRIMARY KEY, `current_date` DATE, `current_user` VARCHAR(9), d DATE, KEY (`current_date`));
+INSERT INTO c VALUES (1,'2001-01-02','x',NULL),(2,'2001-01-01','y',NULL);
+SELECT CURRENT_DATE = CURDATE(), `current_date`, c.current_date, current_user = CURRENT_USER() FROM c ORDER BY id;
+SELECT id FROM c WHERE current_date = '2001-01-01';
+SELECT id FROM c WHERE current_date > `current_date` ORDER BY id;
+SELECT id, `current_date` FROM c ORDER BY current_date, id;
+SELECT COUNT(*) FROM c GROUP BY current_date;
+SELECT current_date = CURDATE(), `current_date` FROM c GROUP BY `current_date` ORDER BY 2;
+SELECT `current_date` FROM c GROUP BY `current_date` HAVING current_date > '2002-01-01' ORDER BY 1;
+SELECT id, (SELECT current_date) = CURDATE() FROM c ORDER BY id;
+UPDATE c SET d = current_date WHERE id = 1;
+INSERT INTO c (id) VALUES (2) ON DUPLICATE KEY UPDATE d = current_date;
+SELECT id, d = CURDATE() FROM c ORDER BY id;
+CREATE VIEW cv AS SELECT *, current_date AS today FROM c WHERE current_date > c.current_date;
+SELECT id, today = CURDATE(), `current_date` FROM cv ORDER BY id;
+UPDATE cv SET d = current_date + INTERVAL 1 DAY WHERE id = 1;
+UPDATE c SET `current_date` = '2003-01-01', d = current_date WHERE id = 2;
+SELECT id, DATEDIFF(d, CURDATE()) FROM c ORDER BY id;
+CREATE VIEW cd AS SELECT * FROM (SELECT id, current_date FROM c) x;
+SELECT id, `current_date` = CURDATE() FROM cd ORDER BY id;
+DELETE FROM c WHERE current_date = '2001-01-02';
+SELECT COUNT(*) FROM c;
+CREATE VIEW ce AS SELECT * FROM (SELECT id, current_date > '2010-01-01' FROM c) x;
+SELECT * FROM ce ORDER BY id;

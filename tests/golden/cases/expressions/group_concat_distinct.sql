@@ -1,0 +1,7 @@
+-- GROUP_CONCAT(DISTINCT) compares each argument by its collation.
+CREATE TABLE gc (id INT PRIMARY KEY, a VARCHAR(5), b VARCHAR(5), p VARCHAR(5) COLLATE utf8mb4_general_ci);
+INSERT INTO gc VALUES (1,'a','bc','x'),(2,'ab','c','x '),(3,'A','BC','X'),(4,'a ','bc','y'),(5,NULL,'z',NULL);
+SELECT GROUP_CONCAT(DISTINCT a, b ORDER BY a, b) FROM gc;
+SELECT GROUP_CONCAT(DISTINCT a, b) FROM gc WHERE id < 3;
+SELECT GROUP_CONCAT(DISTINCT p ORDER BY p), GROUP_CONCAT(DISTINCT a ORDER BY a) FROM gc;
+SELECT GROUP_CONCAT(DISTINCT p, '-' ORDER BY p) FROM gc;
