@@ -19,6 +19,8 @@ from aurora_mysql.redo.frames import (
     GONE,
     HEARTBEAT,
     HELLO,
+    MAX_LAG_MS,
+    PRESSURE,
     PROGRESS,
     PROTOCOL_VERSION,
     READ_VIEWS,
@@ -32,7 +34,6 @@ from aurora_mysql.redo.frames import (
 )
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.quorum.layout import Record
-from aurora_mysql.util.gil import yield_gil
 from replicas.lag import LagMeter
 from replicas.writer_sync import WriterSync
 
@@ -134,7 +135,7 @@ class Receiver:
             StorageError: if a record can't be read (too few copies, or damage).
         """
         await self._wait_for_ingestion()
-        assembler = CommitAssembler(yield_gil)
+        assembler = CommitAssembler()
         next_lsn = self._engine.visible_lsn + 1
         while next_lsn <= to_lsn:
             commits, last_lsn = await asyncio.to_thread(self._read, assembler, next_lsn, to_lsn)
@@ -266,15 +267,13 @@ class Receiver:
                     self.sync.handle_answer(has_locked_tables=bool(body))
                 elif kind == TABLES_LOCKED:
                     self.sync.handle_locked_tables()
+                    engine.native.recheck_reads()
                 elif kind == HEARTBEAT:
                     vdl, _, sent_us, self.topology = body
                     self.knows_stored_tables = True  # an older writer names none
                     now_us = time.time_ns() // 1000
                     self.lag.heartbeat(vdl, sent_us, now_us, engine.visible_lsn)
-                    transport.write(
-                        encode_frame(ACK, [engine.visible_lsn, self.lag.lag_ms(now_us), self._cpu_percent()])
-                        + encode_frame(READ_VIEWS, engine.oldest_view_lsn)
-                    )
+                    self._acknowledge(transport, self.lag.lag_ms(now_us))
                 elif kind == READ_VIEWS:
                     self.oldest_views = body
                 elif kind == STORED_TABLES:
@@ -287,6 +286,16 @@ class Receiver:
             await link.serve(handle_frame, _IDLE_TIMEOUT_S)
         finally:
             transport.abort()
+
+    def _acknowledge(self, transport: asyncio.WriteTransport, lag_ms: float | None) -> None:
+        engine = self._engine
+        if lag_ms is not None:
+            engine.native.core.set_recent_until(time.monotonic() + (MAX_LAG_MS - lag_ms) / 1000)
+        transport.write(
+            encode_frame(ACK, [engine.visible_lsn, lag_ms, self._cpu_percent()])
+            + encode_frame(READ_VIEWS, engine.oldest_view_lsn)
+            + encode_frame(PRESSURE, engine.get_pressure())
+        )
 
     async def _decode_in_thread(self, redo: StreamedRedo, records: Sequence[Sequence[Any]], vdl: int) -> None:
         commits = await asyncio.to_thread(redo.assemble, records)
@@ -310,7 +319,7 @@ class StreamedRedo:
 
     def __init__(self, next_lsn: int) -> None:
         self._next_lsn = next_lsn
-        self._assembler = CommitAssembler(yield_gil)
+        self._assembler = CommitAssembler()
 
     def should_use_thread(self, records: Sequence[Sequence[Any]]) -> bool:
         """Return True if :meth:`assemble` should run in a worker thread."""

@@ -15,7 +15,7 @@ from aurora_mysql.binlog.column_format import FieldType, choose_format
 from aurora_mysql.binlog.events import EventType, Rows
 from aurora_mysql.binlog.json_patch import JsonPatch
 from aurora_mysql.binlog.table_map import TableMap, encode_members
-from aurora_mysql.binlog.values import ValueReader, build_codec
+from aurora_mysql.binlog.values import ValueReader, build_reader
 from aurora_mysql.binlog.wire import PARSE_ERRORS, BinlogError, count_bitmap_bytes
 from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.errors import MySQLError
@@ -46,7 +46,7 @@ class RowReader:
         self._table = table
         self._empty_row: list[Any] = [MISSING] * len(table.columns)
         self._columns = [
-            (table.position[column.name.lower()], build_codec(column.type, column_format).read)
+            (table.position[column.name.lower()], build_reader(column.type, column_format))
             for column, column_format in zip(table.user_columns, table_map.formats, strict=True)
         ]
         self._json_positions = [

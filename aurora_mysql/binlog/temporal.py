@@ -30,10 +30,6 @@ def join_date(fields: int) -> date | ZeroDate:
         return _make_zero_date(year, month, day)
 
 
-def split_date(value: date | ZeroDate) -> int:
-    return value.year << 9 | value.month << 5 | value.day
-
-
 def join_time(fields: int, microseconds: int) -> timedelta:
     if fields < 0 or microseconds < 0:
         return -join_time(abs(fields), abs(microseconds))
@@ -68,10 +64,6 @@ def split_datetime(value: datetime | ZeroDate) -> tuple[int, int]:
 
 def join_timestamp(seconds: int, microseconds: int) -> datetime | ZeroDate:
     return _EPOCH.replace(microsecond=microseconds) + seconds * _SECOND if seconds or microseconds else ZERO_DATETIME
-
-
-def split_timestamp(value: datetime | ZeroDate) -> tuple[int, int]:
-    return (0, 0) if isinstance(value, ZeroDate) else ((value - _EPOCH) // _SECOND, value.microsecond)
 
 
 def split_fraction(packed: int, fraction_bits: int) -> tuple[int, int]:

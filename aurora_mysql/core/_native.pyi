@@ -1,4 +1,5 @@
 from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
 from typing import IO, Any, Literal, TypeAlias, final, overload
 
 _Row: TypeAlias = tuple[Any, ...]
@@ -9,8 +10,10 @@ _Owner: TypeAlias = tuple[int, int]
 _Mark: TypeAlias = tuple[int, int]
 #: A normalized key, the committed row, the new or the deleted row, and whether it is deleted.
 _Change: TypeAlias = tuple[_Row, _Row | None, _Row, bool]
-#: The new rows, their old values in the format of `RowsBefore.upserts`, and the deleted rows.
-_NetChanges: TypeAlias = tuple[list[_Row], list[_Row | None], list[_Row]]
+#: The new rows, their old values as in `RowsBefore.upserts`, the deleted rows, and `TableChange.transactions`.
+_NetChanges: TypeAlias = tuple[Rows, Rows | None, Rows, bytes]
+#: The type, the body and the flags of a binary log event.
+_Event: TypeAlias = tuple[int, bytes, int]
 #: None for the text itself; a weight table, whether it pads and has plain ASCII; `TableCollation.describe`; or the
 #: replacement of each character.
 _Rules: TypeAlias = tuple[WeightTable, bool, bool] | _Row | dict[str, str] | None
@@ -68,8 +71,11 @@ def register_zero_dates(zero_date: type[Any], decode: Callable[[int, int | None]
 
 @final
 class Rows(Sequence[_Row]):
-    """Holds the encoded rows that a scan found. Each access creates new tuples."""
+    """Holds encoded rows, and creates their tuples on demand. Among before-images, an entry may be None."""
 
+    size_bytes: int
+
+    def __init__(self, rows: Iterable[_Row | None]) -> None: ...
     def __len__(self) -> int: ...
     @overload
     def __getitem__(self, index: int) -> _Row: ...
@@ -77,6 +83,81 @@ class Rows(Sequence[_Row]):
     def __getitem__(self, index: slice) -> Rows: ...
     def column(self, position: int) -> list[Any]: ...
     def take(self, numbers: Sequence[int]) -> Rows: ...
+    def build_arrays(self, types: str) -> list[tuple[list[bytes], bool]]:
+        """Return each column's Arrow buffers, and whether it has irregular dates. `types` is JSON for `ArrowType`."""
+
+@final
+class Projection:
+    """Selects values by position. A part's function normalizes them, unless the part's collation can."""
+
+    def __init__(self, parts: Sequence[tuple[int, Collation | None, Callable[[Any], Any] | None]]) -> None: ...
+    def select(self, rows: Iterable[_Row]) -> Rows: ...
+    def extend(self, rows: Iterable[_Row]) -> Rows:
+        """Append the selected values to each row."""
+
+def encode_change(change: Any) -> bytes:
+    """Encode a `TableChange`, in which bytes stand for an Arrow stream. Raise TypeError for an unstorable value."""
+
+def decode_changes(body: bytes) -> tuple[int, list[tuple[Any, ...]], bytes]:
+    """Return a record's time, the fields of its changes, and the rest as a msgpack pair. Raise ValueError."""
+
+@final
+class NetChange:
+    """Coalesces one table's changes. The projections give the normalized keys of its rows and of its deletes."""
+
+    def __init__(self, of_rows: Projection, of_deletes: Projection) -> None: ...
+    def add(self, change: Any) -> int:
+        """Add a `TableChange`, and return the number of rows so far."""
+    def merge(self) -> tuple[Rows, Rows]:
+        """Return the keys that may be stored already, and the rows to insert after deleting those."""
+
+def frame_event(event: _Event, time_us: int, server_id: int, end_position: int, has_checksum: bool) -> bytes: ...
+
+@final
+class RowEncoder:
+    """Holds the fields of `Table` in `core/native/src/binlog/transactions.rs`."""
+
+    def __init__(
+        self,
+        columns: Sequence[tuple[int, str, Callable[[str], bytes | None] | None]],
+        bodies: tuple[bytes, bytes, bytes],
+        unique: Sequence[Projection],
+        arrays: Sequence[int],
+    ) -> None: ...
+    def encode_images(self, rows: Iterable[_Row]) -> bytes: ...
+
+@final
+class RowTransactions:
+    """Holds a commit's transactions, from the upserts, old values, deleted rows and numbers of its changes."""
+
+    def __init__(self, tables: Sequence[tuple[RowEncoder, Sequence[tuple[Any, Any, Any, bytes | None]]]]) -> None: ...
+    def __len__(self) -> int: ...
+
+@final
+class EventWriter:
+    """Continues a binary log. `end` and `file` have the offset and the GTID of its end and of its file's start."""
+
+    offset: int
+    next_gtid: int
+
+    def __init__(
+        self,
+        uuid: bytes,
+        server_version: int,
+        end: tuple[int, int],
+        file: tuple[int, int],
+        begin: _Event,
+        commit: _Event,
+    ) -> None: ...
+    def start_file(self, magic: bytes) -> None: ...
+    def add_event(self, event: _Event, time_us: int, server_id: int) -> None: ...
+    def add_transaction(
+        self, events: Sequence[_Event], time_us: int, server_id: int, commit_time_us: int, is_ddl: bool
+    ) -> None:
+        """Add a GTID event, and then `events`."""
+    def add_rows(self, rows: RowTransactions, time_us: int, server_id: int) -> None: ...
+    def take_chunks(self, takes_last: bool) -> list[tuple[int, int, bytes]]:
+        """Remove the chunks, and return their offsets, first GTIDs and events. The last one may not be full."""
 
 @final
 class Counters:
@@ -100,15 +181,25 @@ class Core:
     def __init__(self, counters: Counters, threads: int) -> None: ...
     def fileno(self) -> int:
         """Return a descriptor that becomes readable when there are commits, records or sessions to take."""
-    def poll(self) -> tuple[list[int], list[int], list[int]]:
-        """Reset the descriptor. Return the sessions to take back, the owners whose waits have ended, and the
-        transactions whose watched read views have ended."""
+    def poll(self) -> tuple[list[int], list[int], list[int], list[tuple[int, int]]]:
+        """Reset the descriptor. Return the sessions to take back, the owners whose waits have ended, the transactions
+        whose watched read views have ended, and the sessions and tickets of the reads that need a SYNC."""
     def stop(self) -> None: ...
     def publish(self, visible_lsn: int, allows_views: bool, is_writer: bool, is_write_guarded: bool) -> None: ...
     def publish_table(self, id: int, table: Table | None) -> None:
         """Make a table readable or unreadable. A readable table must have every visible commit."""
     def set_deadline(self, monotonic_s: float) -> None:
         """Decline all statements after this time."""
+    def set_table_locks(self, has_table_locks: bool) -> None: ...
+    def set_recent_until(self, monotonic_s: float) -> None:
+        """Until this time, let routed reads run whose sessions accept old data."""
+    def keep_commit_mark(self, file: IO[bytes], token: int) -> None: ...
+    def follow_commit_mark(self, path: Path) -> None:
+        """Open the mark that a file names. This waits for the disk, and raises OSError."""
+    def find_newest_lsn(self) -> int | None:
+        """Return an LSN that includes every acknowledged commit, if the writer's commit mark proves one."""
+    def resume_reads(self, reads: Sequence[tuple[int, int]]) -> None:
+        """Continue the reads with these tickets. Ticket 0 makes a session's read prove its freshness again."""
     def get_horizon_lsn(self) -> int: ...
     def list_views_before(self, lsn: int) -> list[tuple[int, int]]:
         """Return the transaction id and the LSN of each older read view."""
@@ -117,8 +208,11 @@ class Core:
     def list_transactions(self) -> list[Transaction]: ...
     def list_writers(self, table: int) -> list[Transaction]:
         """Return the transactions that may have uncommitted rows in a table."""
-    def take_commits(self) -> tuple[list[int], float, list[tuple[int, _NetChanges]]]:
-        """Return the next group's sessions, total queue time and changes. Later, finish it or take another one."""
+    def take_commits(self) -> tuple[list[int], float, int, list[tuple[int, _NetChanges]]]:
+        """Return the next group's sessions, total queue time, number of transactions with an effect, and changes.
+
+        Later, finish the group or take another one.
+        """
     def clear_commits(self) -> list[int]:
         """Empty the commit queue, and return its sessions, which Python must take back."""
     def finish_commits(self, sessions: Sequence[int], lsn: int) -> list[tuple[int, bytes]]:
@@ -215,7 +309,7 @@ class TableWrites:
         """Add a slice of the rows that an index lacks, and return True if it is now up to date."""
     def list_rows(self, start: int, count: int) -> list[tuple[_Row, bool]]:
         """Return rows in the order of their first writes, each with whether it is deleted."""
-    def list_net_changes(self, start: int, count: int) -> _NetChanges: ...
+    def list_net_changes(self, start: int, count: int) -> _NetChanges | None: ...
     def list_batches(self) -> list[Any]: ...
     def add_batch(self, batch: object, row_count: int) -> None: ...
     def expand_batch(self, changes: Sequence[_Change], rest: tuple[object, int] | None) -> None:
@@ -262,7 +356,7 @@ class Session:
         """Return the last id, and each changed statement's id, its tag if it is new, and its types unless closed."""
     def bind_prepared(self, id: int, text: PreparedText, types: bytes) -> None: ...
     def unbind_prepared(self, id: int) -> None: ...
-    def execute(self, command: bytes) -> bytes | None:
+    def execute(self, command: bytes, is_replicated_read: bool) -> bytes | None:
         """Return the response, which is empty if the command waits. Return None if Python must run the command."""
     def try_keep_waiting(self) -> bool:
         """Decline all new commands because the catalog has changed. Return True if a command waits for a lock."""
@@ -270,7 +364,7 @@ class Session:
         """Return the id of the transaction if the command waits for a lock, and None if it waits for its commit."""
     def resume(self) -> bytes | None:
         """Continue a command that waits for a lock, and return as :meth:`execute` does."""
-    def lend_socket(self, socket: Any, tls: TlsSession | None) -> None:
+    def lend_socket(self, socket: Any, tls: TlsSession | None, link: _Row | None) -> None:
         """Serve the socket on a worker thread until :meth:`leave`. Raises OSError without a thread or descriptor."""
     def get_activity(self) -> tuple[float, _Row | None]:
         """Return the age of the last command, and its record if it is waiting."""
@@ -535,3 +629,79 @@ class JournalThread:
         done: Callable[[str | None, bytes | None], object],
     ) -> None:
         """Start a write. The first item of each of `writes` has a `CopyFiles` as its attribute `handle`."""
+
+@final
+class InodeThread:
+    def __init__(self, completions: JournalCompletions) -> None: ...
+    def submit(self, paths: Sequence[Path], done: Callable[[None, bytes], object]) -> None:
+        """Look up the paths' inode numbers. Raises OSError if another lookup is waiting."""
+
+def is_query(text: bytes) -> bool: ...
+def is_kill(text: bytes) -> bool: ...
+def ends_transaction(text: bytes) -> bool: ...
+def ends_lost_transaction(text: bytes) -> bool:
+    """Return True for ROLLBACK of a whole transaction, XA COMMIT and XA ROLLBACK."""
+
+def is_worth_reader(text: bytes) -> bool:
+    """Return False for a query that needs the writer, or reads only the session's own state."""
+
+def may_commit(payload: bytes, text: bytes, autocommit: bool, in_transaction: bool) -> bool:
+    """Return True unless the command certainly makes nothing durable."""
+
+@final
+class SharedState:
+    """Holds a routed session's state as of its last completed command. `flags` are those of the last report."""
+
+    lsn: int
+    flags: int
+    counters: tuple[int, int, int]
+
+    def set_counters(self, counters: tuple[int, int, int]) -> None: ...
+    def get(self, key: str) -> bytes | None: ...
+    def get_text(self, payload: bytes) -> bytes:
+        """Return the beginning of the SQL text that a command runs or prepares, or b"" if it has none."""
+    def close_statement(self, payload: bytes) -> None: ...
+    def may_be_read(self, payload: bytes, writer: StateCopy | None, reader: StateCopy | None) -> bool:
+        """Return True if a reader should be asked to run the command."""
+
+@final
+class StateCopy:
+    """Tracks how much of the state one instance has, and that instance's last report."""
+
+    flags: int
+    isolation: str | None
+    #: The session has a transaction or other state that exists only on this instance.
+    is_pinned: bool
+    is_same_login: bool
+
+    def __init__(self, state: SharedState) -> None: ...
+    def catch_up(self) -> dict[str, bytes | None]:
+        """Return the changes that the instance lacks, and assume that it gets them."""
+    def publish(self, changes: dict[str, bytes | None] | None) -> None:
+        """Record changes that the instance has made. It must have caught up before it made them."""
+    def record(self, body: bytes) -> None:
+        """Record the report in a DONE frame. Raises ValueError if it is malformed."""
+    def encode_command(self, payload: bytes, options: int, read_only_isolation: str | None) -> bytes:
+        """Return the frame of a command, with the changes that the instance lacks."""
+
+@final
+class Relay:
+    """Runs a thread that relays routed sessions. `core/types.py` names the fields of the tuples."""
+
+    def __init__(self, slow_read_s: float) -> None: ...
+    def fileno(self) -> int:
+        """Return a descriptor that becomes readable when sessions have stopped."""
+    def close(self) -> None: ...
+    def outdate_routes(self) -> None: ...
+    def lend(
+        self,
+        id: int,
+        client: tuple[Any, TlsSession | None],
+        writer: tuple[Any, StateCopy],
+        reader: tuple[Any, StateCopy] | None,
+        options: _Row,
+    ) -> None: ...
+    def list_stopped(self) -> list[int]: ...
+    def list_activity(self) -> list[tuple[int, float, int, int]]:
+        """Return each session's id, its idle time, and its numbers of statements on the writer and on the reader."""
+    def take_back(self, id: int) -> _Row: ...

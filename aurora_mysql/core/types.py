@@ -38,6 +38,40 @@ class SessionOptions(NamedTuple):
     tracks_transactions: bool
 
 
+class LinkOptions(NamedTuple):
+    """What the core needs to serve a router's link. `session/link.rs` explains the fields."""
+
+    consistency: str
+    fixed_flags: int
+    settings: tuple[bytes, bytes]
+
+
+class RelayOptions(NamedTuple):
+    """The router's decisions for a session that a relay thread serves."""
+
+    #: Whether reads go to the session's reader or to the writer. None if a session on a reader must be opened first.
+    reads_on_reader: bool | None
+    route_valid_s: float
+    max_command_bytes: int
+    is_writer_local: bool
+
+
+class RelayDeparture(NamedTuple):
+    """The state of a routed session that has left its relay thread. Each socket has its unread and unsent bytes."""
+
+    client: tuple[bytes, bytes]
+    writer: tuple[bytes, bytes]
+    reader: tuple[bytes, bytes] | None
+    #: The command that an instance has, whether that is the reader, its options, `has_started` and `has_answered`.
+    running: tuple[bytes, bool, int, bool, bool] | None
+    #: The time since that command began, or else since the last one ended.
+    age_s: float
+    is_broken: bool
+    commands: int
+    statements_on_writer: int
+    statements_on_reader: int
+
+
 class WriterOptions(NamedTuple):
     """The session state that the row writer depends on."""
 
@@ -109,6 +143,9 @@ class NativeCounts(NamedTuple):
     sent_bytes: int
     parallel_statements: int
     latch_wait_ns: int
+    #: The routed reads that have waited for redo, and their total time.
+    read_waits: int
+    read_wait_us: int
 
 
 class LockEntry(NamedTuple):
@@ -165,7 +202,7 @@ class Departure(NamedTuple):
     commit: tuple[bytes, _Row] | None
     #: The error number and the record of a statement whose lock wait has failed. It has no response yet.
     failed: tuple[int, _Row] | None
-    #: Decrypted packets whose commands have had no effect.
+    #: Decrypted packets, or a link's frames, whose commands have had no effect.
     unread: bytes
     #: Bytes that the socket has not taken.
     unsent: bytes

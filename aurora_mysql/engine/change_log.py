@@ -88,7 +88,7 @@ class ChangeLog:
         return NetRows(list(filter(None, first.values())), list(filter(None, last.values())))
 
     def _decode(self, commits: Sequence[tuple[int, list[bytes]]]) -> Iterator[TableChange]:
-        assembler = CommitAssembler(yield_gil)
+        assembler = CommitAssembler()
         for number, (last_lsn, parts) in enumerate(commits, 1):
             for lsn, part in enumerate(parts, last_lsn - len(parts) + 1):
                 if (commit := assembler.feed(Record(lsn, 0, lsn == last_lsn, part))) is not None:

@@ -186,12 +186,14 @@ class Engine(EngineState):
             self._publish()
 
     def _handle_durable(self, items: list[InFlight]) -> None:
+        earlier_rows = self.apply_queue.pending_rows
         for item in items:
             commit = item.commit
             if commit.counters:
                 self.auto_increment.record_commit(commit)
             self.apply_queue.add(commit)
         self.row_store.install([item.commit for item in items])
+        self.throttle.add(self.apply_queue.pending_rows - earlier_rows, self.get_pressure(), time.monotonic())
         self.change_logs.add(items)
         self._make_visible(items[-1].commit)
         if self.on_durable is not None:

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from operator import itemgetter
 from typing import Any
 
 from aurora_mysql.catalog.duckdb_schema import key_collation, needs_collation_key, physical_key
 from aurora_mysql.catalog.model import HIDDEN_KEY, Index, Table
+from aurora_mysql.core._native import Collation, Projection
+from aurora_mysql.engine.ordering import load_collation
 from aurora_mysql.redo.record import KeyValues, Row
 
 INTEGER_TYPES = frozenset(("tinyint", "smallint", "mediumint", "int", "bigint"))
@@ -26,11 +29,13 @@ class TableKeys:
     `row_key` maps a row to its key, and `values_key` maps key column values to it. `unique` maps an index name to a
     function that returns a row's value in that index, or None if a part is NULL. `is_integer` means that the key is one
     integer column. `number_kinds` says how each column of the key stores a number, unless all would store an integer.
+    `key_columns` selects the key's stored values from many rows.
     """
 
     __slots__ = (
         "has_hidden_key",
         "is_integer",
+        "key_columns",
         "key_values",
         "number_kinds",
         "row_key",
@@ -49,6 +54,7 @@ class TableKeys:
         self.number_kinds = kinds if "decimal" in kinds or "float" in kinds else []
         self.values_key = make_normalizer(table, table.key_columns)
         self.key_values = make_picker(positions)
+        self.key_columns = Projection([(position, None, None) for position in positions])
         plain = not any(needs_collation_key(table.columns[p]) for p in positions)
         if plain:
             self.row_key: Callable[[Row], Key] = self.key_values
@@ -93,6 +99,32 @@ def make_normalizer(table: Table, columns: Sequence[str]) -> Callable[[Sequence[
         return tuple(v if fold is None else physical_key(v, fold) for v, fold in zip(values, folds, strict=True))
 
     return normalise
+
+
+def project_normalized(
+    table: Table, positions: Sequence[int], *, is_whole_row: bool = True, prefixes: Sequence[int | None] = ()
+) -> Projection:
+    """Return the projection to the normalized values of the columns at `positions`, cut to their `prefixes`.
+
+    Its input is whole rows, or else only the values of those columns.
+    """
+    parts: list[tuple[int, Collation | None, Callable[[Any], Any] | None]] = []
+    for number, position in enumerate(positions):
+        column, source = table.columns[position], position if is_whole_row else number
+        collation, length = key_collation(table, column), prefixes[number] if prefixes else None
+        normalize = partial(physical_key, collation=collation) if needs_collation_key(column) else None
+        if length is not None:
+            parts.append((source, None, partial(_normalize_prefix, length, normalize)))
+        elif normalize is not None and collation and collation == column.type.collation:
+            parts.append((source, load_collation(collation), normalize))
+        else:
+            parts.append((source, None, normalize))
+    return Projection(parts)
+
+
+def _normalize_prefix(length: int, normalize: Callable[[Any], Any] | None, value: Any) -> Any:
+    value = value[:length] if isinstance(value, str | bytes) else value
+    return value if normalize is None else normalize(value)
 
 
 def unique_key_function(table: Table, index: Index) -> Callable[[Row], Key | None]:

@@ -40,19 +40,25 @@ class NativeCommits:
         self._loop = asyncio.get_running_loop()
         self._group: _Group | None = None
         self._timer: asyncio.TimerHandle | None = None
+        self._pause: asyncio.TimerHandle | None = None
         #: Called whenever the core may have queued statement records.
         self.on_records: Callable[[], None] = lambda: None
         self._loop.add_reader(self._core.fileno(), self._poll)
 
     def close(self) -> None:
         self._loop.remove_reader(self._core.fileno())
+        if self._pause is not None:
+            self._pause.cancel()
         self._core.stop()
 
     def submit(self) -> None:
-        """Log the queued transactions, unless a group is in flight."""
-        if self._group is not None:
+        """Log the queued transactions, unless a group is in flight or the throttle delays them."""
+        if self._group is not None or self._pause is not None:
             return
         engine, log = self._engine, self._engine.log
+        if delay_s := engine.throttle.get_delay_s(time.monotonic()):
+            self._pause = self._loop.call_later(delay_s, self._end_pause)
+            return
         if log is None or not engine.can_commit_now:
             self._sessions.take_back(self._core.clear_commits())  # Python repeats their commands, and waits or fails
             return
@@ -62,15 +68,21 @@ class NativeCommits:
             self._sessions.on_failure(error)
             raise
 
+    def _end_pause(self) -> None:
+        self._pause = None
+        self.submit()
+
     def _log_group(self, log: CommitLog) -> None:
         engine = self._engine
-        sessions, queued_s, tables = self._core.take_commits()
+        sessions, queued_s, count, tables = self._core.take_commits()
         if not sessions:
             return
-        changes = []
-        for table_id, rows in tables:
-            changes.append(build_change(engine.keys_of(engine.catalog.tables_by_id[table_id]), *rows))
-        commit = Commit(changes=changes, counters=engine.auto_increment.unlogged_counters([t[0] for t in tables]))
+        changes, definitions, is_split = [], engine.catalog.tables_by_id, count > 1 and log.binlog is not None
+        for table_id, (upserts, old_values, deleted, transactions) in tables:
+            keys = engine.keys_of(definitions[table_id])
+            changes.append(build_change(keys, upserts, old_values, deleted, transactions if is_split else None))
+        counters = engine.auto_increment.unlogged_counters([table[0] for table in tables])
+        commit = Commit(changes=changes, counters=counters, gtid_count=count)
         group = self._group = _Group(sessions, commit)
         if self._timer is None:
             self._timer = self._loop.call_later(_MAX_WAIT_S, self._check_progress, group)
@@ -84,10 +96,12 @@ class NativeCommits:
         self._group.taken_back.append((transaction, done))
 
     def _poll(self) -> None:
-        returned, woken, ended_views = self._core.poll()
+        returned, woken, ended_views, waiting_reads = self._core.poll()
         self._sessions.take_back(returned)
         self._engine.locks.wake(woken)
         self._engine.read_views.release_ended(ended_views)
+        if waiting_reads:
+            self._sessions.on_waiting_reads(waiting_reads)
         self.submit()
         self.on_records()
 

@@ -32,6 +32,8 @@ class NativeSessions:
         self.on_failure = on_failure
         self.clients: dict[int, NativeClient] = {}
         self.lent_sockets = 0
+        #: Receives the routed reads that need a SYNC, with their tickets.
+        self.on_waiting_reads: Callable[[list[tuple[int, int]]], None] = lambda _: None
 
     def take_back(self, session_ids: Iterable[int]) -> None:
         """Let Python serve sessions again. Ids of sessions that it serves already are ignored."""
@@ -49,6 +51,10 @@ class NativeSessions:
     def take_back_unless_waiting(self) -> None:
         """Take the sessions back before the catalog changes, except those that would lose their place in a queue."""
         self.take_back([session_id for session_id, client in self.clients.items() if not client.try_keep_waiting()])
+
+    def recheck_reads(self) -> None:
+        """Let running reads finish, and have the routed reads that have not started prove their freshness again."""
+        self.core.resume_reads([(session_id, 0) for session_id in self.clients])
 
     def refresh_activity(self) -> None:
         for client in self.clients.values():

@@ -20,7 +20,7 @@ class EngineOptions:
         row_store_bytes: memory for the row store's page cache and memtables (`innodb_buffer_pool_size`).
         plan_cache_bytes: size of the caches of plans and statement texts.
         cache_file_bytes: size limit of the row store's file; 0 keeps the file in memory.
-        dirty_rows_limit: unapplied rows above which commits are throttled.
+        dirty_rows_limit: unapplied rows above which commits wait. They are throttled from half of this.
         apply_interval_s: how long a commit waits for the applier if no query needs it. A few times longer under
             heavy writes without DuckDB reads.
         apply_soon_rows: unapplied rows that start a batch early. Large batches are cheaper, but reads must overlay

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import os
+import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -34,6 +36,7 @@ from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.row_store import RowStore
+from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, Throttle
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
@@ -95,6 +98,8 @@ class EngineState:
         self.locks = LockManager(self.native.core)
         self.global_read_lock = GlobalReadLock(self.locks)
         self.change_logs = ChangeLogs()
+        self.throttle = Throttle()
+        self.get_reader_pressure: Callable[[], float] = lambda: 0.0
         self._keys: dict[int, TableKeys] = {}
         self._layouts: dict[int, ArrowLayout] = {}
         self._log: CommitLog | None = None
@@ -172,6 +177,17 @@ class EngineState:
         if self._log is None or not self._log.accepts_without_waiting or self.write_guard is not None:
             return False
         return self.apply_queue.has_capacity and not self.global_read_lock.is_requested
+
+    def get_pressure(self) -> float:
+        """Return the largest backlog of DuckDB, the row store and the readers, as a share of its limit."""
+        of_readers = min(self.get_reader_pressure(), MAX_READER_PRESSURE)
+        return max(self.apply_queue.pressure, self.row_store.file.pressure, of_readers)
+
+    async def wait_to_commit(self) -> None:
+        """Wait for the throttle, and until the applier's queue has room."""
+        if delay_s := self.throttle.get_delay_s(time.monotonic()):
+            await asyncio.sleep(delay_s)
+        await self.apply_queue.wait_for_capacity()
 
     def set_write_guard(self, guard: Callable[[ClientSession], None] | None) -> None:
         self.write_guard = guard

@@ -2,6 +2,7 @@
 
 A record is a 2-byte header (format, flags) and a body. A large commit is split into parts, whose headers also have the
 part's number and the number of parts. The joined body is msgpack, compressed with zstd if that saves space.
+The native core encodes and decodes the rows.
 """
 
 from __future__ import annotations
@@ -13,13 +14,14 @@ from typing import Any
 import msgpack
 import zstandard
 
+from aurora_mysql.core._native import decode_changes, encode_change
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.redo.archive import unarchive
 from aurora_mysql.redo.catalog_codec import decode_delta, encode_delta
-from aurora_mysql.redo.column_codec import COLUMNAR_ROWS, pack_columns, unpack_columns
 from aurora_mysql.redo.column_rows import (
     ColumnRows,
     ColumnsBefore,
+    is_columnar,
     pack_arrow,
     pack_before,
     unpack_arrow,
@@ -38,7 +40,6 @@ from aurora_mysql.redo.header import (
     StoredRecord,
 )
 from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange
-from aurora_mysql.redo.values import pack_value, unpack_value
 
 #: Largest record body by default (bytes).
 PART_BYTES = 4 << 20
@@ -46,14 +47,10 @@ PART_BYTES = 4 << 20
 #: Bodies below this are never compressed (bytes).
 COMPRESS_FROM_BYTES = 1024
 
-#: A packer is replaced after a larger body, to free its buffer.
-_MAX_PACKER_BYTES = 4 << 20
-
-#: Bodies of at least this size are decoded one change at a time.
-_STREAM_FROM_BYTES = 256 << 10
+#: A record with a body of at least this size is decoded off the event loop.
+_LARGE_BODY_BYTES = 256 << 10
 
 _PLAIN_HEAD = bytes((FORMAT, 0))
-_packb = msgpack.packb
 #: The msgpack header of the body, an array of four.
 _ARRAY_OF_4 = b"\x94"
 
@@ -66,13 +63,9 @@ class _Contexts(threading.local):
     """Per-thread codec state, because zstd contexts can't be shared between threads."""
 
     def __init__(self) -> None:
-        self.renew_packer()
+        self.packer = msgpack.Packer()
         self.compressor = zstandard.ZstdCompressor(level=1, write_content_size=False)
         self.decompressor = zstandard.ZstdDecompressor()
-
-    def renew_packer(self) -> None:
-        """Replace the packer, whose buffer stays as large as its largest body."""
-        self.pack: Callable[[Any], bytes] = msgpack.Packer(default=pack_value).pack
 
 
 _contexts = _Contexts()
@@ -86,41 +79,17 @@ def encode_changes(changes: Sequence[TableChange], pause: Callable[[], None] = _
     Raises:
         TypeError: a row contains a value that is not a storage value.
     """
-    # One change per call: the C encoder can't be interrupted, and an instance that misses heartbeats counts as hung.
-    packed: list[bytes] = []
-    for change in _to_packable(changes):
-        pause()
-        packed.append(_packb(change, default=pack_value))
-        pause()
-    head: bytes = msgpack.Packer().pack_array_header(len(packed))
-    return head + b"".join(packed)
-
-
-def _to_packable(changes: Sequence[TableChange]) -> Iterator[tuple[Any, ...]]:
+    packed: list[bytes] = [_contexts.packer.pack_array_header(len(changes))]
     for change in changes:
-        upserts: Any = change.upserts
-        columns: Any = None
-        bulk = True
-        if type(upserts) is ColumnRows:
-            upserts, columns = None, pack_arrow(upserts)
-        elif len(upserts) > COLUMNAR_ROWS:
-            upserts, columns = None, pack_columns(upserts)
-        else:
-            bulk = False
-        if change.before is not None:
-            old, deleted_rows = change.before.upserts, change.before.deletes
-            deletes = change.deletes
-            if type(old) is ColumnsBefore or type(deletes) is ColumnRows:
-                old, deletes, deleted_rows = (
-                    _pack_if_columnar(old),
-                    _pack_if_columnar(deletes),
-                    _pack_if_columnar(deleted_rows),
-                )
-            yield change.table_id, upserts, deletes, columns, (old, deleted_rows)
-        elif bulk:
-            yield change.table_id, None, change.deletes, columns
-        else:
-            yield change.table_id, upserts, change.deletes
+        pause()
+        packed.append(encode_change(_pack_columns(change) if is_columnar(change) else change))
+    return b"".join(packed)
+
+
+def _pack_columns(change: TableChange) -> TableChange:
+    """Return the change with an Arrow stream in place of each columnar part."""
+    before = change.before and RowsBefore(*map(_pack_if_columnar, (change.before.upserts, change.before.deletes)))
+    return TableChange(change.table_id, _pack_if_columnar(change.upserts), _pack_if_columnar(change.deletes), before)
 
 
 def _pack_if_columnar(rows: Any) -> Any:
@@ -152,14 +121,9 @@ def encode_commit(commit: Commit, changes: bytes | None = None, *, part_bytes: i
         if commit.schema.before is not None:
             schema += (encode_delta(commit.schema.before),)
             flags |= FLAG_BEFORE
-    body: bytes
-    if changes is None:
-        body = _contexts.pack((commit.commit_time_us, list(_to_packable(commit.changes)), commit.counters, schema))
-        if len(body) > _MAX_PACKER_BYTES:
-            _contexts.renew_packer()
-    else:
-        tail = _packb(commit.counters, default=pack_value) + _packb(schema, default=pack_value)
-        body = b"".join((_ARRAY_OF_4, _packb(commit.commit_time_us), changes, tail))
+    pack, changes = _contexts.packer.pack, changes or encode_changes(commit.changes)
+    tail = pack(commit.counters) + (pack(None) if schema is None else msgpack.packb(schema))
+    body = b"".join((_ARRAY_OF_4, pack(commit.commit_time_us), changes, tail))
     commit.size_bytes = len(body)
     # Arrow buffers were already compressed, on another thread.
     if len(body) >= COMPRESS_FROM_BYTES and not flags & (FLAG_ARROW | FLAG_ARROW_BEFORE):
@@ -176,8 +140,8 @@ def encode_commit(commit: Commit, changes: bytes | None = None, *, part_bytes: i
     ]
 
 
-def decode_body(flags: int, body: bytes, pause: Callable[[], None] = _no_pause) -> Commit:
-    """Decode a complete body. `pause` is called between the changes of a large one.
+def decode_body(flags: int, body: bytes) -> Commit:
+    """Decode a complete body.
 
     Raises:
         CorruptRecordError: it is malformed.
@@ -189,13 +153,9 @@ def decode_body(flags: int, body: bytes, pause: Callable[[], None] = _no_pause) 
             if len(raw) != length:
                 raise CorruptRecordError("a compressed record has another length than it says")
             body = raw
-        if len(body) < _STREAM_FROM_BYTES:
-            commit_time_us, packed_changes, counters, schema = msgpack.unpackb(
-                body, ext_hook=unpack_value, use_list=False, strict_map_key=False
-            )
-            changes = [_decode_change(packed) for packed in packed_changes]
-        else:
-            commit_time_us, changes, counters, schema = _unpack_stepwise(body, pause)
+        commit_time_us, packed_changes, tail = decode_changes(body)
+        changes = [_build_change(*packed) for packed in packed_changes]
+        counters, schema = msgpack.unpackb(tail, strict_map_key=False)
         change = None
         if schema is not None:
             delta, statements = schema[:2]
@@ -215,59 +175,29 @@ def is_large_record(payload: bytes) -> bool:
     length = len(payload)
     if length >= 2 + RAW_LENGTH.size and payload[1] & (FLAG_ZSTD | FLAG_PARTIAL) == FLAG_ZSTD:
         (length,) = RAW_LENGTH.unpack_from(payload, 2)
-    return length >= _STREAM_FROM_BYTES
+    return length >= _LARGE_BODY_BYTES
 
 
-def _unpack_stepwise(body: bytes, pause: Callable[[], None]) -> tuple[int, list[TableChange], dict[int, int], Any]:
-    """Decode a large body one change at a time, so that no call into the C decoder takes long."""
-    unpacker = msgpack.Unpacker(
-        ext_hook=unpack_value, use_list=False, strict_map_key=False, max_buffer_size=len(body) + 1
-    )
-    unpacker.feed(body)
-    if unpacker.read_array_header() != 4:
-        raise CorruptRecordError("a record's body has another number of parts")
-    commit_time_us = unpacker.unpack()
-    changes: list[TableChange] = []
-    for _ in range(unpacker.read_array_header()):
-        packed = unpacker.unpack()
-        pause()
-        changes.append(_decode_change(packed))
-        pause()
-    counters, schema = unpacker.unpack(), unpacker.unpack()
-    if unpacker.tell() != len(body):
-        raise CorruptRecordError("a record's body has trailing bytes")
-    return commit_time_us, changes, counters, schema
-
-
-def _decode_change(packed: Sequence[Any]) -> TableChange:
-    if len(packed) == 3:
-        table_id, upserts, deletes = packed
-        return TableChange(table_id, upserts, deletes)
-    table_id, upserts, deletes, columns = packed[:4]
-    before = None
-    if len(packed) > 4 and packed[4] is not None:
-        old, deleted_rows = packed[4]
-        before = RowsBefore(
-            unpack_before(old) if isinstance(old, bytes) else old,
-            unpack_arrow(deleted_rows) if isinstance(deleted_rows, bytes) else deleted_rows,
+def _build_change(
+    table_id: int, upserts: Any, deletes: Any, before: tuple[Any, Any] | None, transactions: bytes | None
+) -> TableChange:
+    """Return the change for a result of `decode_changes`, in which bytes are an Arrow stream."""
+    rows_before = None
+    if before is not None:
+        old, deleted = before
+        rows_before = RowsBefore(
+            unpack_before(old) if type(old) is bytes else old,
+            unpack_arrow(deleted) if type(deleted) is bytes else deleted,
         )
-    if isinstance(deletes, bytes):
-        deletes = unpack_arrow(deletes)
-    if isinstance(columns, bytes):
-        upserts = unpack_arrow(columns)
-    elif columns is not None:
-        upserts = unpack_columns(columns)
-    return TableChange(table_id, upserts, deletes, before)
+    upserts = unpack_arrow(upserts) if type(upserts) is bytes else upserts
+    deletes = unpack_arrow(deletes) if type(deletes) is bytes else deletes
+    return TableChange(table_id, upserts, deletes, rows_before, transactions)
 
 
 class CommitAssembler:
-    """Assembles commits from records fed in LSN order. Call :meth:`reset` after a gap or a reconnect.
+    """Assembles commits from records fed in LSN order. Call :meth:`reset` after a gap or a reconnect."""
 
-    `pause` is passed to :func:`decode_body`.
-    """
-
-    def __init__(self, pause: Callable[[], None] = _no_pause) -> None:
-        self._pause = pause
+    def __init__(self) -> None:
         self._parts: list[bytes] = []
         self._count = 0
         self._flags = 0
@@ -305,7 +235,7 @@ class CommitAssembler:
                 raise CorruptRecordError(f"record {record.lsn} starts a commit inside another one")
             if not record.cpl:
                 raise CorruptRecordError(f"record {record.lsn} is a whole commit but not a completion point")
-            commit = decode_body(flags, payload[2:], self._pause)
+            commit = decode_body(flags, payload[2:])
         else:
             part = self._feed_part(record, flags)
             if part is None:
@@ -335,7 +265,7 @@ class CommitAssembler:
             return None
         body = b"".join(self._parts)
         self._parts = []
-        return decode_body(flags & ~FLAG_PARTIAL, body, self._pause)
+        return decode_body(flags & ~FLAG_PARTIAL, body)
 
 
 def archived_commits(chunks: Iterable[bytes]) -> Iterator[Commit]:

@@ -13,7 +13,11 @@ from aurora_mysql.errors import StorageError
 HELLO, WELCOME, GONE, REDO, HEARTBEAT, ACK, PROGRESS, SYNC, SYNCED, TABLES_LOCKED, READ_VIEWS = range(1, 12)
 #: The id and the number of rows of each table in the writer's row store. Older readers ignore this frame.
 STORED_TABLES = 12
+#: A reader's backlog (see engine/throttle.py). Older writers ignore this frame.
+PRESSURE = 13
 PROTOCOL_VERSION = 1
+#: The routing endpoint bypasses a reader that lags by more than this, even for a session that accepts old data.
+MAX_LAG_MS = 1000
 #: The length of the body, and the frame's type.
 HEAD = struct.Struct("<IB")
 

@@ -10,6 +10,10 @@ from operator import is_not
 from typing import Any
 
 from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.catalog.values.zero_date import ZeroDate, decode_day_number
+from aurora_mysql.core._native import register_zero_dates
+
+register_zero_dates(ZeroDate, decode_day_number)
 
 #: A row: one storage value per logical column, in catalog order. Storage values are None, int, float, str,
 #: bytes, decimal.Decimal, datetime.date, datetime.datetime (naive; UTC for TIMESTAMP) and datetime.timedelta.
@@ -67,13 +71,16 @@ class TableChange:
     """The net effect on one table: the keys in `deletes` are removed, then the rows in `upserts` are written.
 
     A key is in at most one of the two. `before` is None if the before-images are unknown. In bulk changes, each
-    sequence may be columnar (column_rows.py).
+    sequence may be columnar (column_rows.py). Otherwise it is usually the core's `Rows`, which are best passed on
+    without reading them. If the commit has several transactions and the binary log is on, `transactions` has the
+    number of the transaction of each delete and then of each upsert, in two bytes.
     """
 
     table_id: int
     upserts: Sequence[Row] = ()
     deletes: Sequence[KeyValues] = ()
     before: RowsBefore | None = None
+    transactions: bytes | None = None
 
 
 @dataclass(slots=True)

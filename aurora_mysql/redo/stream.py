@@ -1,7 +1,8 @@
 """The writer's end of the redo stream, which sends durable records, the VDL and the topology to every reader.
 
-Records are framed once for all readers. The writer never waits for a reader: one that is too slow is disconnected, and
-one that requests records no longer in the ring gets GONE. Both catch up from the volume.
+Records are framed once for all readers. The writer never waits for a reader, although it slows down for one that
+reports a backlog. One that is too slow even then is disconnected, and one that requests records no longer in the ring
+gets GONE. Both catch up from the volume.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from aurora_mysql.redo.frames import (
     HEARTBEAT,
     HELLO,
     MAX_REQUEST_BYTES,
+    PRESSURE,
     PROGRESS,
     PROTOCOL_VERSION,
     READ_VIEWS,
@@ -45,6 +47,10 @@ HEARTBEAT_S = 0.1
 #: The minimum interval between redo flushes. Each frame costs every reader a loop iteration, and the writer one system
 #: call per reader.
 FLUSH_INTERVAL_S = 0.002
+#: After a SYNC, reads may be waiting for each commit, so redo is flushed without that interval for this long.
+PROMPT_FLUSH_S = 0.05
+#: A reader's pressure counts for this long, so that a stopped reader doesn't slow the writer.
+_PRESSURE_VALID_S = 0.5
 #: The topology is refreshed on every n-th heartbeat.
 _TOPOLOGY_HEARTBEATS = 5
 _HANDSHAKE_S = 5.0
@@ -107,7 +113,9 @@ class RedoStreamServer:
         self._first_lsn = vdl + 1
         self._pending: list[tuple[int, int, bool, bytes]] = []
         self._flush_scheduled = False
-        self._flushed_s = 0.0
+        self._flushed_s = self._prompt_until_s = 0.0
+        #: The highest pressure that a reader has lately reported, that reader, and when the report expires.
+        self._pressure = 0.0, "", 0.0
         self._heartbeat_task: asyncio.Task[None] | None = None
         self._connections: set[asyncio.Task[None]] = set()
         self.epoch = epoch
@@ -152,8 +160,8 @@ class RedoStreamServer:
             # Defer the flush, so that commits that became durable together share a frame.
             self._flush_scheduled = True
             loop = asyncio.get_running_loop()
-            wait_s = self._flushed_s + FLUSH_INTERVAL_S - loop.time()
-            if wait_s > 0:
+            now_s = loop.time()
+            if (wait_s := self._flushed_s + FLUSH_INTERVAL_S - now_s) > 0 and now_s > self._prompt_until_s:
                 loop.call_later(wait_s, self._flush)
             else:
                 loop.call_soon(self._flush)
@@ -199,6 +207,15 @@ class RedoStreamServer:
         if self.followers.get(follower.id) is follower:
             del self.followers[follower.id]
 
+    def get_pressure(self) -> float:
+        """Return the highest backlog of a reader, as a share of its limit."""
+        pressure, _, until_s = self._pressure
+        return pressure if pressure and time.monotonic() < until_s else 0.0
+
+    def _record_pressure(self, follower: Follower, pressure: float) -> None:
+        if follower.id == self._pressure[1] or pressure > self.get_pressure():
+            self._pressure = pressure, follower.id, time.monotonic() + _PRESSURE_VALID_S
+
     def list_oldest_views(self) -> dict[str, int]:
         """Return the LSN of each instance's oldest snapshot."""
         return {**{name: one.oldest_view_lsn for name, one in self.followers.items()}, **self.get_own_view()}
@@ -243,6 +260,8 @@ class RedoStreamServer:
                     self._answer_sync(follower)
                 elif kind == READ_VIEWS:
                     follower.oldest_view_lsn = int(body)
+                elif kind == PRESSURE:
+                    self._record_pressure(follower, float(body))
                 elif kind == ACK:
                     visible_lsn, lag_ms, cpu_percent = body
                     follower.visible_lsn = int(visible_lsn)
@@ -266,6 +285,7 @@ class RedoStreamServer:
     def _answer_sync(self, follower: Follower) -> None:
         """Send every commit that has been acknowledged, and then SYNCED (see replicas/writer_sync.py)."""
         self.confirm_role()
+        self._prompt_until_s = asyncio.get_running_loop().time() + PROMPT_FLUSH_S
         self._flush()
         if self.faults.should_fail(follower.id):
             self._drop(follower)

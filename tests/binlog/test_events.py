@@ -5,8 +5,11 @@ import pytest
 from aurora_mysql.binlog import encoder, events
 from aurora_mysql.binlog.charsets import find_charset
 from aurora_mysql.binlog.events import CHECKSUM_BYTES, HEADER_BYTES, EventType
+from aurora_mysql.binlog.gtid import pack_uuid
 from aurora_mysql.binlog.query_settings import OPTION_NO_FOREIGN_KEY_CHECKS
 from aurora_mysql.binlog.wire import BinlogError
+from aurora_mysql.core._native import EventWriter
+from aurora_mysql.replication.source.transactions import BEGIN, COMMIT
 from tests.support.binlog_recordings import RECORDED_KINDS, UUID, decode_all, load_recordings
 
 
@@ -23,20 +26,14 @@ def test_encoded_events_are_what_mysql_writes():
     stream = load_recordings("mysql")["changes"]
     description, previous, gtid, _, _, _, xid, *_, rotate = decoded = decode_all(stream)
     major, minor, patch = map(int, description.server_version.split("."))
-    gtid_body = encoder.encode_gtid(
-        gtid.source,
-        gtid.number,
-        last_committed=0,
-        sequence_number=1,
-        commit_time_us=gtid.commit_time_us,
-        following_bytes=xid.header.end_position - gtid.header.end_position,
-        server_version=major * 10000 + minor * 100 + patch,
-    )
+    version, start = major * 10000 + minor * 100 + patch, previous.header.end_position
+    log = EventWriter(pack_uuid(gtid.source), version, (start, gtid.number), (0, gtid.number), BEGIN, COMMIT)
+    others = [(data[4], data[19:-4], int.from_bytes(data[17:19], "little")) for data in stream[3:7]]
+    log.add_transaction(others, gtid.header.timestamp_s * 10**6, gtid.header.server_id, gtid.commit_time_us, False)
+    assert log.take_chunks(True)[0][2].startswith(stream[2]) and log.offset == xid.header.end_position
     for event, body in (
         (description, encoder.encode_format_description(description.server_version)),
         (previous, encoder.encode_previous_gtids(previous.gtids)),
-        (gtid, gtid_body),
-        (xid, encoder.encode_xid(xid.xid)),
         (rotate, encoder.encode_rotate(rotate.file)),
     ):
         timestamp_s, event_type, server_id, _, end_position, flags = event.header
@@ -94,7 +91,8 @@ def test_a_table_with_an_unsupported_type_can_be_skipped():
 
 def test_anonymous_gtid():
     clock = {"last_committed": 1, "sequence_number": 2, "commit_time_us": 9, "original_commit_time_us": 8}
-    body = encoder.encode_gtid(None, 7, following_bytes=1 << 24, server_version=80033, **clock)
+    times = (9 | events.HAS_ORIGINAL_TIME).to_bytes(7, "little") + (8).to_bytes(7, "little")
+    body = events.GTID_FIELDS.pack(0, b"", 0, 2, 1, 2) + times + b"\x50" + (80033).to_bytes(4, "little")
     event = decode_body(EventType.ANONYMOUS_GTID, body)
     assert event == events.Gtid(event.header, None, 0, **clock)
 

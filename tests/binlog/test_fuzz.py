@@ -12,11 +12,12 @@ import zstandard
 
 from aurora_mysql.binlog import events
 from aurora_mysql.binlog.decoder import MAX_TABLE_MAP_BYTES, EventDecoder
-from aurora_mysql.binlog.encoder import TableEncoder, encode_query, frame_event
+from aurora_mysql.binlog.encoder import encode_query, frame_event
 from aurora_mysql.binlog.events import CHECKSUM_BYTES, HEADER, HEADER_BYTES, EventType, Header
 from aurora_mysql.binlog.json_binary import decode_json, encode_json
 from aurora_mysql.binlog.query_settings import QuerySettings
 from aurora_mysql.binlog.row_reader import RowReader
+from aurora_mysql.binlog.table_map import encode_table_map
 from aurora_mysql.binlog.wire import BinlogError, pack_length, pack_sized
 from tests.support.binlog_recordings import RECORDED_KINDS, decode_all, load_recordings
 from tests.support.byte_mutations import generate_mutations
@@ -146,7 +147,7 @@ def test_images_without_columns_do_not_loop(databases):
 
 
 def test_table_maps_of_a_statement_are_bounded(databases):
-    body = TableEncoder(databases["mysql"]["members"][0], full_metadata=True).table_map
+    body = encode_table_map(databases["mysql"]["members"][0], 1, full_metadata=True)
     maps = [frame(EventType.TABLE_MAP, body)] * (MAX_TABLE_MAP_BYTES // len(body) + 1)
     with pytest.raises(BinlogError, match="table maps of one statement"):
         decode_all([load_recordings("mysql")["changes"][0], *maps])

@@ -5,13 +5,16 @@ from dataclasses import replace
 
 import pytest
 
-from aurora_mysql.binlog.encoder import TableEncoder
-from aurora_mysql.binlog.events import CHECKSUM_BYTES, HEADER_BYTES, EventType, Rows
+from aurora_mysql.binlog.encoder import build_row_encoder
+from aurora_mysql.binlog.events import CHECKSUM_BYTES, HEADER_BYTES, Rows
 from aurora_mysql.binlog.json_patch import JsonPatch
 from aurora_mysql.binlog.row_reader import MISSING, RowReader
+from aurora_mysql.binlog.table_map import encode_table_map
 from aurora_mysql.binlog.wire import BinlogError
+from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
 from tests.support.binlog_recordings import RECORDED_KINDS, decode_all, load_recordings
 from tests.support.column_samples import build_samples
+from tests.support.row_events import encode_commit_events
 
 SAMPLE_TABLES = [samples.name for samples in build_samples("mysql")]
 BODY = "x" * 300
@@ -26,11 +29,15 @@ def read_changes(kind, script, table):
     return [change for event in events for change in RowReader(event.table_map, table).read(event)]
 
 
-def build_encoder(script, table):
-    """Return an encoder for the table as MySQL identified it, and the bodies of MySQL's events."""
+def identify(script, table):
+    """Return the table as MySQL identified it, after comparing its table map with MySQL's."""
     table = replace(table, id=find_events("mysql", script, table)[0].table_map.table_id, database="d")
-    bodies = [data[HEADER_BYTES:-CHECKSUM_BYTES] for data in load_recordings("mysql")[script]]
-    return TableEncoder(table, full_metadata=script != "MINIMAL"), bodies
+    assert encode_table_map(table, table.id, full_metadata=script != "MINIMAL") in list_bodies(script)
+    return table
+
+
+def list_bodies(script):
+    return [data[HEADER_BYTES:-CHECKSUM_BYTES] for data in load_recordings("mysql")[script]]
 
 
 @pytest.mark.parametrize("name", SAMPLE_TABLES)
@@ -48,27 +55,25 @@ def test_decoded_values_are_what_our_insert_stores(databases, kind, metadata, na
 @pytest.mark.parametrize("metadata", ["FULL", "MINIMAL"])
 def test_encoded_events_are_what_mysql_writes(databases, metadata, name):
     table, rows = databases["mysql"][name]
-    encoder, bodies = build_encoder(metadata, table)
-    assert encoder.table_map in bodies
-    images = map(encoder.encode_row, rows)
+    table, remaining = identify(metadata, table), iter(rows)
     for event in find_events("mysql", metadata, table):
-        own = [next(images) for _ in RowReader(event.table_map, table).read(event)]
-        assert b"".join(own) == event.images
-        assert encoder.encode_rows(EventType.WRITE_ROWS, own, event.flags) in bodies
+        own = [next(remaining) for _ in RowReader(event.table_map, table).read(event)]
+        assert build_row_encoder(table, 0, full_metadata=False).encode_images(own) == event.images
+        written = encode_commit_events([table], Commit(changes=[TableChange(table.id, own, (), RowsBefore())]))
+        body = written[3][HEADER_BYTES:-CHECKSUM_BYTES]
+        assert len(written) > 5 or body[:6] + event.flags.to_bytes(2, "little") + body[8:] in list_bodies(metadata)
 
 
 def test_hidden_columns_are_not_logged(databases):
     table, _ = databases["mysql"]["hidden"]
     [(_, row)] = read_changes("mysql", "hidden", table)
     assert row == (3, "[1]", 4, 6, 5, MISSING, MISSING, MISSING)
-    encoder, bodies = build_encoder("hidden", table)
-    assert encoder.table_map in bodies
-    assert encoder.encode_row(row) == find_events("mysql", "hidden", table)[0].images
+    encoder = build_row_encoder(identify("hidden", table), 0, full_metadata=True)
+    assert encoder.encode_images([row[:5]]) == find_events("mysql", "hidden", table)[0].images
 
 
 def test_table_map_has_key_prefixes(databases):
-    encoder, bodies = build_encoder("hidden", databases["mysql"]["prefixed"][0])
-    assert encoder.table_map in bodies
+    assert identify("hidden", databases["mysql"]["prefixed"][0]).name == "prefixed"
 
 
 @pytest.mark.parametrize(

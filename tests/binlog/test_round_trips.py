@@ -7,12 +7,12 @@ from decimal import Decimal
 import pytest
 
 from aurora_mysql.binlog.column_format import choose_format
-from aurora_mysql.binlog.values import build_codec
-from aurora_mysql.binlog.wire import BinlogError
+from aurora_mysql.binlog.values import build_reader, describe_column
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.catalog.values.json_format import dump_json
 from aurora_mysql.catalog.values.json_tags import JsonTag
+from aurora_mysql.core._native import RowEncoder
 from tests.support.exhaustive import mark_seeds
 
 
@@ -43,9 +43,9 @@ def generate_values(rng):
 
 
 def round_trip(column_type, value):
-    codec = build_codec(column_type, choose_format(column_type))
-    data = b"before" + codec.pack(value)
-    decoded, end = codec.read(data + b"after", len(b"before"))
+    encoder = RowEncoder([(0, *describe_column(column_type))], (b"", b"", b""), (), ())
+    data = b"before" + encoder.encode_images([(value,)])[1:]
+    decoded, end = build_reader(column_type, choose_format(column_type))(data + b"after", len(b"before"))
     assert end == len(data)
     return decoded
 
@@ -62,7 +62,7 @@ def test_random_values(seed):
 def test_longest_json_key():
     document = dump_json({"k" * 65535: 1})
     assert round_trip(ColumnType("json"), document) == document
-    with pytest.raises(BinlogError, match="key of more than"):
+    with pytest.raises(ValueError, match="MySQL can't store"):
         round_trip(ColumnType("json"), dump_json({"k" * 65536: 1}))
 
 

@@ -8,14 +8,12 @@ import zstandard
 from aurora_mysql.binlog import events
 from aurora_mysql.binlog.decoder import EventDecoder
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, Catalog, Column, ColumnType, Index, IndexPart, Table
-from aurora_mysql.engine.keys import TableKeys
-from aurora_mysql.redo.codec import encode_commit
+from aurora_mysql.redo.codec import decode_body, encode_commit
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange, diff_rows
 from aurora_mysql.replication.source.encoder import LogEncoder
 from aurora_mysql.replication.source.layout import Progress, define_state_table
 from aurora_mysql.replication.source.messages import Batch, LogOptions, RedoRecord
-from aurora_mysql.replication.source.row_order import order_rows
-from aurora_mysql.replication.source.transactions import TransactionBuilder
+from tests.support.row_events import encode_commit_events, list_transactions
 
 COLUMNS = tuple(Column(name, ColumnType("int")) for name in ("id", "a", "b"))
 INDEXES = tuple(Index(name, (IndexPart(c.name),), True) for name, c in zip(("PRIMARY", "a", "b"), COLUMNS, strict=True))
@@ -33,7 +31,7 @@ def test_no_step_of_the_row_order_violates_a_unique_key(seed):
     deleted = [row for key, row in rows.items() if key not in wanted]
     before = RowsBefore([diff_rows(rows[key], row) if key in rows else None for key, row in wanted.items()], deleted)
     change = TableChange(1, list(wanted.values()), [row[:1] for row in deleted], before)
-    for old, new in order_rows(TableKeys(TABLE), [change]):
+    for old, new in list_transactions([TABLE], Commit(changes=[change]))[0]:
         if old is not None:
             assert rows.pop(old[0]) == old
         if new is not None:
@@ -61,10 +59,22 @@ def test_the_gtids_of_failed_commits_become_empty_transactions():
 
 def test_a_stored_value_that_mysql_cannot_hold_becomes_an_incident_and_the_log_continues():
     table = Table(1, "d", "t", (COLUMNS[0], Column("j", ColumnType("json"))), INDEXES[:1])
-    builder = TransactionBuilder(Catalog(tables={("d", "t"): table, BINLOG_STATE_KEY: define_state_table(2)}))
-    kinds = []
-    for gtid, document in enumerate((f'{{"{"k" * 70000}": 1}}', "1"), 1):
-        commit = Commit(changes=[TableChange(1, [(gtid, document)], (), RowsBefore())], counters={2: gtid + 1})
-        (transaction,) = builder.build(commit, gtid, full_metadata=False)
-        kinds.append([events.EventType(event.type).name for event in transaction.events])
-    assert kinds == [["INCIDENT"], ["QUERY", "TABLE_MAP", "WRITE_ROWS", "XID"]]
+    rows = [(1, f'{{"{"k" * 70000}": 1}}'), (2, "1")]
+    commit = Commit(changes=[TableChange(1, rows, (), RowsBefore(), b"\0\0\1\0")])
+    kinds = [events.EventType(event[4]).name for event in encode_commit_events([table], commit, 2)]
+    assert kinds == ["GTID", "INCIDENT", "GTID", "QUERY", "TABLE_MAP", "WRITE_ROWS", "XID"]
+
+
+def test_each_transaction_of_a_group_has_its_own_gtid():
+    other = Table(2, "d", "u", COLUMNS, INDEXES)
+    changes = [
+        TableChange(1, [(1, 1, 1), (2, 2, 2)], [(3,)], RowsBefore([None, (1, 5)], [(3, 3, 3)]), b"\2\0\0\0\1\0"),
+        TableChange(2, [(4, 4, 4)], (), RowsBefore(), b"\0\0"),
+    ]
+    (payload,) = encode_commit(Commit(changes=changes))
+    assert list_transactions([TABLE, other], decode_body(payload[1], payload[2:]), 4) == [
+        [],  # the GTID of a commit that has failed
+        [(None, (1, 1, 1)), (None, (4, 4, 4))],
+        [((2, 5, 2), (2, 2, 2))],
+        [((3, 3, 3), None)],
+    ]

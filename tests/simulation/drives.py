@@ -14,9 +14,8 @@ import math
 from collections.abc import Sequence
 from pathlib import Path
 
-from aurora_mysql.storage.io.async_stat import InodeCallback
 from aurora_mysql.storage.io.disk import CachedWrite, JournalCallback, JournalTarget, OpenMode, write_all, write_durable
-from aurora_mysql.storage.io.io_uring import WriteCallback
+from aurora_mysql.storage.io.native_threads import InodeCallback, WriteCallback
 from aurora_mysql.storage.quorum.layout import CopyLayout
 from tests.simulation.kernel import Kernel, Process
 

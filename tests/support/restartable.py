@@ -108,7 +108,7 @@ class Restartable:
         for number, parts in enumerate(layout.indexes):
             found = stored.scan(number, [((), ())], NEWEST, 10**6)
             assert sorted(map(repr, found)) == sorted(map(repr, rows)), f"index {number}"
-            for row, values in zip(rows[:20], layout.extend(rows[:20]), strict=True):
+            for row, values in zip(rows[:20], layout.derived_values.extend(rows[:20]), strict=True):
                 key = tuple(values[position] for position, _ in parts)
                 assert row in list(stored.scan(number, [(key, key)], NEWEST, 10**6))
 

@@ -14,7 +14,6 @@ from aurora_mysql.util.postgresql_programs import find_postgresql
 
 #: The beginnings of the skip reasons that CI accepts, each with why `scripts/test --system` cannot prevent the skip.
 EXPECTED = {
-    "this kernel has no io_uring": "sandboxes often forbid io_uring",
     "this file system has no direct writes": "the temporary directory may be on a file system without O_DIRECT",
     "the kernel has no huge pages": "transparent huge pages are a build option of the kernel",
     "no control group can be made": "containers often mount the cgroup tree read-only",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 
 from aurora_mysql.core import _native
 from aurora_mysql.engine.keys import Key, TableKeys
@@ -53,8 +54,9 @@ class WriteSet(OwnRows):
     def list_changes(self) -> list[TableChange]:
         """Return the changes that a commit would log."""
         changes: list[TableChange] = []
-        for _ in self.collect_changes(changes):
-            pass
+        with suppress(StopIteration):
+            self.collect_changes(changes).send(None)
+            raise AssertionError("so many rows need an event loop")
         return changes
 
     def read_images(self) -> dict[Key, Row | None]:

@@ -436,6 +436,7 @@ class Instance(InstanceContext):
             raise ControlError("not ready")
         if not engine.is_writer:
             self._status = "promoting"
+            await self._routing.commit_mark.replace(_WRITER_CHECK_INTERVAL_S)
             try:
                 self._role.term = await WriterTerm.begin(self, receiver, min_epoch=min_epoch)
             except AuroraError:
@@ -449,6 +450,7 @@ class Instance(InstanceContext):
                 log.error("the volume is open, but this instance can't serve as its writer: %s", error)
                 self._exit_now(EXIT_FAILED)
             self._confirm_writer_role()
+            self._routing.commit_mark.publish()
             try:
                 await self._accept_clients()
             except (OSError, ControlError) as error:

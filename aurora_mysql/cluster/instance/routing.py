@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from aurora_mysql.cluster.instance.commit_mark import CommitMark
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.cluster.instance.proxied_clients import listen_for_proxied
@@ -25,12 +26,15 @@ class InstanceRouting:
         self._listener: asyncio.Server | None = None
         self._writer: Target | None = None
         self.port = 0
+        self.commit_mark: CommitMark
 
     async def start(self, postgresql: PostgresqlEndpoint | None) -> None:
         """Listen on a free loopback port, and enable write forwarding. The instance's SQL server must exist."""
         instance = self._instance
         server, config, state = instance.server, instance.config, instance.state
         policy = ReadPolicy(server.services, self)
+        self.commit_mark = CommitMark(instance.directory.run, instance.engine.native.core)
+        instance.engine.native.on_waiting_reads = policy.wait_for_native_reads
         server.services.status.update(dict.fromkeys(STATUS_VARIABLES, 0))
 
         def create_forwarder(connection: Connection) -> Forwarder:
@@ -56,6 +60,7 @@ class InstanceRouting:
 
     def request_sync(self, callback: Callable[[bool], None]) -> None:
         assert self._instance.receiver is not None
+        self.commit_mark.follow_if_due()
         self._instance.receiver.sync.request(callback)
 
     def get_lag_ms(self) -> float | None:

@@ -28,8 +28,7 @@ from aurora_mysql.storage.chunks.scrubber import ChunkScrubber
 from aurora_mysql.storage.io.ballast import Ballast
 from aurora_mysql.storage.io.disk import LocalDisk
 from aurora_mysql.storage.io.faults import FaultyDisk
-from aurora_mysql.storage.io.io_uring import WriteRing
-from aurora_mysql.storage.io.journal_threads import JournalThreads
+from aurora_mysql.storage.io.native_threads import NativeThreads
 from aurora_mysql.storage.io.runtime import THREADS
 from aurora_mysql.storage.quorum.copy_health import SlowCopyPolicy
 from aurora_mysql.storage.quorum.layout import VolumeOptions, default_layout
@@ -63,14 +62,13 @@ class WriterTerm:
         self,
         instance: InstanceContext,
         volume: Volume,
-        ring: WriteRing | None,
-        journal_threads: JournalThreads,
+        io_threads: NativeThreads,
         lease: WriterLease | None,
     ) -> None:
         self.lease, self._started_lease = lease, lease
         self.placement = Placement(volume, instance.checkpoints, instance.locator)
         self._placement_task: asyncio.Task[None] | None = None
-        self._instance, self._ring, self._journal_threads = instance, ring, journal_threads
+        self._instance, self._io_threads = instance, io_threads
         self.volume = volume
         self.stream_port = self.changed_lsn = 0
         self.reserve = CheckpointReserve(instance, volume)
@@ -82,6 +80,7 @@ class WriterTerm:
             topology=lambda: topology.to_wire(self.replica_host_status()),
         )
         self.stream.get_own_view = lambda: {instance.spec.id: instance.engine.oldest_view_lsn}
+        instance.engine.get_reader_pressure = self.stream.get_pressure
         self.stream.list_stored_tables = instance.engine.row_store.list_loaded
         self.chunk_scrubber = ChunkScrubber(
             instance.checkpoints,
@@ -96,8 +95,7 @@ class WriterTerm:
         Raises:
             AuroraError: the volume can't be opened or read; the engine is still a reader.
         """
-        journal_threads = JournalThreads(asyncio.get_running_loop())
-        ring = WriteRing.try_create(asyncio.get_running_loop())
+        io_threads = NativeThreads(asyncio.get_running_loop())
         lease: WriterLease | None = None
 
         async def acquire_lease(volume: Volume) -> None:
@@ -116,7 +114,7 @@ class WriterTerm:
                 data_dir=str(instance.directory.root),
                 min_epoch=min_epoch,
                 options=_volume_options(instance.config),
-                disk=FaultyDisk(LocalDisk(ring, journal_threads), instance.disk_faults),
+                disk=FaultyDisk(LocalDisk(io_threads), instance.disk_faults),
                 cipher=instance.cipher,
                 on_fenced=instance.on_fenced,
                 before_writing=acquire_lease if instance.locator.node_dir.exists else None,
@@ -124,13 +122,11 @@ class WriterTerm:
         except BaseException:
             if lease is not None:
                 lease.end()
-            if ring is not None:
-                ring.close()
-            journal_threads.close()
+            io_threads.close()
             raise
         if instance.replication is not None:
             instance.replication.binlog.update_capture()  # sessions can commit from the next await on
-        return cls(instance, volume, ring, journal_threads, lease)
+        return cls(instance, volume, io_threads, lease)
 
     async def serve(self) -> None:
         """Start the redo stream and background tasks. In a new cluster, create the administrator account.
@@ -260,9 +256,7 @@ class WriterTerm:
         if self._started_lease is not None:
             self._started_lease.end()
         await asyncio.to_thread(self.volume.close)
-        if self._ring is not None:
-            self._ring.close()
-        self._journal_threads.close()
+        self._io_threads.close()
         await asyncio.to_thread(self.chunk_scrubber.stop)
         await self.stream.stop()
 

@@ -18,11 +18,11 @@ import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Catalog, Table
+from aurora_mysql.core._native import NetChange
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
 from aurora_mysql.engine.columnstore.crashed_tables import CrashedTables
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.key_upgrade import record_changed_collations, upgrade_keys
-from aurora_mysql.engine.columnstore.net_change import NetChange
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
@@ -39,8 +39,6 @@ log = logging.getLogger(__name__)
 
 #: Small commits processed before yielding the GIL (a few hundred microseconds of work).
 _COMMITS_PER_YIELD = 64
-#: The GIL is also yielded before processing more than this many rows of one table.
-_ROWS_PER_YIELD = 1000
 #: DuckDB's unevictable memory is measured after this many applied rows, and after each schema change.
 _ROWS_PER_MEMORY_CHECK = 5000
 #: DuckDB's free memory is checked before committing a larger batch.
@@ -191,13 +189,10 @@ class Applier:
                             rows += self._flush(catalog, {table_id: pending.pop(table_id)})
                         rows += self._change_columns(self._layout(catalog, table_id), change)
                         continue
-                    if len(change.upserts) + len(change.deletes) > _ROWS_PER_YIELD:
-                        yield_gil()
                     if table_id not in pending:
-                        pending[table_id] = NetChange(self._layout(catalog, table_id).keys)
-                    pending[table_id].add(change)
-                    # Converting rows holds the GIL, so a large commit is written in parts.
-                    if len(pending[table_id]) >= CHANGE_ROWS:
+                        pending[table_id] = self._layout(catalog, table_id).start_net_change()
+                    # A large commit is written in parts, to bound the memory for its Arrow arrays.
+                    if pending[table_id].add(change) >= CHANGE_ROWS:
                         rows += self._flush(catalog, {table_id: pending.pop(table_id)})
             rows += self._flush(catalog, pending)
             self._current_table_id = None
@@ -336,7 +331,7 @@ class Applier:
         table = catalog.tables_by_id.get(table_id)
         if table is None:
             raise StorageError(f"the redo names table id {table_id}, which the catalog does not have")
-        if layout is None or layout.keys.table is not table:
+        if layout is None or layout.table is not table:
             if layout is not None:
                 layout.close()
             layout = self._layouts[table_id] = RowStatements(
@@ -347,21 +342,18 @@ class Applier:
     def _flush(self, catalog: Catalog, pending: dict[int, NetChange]) -> int:
         rows = 0
         for table_id, table_changes in pending.items():
-            if not table_changes:
-                continue
             self._current_table_id = table_id
             layout = self._layout(catalog, table_id)
-            if len(table_changes) > _ROWS_PER_YIELD:
-                yield_gil()
-            layout.delete(table_changes.replaced)
-            layout.insert(table_changes.list_rows())
-            rows += len(table_changes)
+            replaced, new_rows = table_changes.merge()
+            layout.delete(replaced)
+            layout.insert(new_rows)
+            rows += max(len(replaced), len(new_rows))
         pending.clear()
         return rows
 
     @staticmethod
     def _change_columns(layout: RowStatements, change: _ColumnarChange) -> int:
-        positions = list(layout.keys.table.key_positions)
+        positions = list(layout.table.key_positions)
         deleted = [keys.table for keys in change.deleted] + [rows.table.select(positions) for rows in change.replaced]
         if deleted:
             layout.delete_columns(ColumnRows(pa.concat_tables(deleted)))

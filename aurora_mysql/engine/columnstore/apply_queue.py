@@ -138,6 +138,10 @@ class ApplyQueue:
         return self.pending_rows <= self._options.dirty_rows_limit or not self.pending
 
     @property
+    def pressure(self) -> float:
+        return self.pending_rows / self._options.dirty_rows_limit
+
+    @property
     def is_awaited(self) -> bool:
         """True while a statement waits for the applier."""
         return bool(self._waiters or self._schema_changes)

@@ -9,8 +9,9 @@ import duckdb
 
 from aurora_mysql.catalog.duckdb_schema import quote, stored_names
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core._native import NetChange
 from aurora_mysql.engine.columnstore.statement_cache import evict_statement, parse_cached
-from aurora_mysql.engine.keys import Key, TableKeys
+from aurora_mysql.engine.keys import Key, project_normalized
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.case_stats import CaseStats
 from aurora_mysql.engine.rows.duckdb_values import to_duckdb_param
@@ -56,7 +57,10 @@ class RowStatements:
     def __init__(
         self, con: duckdb.DuckDBPyConnection, table: Table, irregular_values: IrregularValues, case_stats: CaseStats
     ) -> None:
-        self.keys = TableKeys(table)
+        self.table = table
+        self._key_projections = [
+            project_normalized(table, table.key_positions, is_whole_row=it) for it in (True, False)
+        ]
         self.arrow = ArrowLayout(table, irregular_values, case_stats)
         self._con = con
         self._rows = _ArrowSource(con, f"aurora_apply_rows_{table.id}", self.arrow.rows([]))
@@ -72,6 +76,9 @@ class RowStatements:
         else:
             match = " AND ".join(f"{key} = k.k{number}" for number, key in enumerate(key_names))
             self._delete = f"DELETE FROM {name} USING {self._keys.name} k WHERE {match}"
+
+    def start_net_change(self) -> NetChange:
+        return NetChange(*self._key_projections)
 
     def delete(self, keys: Sequence[Key]) -> None:
         """Delete the rows with these keys, if they exist."""

@@ -65,7 +65,7 @@ class LockManager:
     """Belongs to the event loop, which must pass the core's ended waits to :meth:`wake`."""
 
     def __init__(self, core: _native.Core) -> None:
-        self.native = _native.Locks(core)
+        self.native, self._core = _native.Locks(core), core
         #: The sessions that may have locks, by `session_id`. Reports look their connections up here.
         self.sessions: WeakValueDictionary[int, LockingSession] = WeakValueDictionary()
         #: The functions that continue the waiting owners.
@@ -82,6 +82,11 @@ class LockManager:
     @property
     def statistics(self) -> LockStatistics:
         return LockStatistics(*self.native.get_statistics())
+
+    def set_table_locker(self, connection_id: int, has_write_lock: bool) -> None:
+        if has_write_lock != (connection_id in self.table_lockers):
+            self.table_lockers ^= {connection_id}
+            self._core.set_table_locks(bool(self.table_lockers))
 
     def add_session(self, session: LockingSession) -> None:
         if session.session_id not in self.sessions:

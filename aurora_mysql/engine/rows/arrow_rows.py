@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from decimal import Decimal
-from itertools import chain
 from typing import Any
 
 import pyarrow as pa
@@ -24,13 +24,13 @@ from aurora_mysql.catalog.duckdb_schema import (
     key_collation,
     key_column_name,
     needs_collation_key,
-    physical_key,
     quote,
 )
 from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, ColumnType, Table
 from aurora_mysql.catalog.values.wide_decimal import is_wide, to_bignum
 from aurora_mysql.catalog.values.zero_date import FIRST_DAY, ZeroDate
-from aurora_mysql.engine.keys import Key
+from aurora_mysql.core._native import Rows
+from aurora_mysql.engine.keys import Key, project_normalized
 from aurora_mysql.engine.rows.case_stats import CaseStats, concat_strings
 from aurora_mysql.engine.rows.irregular_values import Irregular, IrregularValues
 from aurora_mysql.redo.column_rows import ColumnRows
@@ -52,6 +52,12 @@ _ARROW = {
 
 
 _DATE_TYPES = (pa.date32(), pa.timestamp("us"))
+_CORE_TYPES = {
+    pa.int64(): "int64", pa.uint64(): "uint64", pa.float32(): "float", pa.float64(): "double", pa.string(): "string",
+    pa.binary(): "binary", pa.date32(): "date", pa.timestamp("us"): "timestamp", pa.duration("us"): "duration",
+}  # fmt: skip
+#: An array's strings must take less than 2 GiB.
+_MAX_CHUNK_BYTES = 1 << 30
 
 
 def collation_keys(texts: Any, collation: str | None) -> Any:
@@ -117,12 +123,11 @@ def arrow_range(count: int, first: int = 0) -> Any:
     return pc.cumulative_sum(pa.repeat(1, count), start=first - 1)
 
 
-def _transpose(rows: Sequence[Row], width: int) -> list[list[Any]]:
-    """Return the columns of `rows`. `zip` would keep an iterator for each row, which triggers garbage collections."""
-    if set(map(len, rows)) - {width}:
-        raise ValueError(f"a row does not have {width} values")
-    values = list(chain.from_iterable(rows))
-    return [values[position::width] for position in range(width)]
+def _describe_type(kind: Any, is_bignum: bool) -> Any:
+    """Return the core's `ArrowType`."""
+    if pa.types.is_decimal(kind):
+        return {"decimal": [kind.precision, kind.scale]}
+    return "bignum" if is_bignum else _CORE_TYPES[kind]
 
 
 class ArrowLayout:
@@ -151,6 +156,10 @@ class ArrowLayout:
             (i, c.type.collation) for i, c in enumerate(table.columns) if not is_binary_collation(c.type.collation)
         ]
         wide = {c.name for c in table.columns if is_wide(c.type)}
+        described = [_describe_type(kind, name in wide) for name, kind in zip(self.names, self.types, strict=True)]
+        self._row_types = json.dumps(described + ["string"] * len(self.hidden))
+        self._key_types = json.dumps([_describe_type(kind, False) for kind in self.key_types])
+        self._hidden_keys = project_normalized(table, [position for position, _ in self.hidden])
         #: The select list that reads the physical columns from the result of :meth:`rows`.
         self.selected = [
             f"CAST({quote(n)} AS BIGNUM) AS {quote(n)}" if n in wide else quote(n) for n in self._schema_names
@@ -177,17 +186,25 @@ class ArrowLayout:
         return pa.table(arrays, names=[f"k{i}" for i in range(len(arrays))])
 
     def rows(self, rows: Sequence[Row]) -> Any:
-        columns = _transpose(rows, len(self.names))
-        arrays = [self._array(values, kind) for values, kind in zip(columns, self.types, strict=True)]
-        self._record_string_stats(arrays)
-        for position, collation in self.hidden:
-            arrays.append(pa.array([physical_key(v, collation) for v in columns[position]], type=pa.string()))
-        return pa.table(arrays, names=self._schema_names)
+        types = self.types + [pa.string()] * len(self.hidden)
+        table = self._build(self._hidden_keys.extend(rows), self._schema_names, types, self._row_types)
+        self._record_string_stats(table.columns)
+        return table
 
     def keys(self, keys: Sequence[Key]) -> Any:
-        columns = _transpose(keys, len(self.key_names))
-        arrays = [self._array(values, kind) for values, kind in zip(columns, self.key_types, strict=True)]
-        return pa.table(arrays, names=[f"k{i}" for i in range(len(arrays))])
+        return self._build(Rows(keys), [f"k{i}" for i in range(len(self.key_types))], self.key_types, self._key_types)
+
+    def _build(self, rows: Rows, names: list[str], types: list[Any], described: str) -> Any:
+        count = len(rows)
+        if count > 1 and rows.size_bytes > _MAX_CHUNK_BYTES:
+            halves = rows[: count // 2], rows[count // 2 :]
+            return pa.concat_tables([self._build(half, names, types, described) for half in halves])
+        arrays = []
+        for kind, (buffers, has_irregular_dates) in zip(types, rows.build_arrays(described), strict=True):
+            arrays.append(pa.Array.from_buffers(kind, count, list(map(pa.py_buffer, buffers[: kind.num_buffers]))))
+            if has_irregular_dates and self.irregular_values is not None:
+                self.irregular_values.add(self.table.id, Irregular.DATES)
+        return pa.Table.from_arrays(arrays, names=names)
 
     def _record_string_stats(self, arrays: Sequence[Any]) -> None:
         """Record the letter cases in string columns, and any characters that DuckDB compares differently from MySQL."""
@@ -210,9 +227,3 @@ class ArrowLayout:
                 ):
                     irregular.add(table_id, Irregular.STRINGS)
                     irregular = None
-
-    def _array(self, values: Sequence[Any], kind: Any) -> Any:
-        unordered = kind in _DATE_TYPES and any(v.__class__ is ZeroDate and v.year for v in values)
-        if unordered and self.irregular_values is not None:
-            self.irregular_values.add(self.table.id, Irregular.DATES)
-        return arrow_array(values, kind)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row, RowsBefore, TableChange
@@ -15,11 +15,11 @@ CHANGE_ROWS = 50_000
 
 
 def build_change(
-    keys: TableKeys, upserts: Sequence[Row], old_values: Sequence[tuple[Any, ...] | None], deleted: Sequence[Row]
+    keys: TableKeys, upserts: Rows, old_values: Rows | None, deleted: Rows, transactions: bytes | None = None
 ) -> TableChange:
     """Return the change for a result of `TableWrites.list_net_changes`."""
-    before = RowsBefore(None if old_values.count(None) == len(old_values) else old_values, deleted)
-    return TableChange(keys.table.id, upserts, deleted and list(map(keys.key_values, deleted)), before)
+    deletes = keys.key_columns.select(deleted) if deleted else deleted
+    return TableChange(keys.table.id, upserts, deletes, RowsBefore(old_values, deleted), transactions)
 
 
 def insertion(table: Table, rows: Sequence[Row]) -> list[TableChange]:
@@ -32,7 +32,7 @@ def deletion(table: Table, rows: Sequence[Row]) -> list[TableChange]:
     """Return the changes that delete the existing `rows`."""
     keys, width = TableKeys(table), len(table.columns)
     parts = (rows[start : start + CHANGE_ROWS] for start in range(0, len(rows), CHANGE_ROWS))
-    return [build_change(keys, (), (), [row[:width] for row in part]) for part in parts]
+    return [build_change(keys, Rows(()), None, Rows(row[:width] for row in part)) for part in parts]
 
 
 def split_change(change: TableChange, count: int) -> tuple[TableChange, TableChange]:

@@ -6,7 +6,8 @@ A bulk change stays an Arrow batch until a statement needs its rows by key. The 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from operator import itemgetter
 from typing import Any
 
@@ -17,6 +18,8 @@ from aurora_mysql.redo.record import Row, TableChange
 
 #: The event loop converts this many rows between Python and the core before it serves other sessions.
 SLICE_ROWS = 1000
+#: The changes of more rows are collected on a worker thread.
+_MAX_INLINE_ROWS = 2000
 
 
 class OwnRows:
@@ -119,19 +122,12 @@ class OwnRows:
             for row, is_deleted in self.native.list_rows(start, SLICE_ROWS):
                 images[row_key(row)] = None if is_deleted else row
 
-    def collect_changes(self, changes: list[TableChange]) -> Iterator[None]:
-        """Add the net effect to `changes`, for a redo record. Yield between slices of many rows."""
+    async def collect_changes(self, changes: list[TableChange]) -> None:
+        """Add the net effect to `changes`, for a redo record."""
         # Another session may expand the batches meanwhile. The rows that this adds come after the first `count`.
         count = len(self)
         changes += self.list_batches()
         for first in range(0, count, CHANGE_ROWS):
-            end = min(first + CHANGE_ROWS, count)
-            upserts, old_values, deleted = self.native.list_net_changes(first, min(SLICE_ROWS, end - first))
-            for start in range(first + SLICE_ROWS, end, SLICE_ROWS):
-                yield
-                more = self.native.list_net_changes(start, min(SLICE_ROWS, end - start))
-                upserts += more[0]
-                old_values += more[1]
-                deleted += more[2]
-            if upserts or deleted:
-                changes.append(build_change(self.keys, upserts, old_values, deleted))
+            collect = partial(self.native.list_net_changes, first, min(CHANGE_ROWS, count - first))
+            if (rows := collect() if count <= _MAX_INLINE_ROWS else await asyncio.to_thread(collect)) is not None:
+                changes.append(build_change(self.keys, *rows[:3]))

@@ -21,7 +21,6 @@ from aurora_mysql.errors import QuorumLostError, StorageError
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.header import StoredRecord, find_first_lsn
 from aurora_mysql.redo.record import Commit
-from aurora_mysql.util.gil import yield_gil
 
 #: The commits that wait for the catch-up may have this many rows.
 _MAX_WAITING_ROWS = 1_000_000
@@ -137,7 +136,7 @@ class CatchUp:
     def _read_commits(self, first_lsn: int, last_lsn: int) -> Iterator[list[Commit]]:
         """Yield the commits that end between two LSNs, in batches."""
         first_lsn = find_first_lsn(next(self._read_records(first_lsn, first_lsn)))
-        assembler, records = CommitAssembler(yield_gil), self._read_records(first_lsn, last_lsn)
+        assembler, records = CommitAssembler(), self._read_records(first_lsn, last_lsn)
         while first_lsn <= last_lsn:
             commits, size_bytes = [], 0
             for record in islice(records, _BATCH_RECORDS):

@@ -1,31 +1,28 @@
 """Maps a table definition to the native store's columns and indexes, and converts rows to that layout.
 
-The equality keys of strings depend on the version of a table's keys. They are therefore computed here, and passed as
-derived values after a row's own. The store computes sort keys itself.
+The equality keys of strings depend on the version of a table's keys. They are therefore passed as derived values after
+a row's own. The store computes sort keys itself.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from itertools import takewhile
 from typing import Any
 
 import pyarrow as pa
 
-from aurora_mysql.catalog.duckdb_schema import key_collation, needs_collation_key, physical_key, quote
+from aurora_mysql.catalog.duckdb_schema import key_collation, needs_collation_key, quote
 from aurora_mysql.catalog.model import Column, Index, Table
 from aurora_mysql.catalog.values.wide_decimal import from_bignum, is_wide
-from aurora_mysql.catalog.values.zero_date import ZeroDate, decode_day_number
-from aurora_mysql.core._native import Collation, register_zero_dates
+from aurora_mysql.core._native import Collation, Projection, Rows
 from aurora_mysql.engine.inverted_indexes import Inversion, find_inversion
-from aurora_mysql.engine.keys import HASHED_TYPES, TableKeys
+from aurora_mysql.engine.keys import HASHED_TYPES, TableKeys, project_normalized
 from aurora_mysql.engine.ordering import find_sort_collation, get_kind, load_collation
 from aurora_mysql.engine.rows.arrow_rows import arrow_type, collation_keys
 from aurora_mysql.redo.record import Row
-
-register_zero_dates(ZeroDate, decode_day_number)
 
 #: Columns, by their positions in the row.
 Positions = tuple[int, ...]
@@ -57,7 +54,6 @@ class StoredIndex:
 class _Derived:
     position: int
     collation: str | None
-    of_value: Callable[[Any], Any]
     of_array: Callable[[Any], Any]
 
 
@@ -159,9 +155,7 @@ class StoreLayout:
         collation = key_collation(self.table, column)
         of_array = partial(collation_keys, collation=collation)
         if position not in self._derived:
-            self._derived[position] = _Derived(
-                position, collation, lambda value: physical_key(value, collation), of_array
-            )
+            self._derived[position] = _Derived(position, collation, of_array)
             self.kinds.append("text")
         return len(self.table.columns) + list(self._derived).index(position)
 
@@ -198,14 +192,18 @@ class StoreLayout:
         """Return True if splitting the rows for the full-text indexes would hold up the event loop."""
         if not self._text_positions:
             return False
+        if type(rows) is Rows:
+            return rows.size_bytes > _MAX_QUICK_TEXT_CHARS
         return sum([len(row[at] or "") for row in rows for at in self._text_positions]) > _MAX_QUICK_TEXT_CHARS
 
-    def extend(self, rows: Sequence[Row]) -> Sequence[Row]:
-        """Append the derived values to each row."""
-        if not self._derived:
-            return rows
-        derived = self._derived.values()
-        return [(*row, *[None if (v := row[d.position]) is None else d.of_value(v) for d in derived]) for row in rows]
+    @cached_property
+    def derived_values(self) -> Projection:
+        return project_normalized(self.table, list(self._derived))
+
+    @cached_property
+    def normalized_keys(self) -> Projection:
+        """This normalizes the stored values of primary keys."""
+        return project_normalized(self.table, self.table.key_positions, is_whole_row=False)
 
     def build_select(self, source: str = "") -> str:
         """Return the DuckDB query, of the table or of `source`, whose result :meth:`convert` accepts."""

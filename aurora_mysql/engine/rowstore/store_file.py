@@ -86,6 +86,11 @@ class StoreFile:
         return self._earlier_reads + (0 if self.store is None else self.store.pages_read)
 
     @property
+    def pressure(self) -> float:
+        """The memtables' share of the size at which a table is unloaded, while a flush is running."""
+        return 0.0 if self._flushing is None or self.store is None else self.store.memtable_bytes / self.overload_bytes
+
+    @property
     def is_durable(self) -> bool:
         return self._path is not None and not self._is_in_memory
 

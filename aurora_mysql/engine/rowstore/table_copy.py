@@ -226,9 +226,9 @@ class TableCopy:
 
 
 def _apply_change(native: Table, layout: StoreLayout, lsn: int, change: TableChange, horizon_lsn: int) -> None:
-    deleted, rows = map(layout.keys.values_key, change.deletes), change.upserts
+    deleted, rows = change.deletes and layout.normalized_keys.select(change.deletes), change.upserts
     if type(rows) is not ColumnRows:
-        native.apply(deleted, layout.extend(rows), lsn, horizon_lsn)
+        native.apply(deleted, layout.derived_values.extend(rows), lsn, horizon_lsn)
         return
     native.apply(deleted, (), lsn, horizon_lsn)
     for batch in layout.convert(rows.table.to_batches()):

@@ -210,21 +210,16 @@ class Transaction:
         if self.id in self.engine.read_views:
             await self.engine.read_views.close(self.id)
         changes: list[TableChange] = []
-        for _ in self._collect_changes(changes):
-            await asyncio.sleep(0)
+        for table_id in self.handle.list_written_tables():
+            # A temporary table may have been dropped, but Python has written it, and so has its keys.
+            if (own := self._own_rows.get(table_id)) is None:
+                own = self.own_rows(self.engine.catalog.tables_by_id[table_id])
+            await own.collect_changes(changes)
         temporary = [change for change in changes if change.table_id >= FIRST_ID]
         if temporary:
             changes = [change for change in changes if change.table_id < FIRST_ID]
             await self.ctx.temporary.check_capacity(temporary)
         return changes, temporary
-
-    def _collect_changes(self, changes: list[TableChange]) -> Iterator[None]:
-        for table_id in self.handle.list_written_tables():
-            # A temporary table may have been dropped, but Python has written it, and so has its keys.
-            own = self._own_rows.get(table_id)
-            yield from (
-                self.own_rows(self.engine.catalog.tables_by_id[table_id]) if own is None else own
-            ).collect_changes(changes)
 
     async def commit(self) -> int:
         """Log the changes, and end the transaction once they are visible. Return their LSN, or 0 if there are none.
@@ -240,8 +235,7 @@ class Transaction:
             if changes:
                 if engine.global_read_lock.is_requested:
                     await engine.global_read_lock.wait_until_unlocked(self.owner, engine.get_metadata_timeout_s(ctx))
-                if not engine.apply_queue.has_capacity:
-                    await engine.apply_queue.wait_for_capacity()
+                await engine.wait_to_commit()
                 log = engine.commit_log
                 if engine.write_guard is not None and any(map(self._is_guarded, changes)):
                     engine.write_guard(ctx)

@@ -70,7 +70,7 @@ def decode_state(data: bytes, pause: Callable[[], None]) -> tuple[PreparedState,
     for packed in packed_locks:
         pause()
         locks += msgpack.unpackb(packed, ext_hook=unpack_value, use_list=False)
-    commit = decode_body(record[1], record[2:], pause)
+    commit = decode_body(record[1], record[2:])
     return PreparedState(commit.changes, locks), commit.size_bytes + sum(map(len, packed_locks))
 
 

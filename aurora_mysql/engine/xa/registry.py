@@ -130,8 +130,7 @@ class XaRegistry:
         engine = self._engine
         if not engine.is_writer:
             raise mysql_error(1836)
-        if not engine.apply_queue.has_capacity:
-            await engine.apply_queue.wait_for_capacity()
+        await engine.wait_to_commit()
         owner = engine.locks.create_owner(ctx)
         await engine.global_read_lock.wait_until_unlocked(owner, engine.get_metadata_timeout_s(ctx))
 

@@ -1,133 +1,97 @@
-"""Convert a commit into the events of binary log transactions, which don't have positions yet."""
+"""Convert commits into the transactions of the binary log."""
 
 from __future__ import annotations
 
-import struct
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
-from itertools import groupby
-from typing import Any, NamedTuple
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from aurora_mysql.binlog import events, query_settings
-from aurora_mysql.binlog.encoder import TableEncoder, encode_incident, encode_query, encode_xid
+from aurora_mysql.binlog.encoder import build_row_encoder, encode_query
 from aurora_mysql.binlog.events import EventType
 from aurora_mysql.binlog.query_settings import QuerySettings
-from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.catalog.collations.charsets import get_collation
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, INTERNAL_DATABASE, Catalog, Table
-from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.core._native import EventWriter, RowEncoder, RowTransactions
+from aurora_mysql.engine.keys import project_normalized
+from aurora_mysql.errors import CorruptRecordError
 from aurora_mysql.redo.record import Commit, TableChange
 from aurora_mysql.replication.source.layout import Annotation, unpack_state_row
-from aurora_mysql.replication.source.row_order import RowChange, order_rows
 
-#: A rows event ends with the first row beyond this size.
-_ROWS_EVENT_BYTES = 32 << 10
 #: Rows are not in the order of their foreign keys, and the effects of cascades are among them.
 _ROWS_FLAGS = events.STATEMENT_END | events.NO_FOREIGN_KEY_CHECKS
 #: All statements are logged in UTF-8. MariaDB knows this collation too.
 _CLIENT_COLLATION_ID = get_collation("utf8mb4_general_ci").id
 _PLAIN_SETTINGS = QuerySettings(sql_mode="", collation_ids=(_CLIENT_COLLATION_ID,) * 3)
+_NO_ANNOTATION = Annotation()
+
+BEGIN = EventType.QUERY, encode_query("", b"BEGIN", _PLAIN_SETTINGS), events.SUPPRESS_USE
+COMMIT = EventType.QUERY, encode_query("", b"COMMIT", _PLAIN_SETTINGS), events.SUPPRESS_USE
 
 
-class EventBody(NamedTuple):
-    type: int
-    data: bytes
-    flags: int = 0
-
-
-class Transaction(NamedTuple):
-    """The events after a GTID event. `server_id` is 0 for this server, and `began_us` is the events' timestamp."""
-
-    events: Sequence[EventBody]
-    began_us: int
-    server_id: int = 0
-    is_ddl: bool = False
-
-
-_BEGIN = EventBody(EventType.QUERY, encode_query("", b"BEGIN", _PLAIN_SETTINGS), events.SUPPRESS_USE)
-_COMMIT = EventBody(EventType.QUERY, encode_query("", b"COMMIT", _PLAIN_SETTINGS), events.SUPPRESS_USE)
-
-
-class TransactionBuilder:
+class TransactionWriter:
     """Follows the catalog through the redo. It must be given every commit that changes the schema."""
 
-    def __init__(self, catalog: Catalog) -> None:
-        self._catalog = catalog
+    def __init__(self, catalog: Catalog, log: EventWriter) -> None:
+        self._catalog, self._log = catalog, log
         self._state_table_id = catalog.tables[BINLOG_STATE_KEY].id
-        self._tables: dict[tuple[int, bool], tuple[TableKeys, TableEncoder]] = {}
+        self._encoders: dict[tuple[int, bool], RowEncoder] = {}
 
-    def build(self, commit: Commit, next_gtid: int, *, full_metadata: bool) -> list[Transaction]:
-        """Return one transaction for each GTID from `next_gtid` to the commit's last."""
+    def add(self, commit: Commit, server_id: int, *, full_metadata: bool) -> None:
+        """Add one transaction for each GTID from the log's next to the commit's last."""
         if commit.schema is not None:
             self._catalog = self._catalog.apply(commit.schema.delta)
-            self._tables.clear()
-        count = commit.counters.get(self._state_table_id, 0) - next_gtid
+            self._encoders.clear()
+        log, time_us = self._log, commit.commit_time_us
+        count = commit.counters.get(self._state_table_id, 0) - log.next_gtid
         if count <= 0:
-            return []
+            return
         by_table: dict[int, list[TableChange]] = defaultdict(list)
         for change in commit.changes:
             by_table[change.table_id].append(change)
         annotated = by_table.get(self._state_table_id)
-        annotation = Annotation(*unpack_state_row(annotated[0].upserts[0])) if annotated else Annotation()
-        transactions = list(_build_statements(annotation))
-        if annotation.has_rows:
-            bodies = self._encode_rows(by_table, commit.lsn, full_metadata)
-            transactions.append(Transaction(bodies, commit.commit_time_us, annotation.server_id))
-        failed = [Transaction((_BEGIN, _COMMIT), commit.commit_time_us)] * (count - len(transactions))
-        return failed + transactions
+        annotation = Annotation(*unpack_state_row(annotated[0].upserts[0])) if annotated else _NO_ANNOTATION
+        rows = self._collect_rows(by_table, full_metadata) if annotation.has_rows else None
+        for _ in range(count - len(annotation.statements) - len(rows or ())):  # the GTIDs of failed commits
+            log.add_transaction((BEGIN, COMMIT), time_us, server_id, time_us, False)
+        server_id, settings = annotation.server_id or server_id, annotation.settings
+        for database, sql in annotation.statements:
+            assert settings is not None
+            flags = events.SUPPRESS_USE if settings["changes_database"] else 0
+            query = EventType.QUERY, encode_query(database, sql, _convert_settings(settings)), flags
+            log.add_transaction((query,), settings["time_us"], server_id, time_us, True)
+        if rows is not None:
+            log.add_rows(rows, time_us, server_id)
 
-    def _encode_rows(
-        self, by_table: Mapping[int, Sequence[TableChange]], xid: int, full_metadata: bool
-    ) -> list[EventBody]:
-        bodies: list[EventBody] = []
+    def _collect_rows(self, by_table: Mapping[int, Sequence[TableChange]], full_metadata: bool) -> RowTransactions:
+        tables = []
         for table_id, changes in by_table.items():
             table = self._catalog.tables_by_id[table_id]
             if table.database == INTERNAL_DATABASE:
                 continue
-            try:
-                bodies += self._encode_table(table, changes, full_metadata)
-            except (BinlogError, ValueError, KeyError, ArithmeticError, struct.error):
-                # The transaction is committed, and another attempt would fail too. Replicas stop at an incident.
-                message = f"a row of {table.database}.{table.name} has a value that MySQL can't store"
-                return [EventBody(EventType.INCIDENT, encode_incident(message))]
-        return [_BEGIN, *bodies, EventBody(EventType.XID, encode_xid(xid)) if bodies else _COMMIT]
-
-    def _encode_table(self, table: Table, changes: Sequence[TableChange], full_metadata: bool) -> Iterator[EventBody]:
-        key = table.id, full_metadata
-        if key not in self._tables:
-            self._tables[key] = TableKeys(table), TableEncoder(table, full_metadata=full_metadata)
-        keys, encoder = self._tables[key]
-        for event_type, rows in groupby(order_rows(keys, changes), _choose_event_type):
-            while images := _take_images(encoder, rows):
-                yield EventBody(EventType.TABLE_MAP, encoder.table_map)
-                yield EventBody(event_type, encoder.encode_rows(event_type, images, _ROWS_FLAGS))
+            if (encoder := self._encoders.get((table_id, full_metadata))) is None:
+                encoder = self._encoders[table_id, full_metadata] = _build_encoder(table, full_metadata)
+            tables.append((encoder, list(map(_list_parts, changes))))
+        return RowTransactions(tables)
 
 
-def _choose_event_type(change: RowChange) -> int:
-    if change[0] is None:
-        return EventType.WRITE_ROWS
-    return EventType.DELETE_ROWS if change[1] is None else EventType.UPDATE_ROWS
+def _build_encoder(table: Table, full_metadata: bool) -> RowEncoder:
+    unique = [
+        project_normalized(
+            table,
+            [table.position[name.lower()] for name in index.columns],
+            prefixes=[part.length for part in index.parts],
+        )
+        for index in table.unique_indexes
+        if index is not table.key_index
+    ]
+    return build_row_encoder(table, _ROWS_FLAGS, unique, full_metadata=full_metadata)
 
 
-def _take_images(encoder: TableEncoder, changes: Iterator[RowChange]) -> list[bytes]:
-    images, size_bytes = [], 0
-    for change in changes:
-        for row in change:
-            if row is not None:
-                images.append(encoder.encode_row(row))
-                size_bytes += len(images[-1])
-        if size_bytes >= _ROWS_EVENT_BYTES:
-            break
-    return images
-
-
-def _build_statements(annotation: Annotation) -> Iterator[Transaction]:
-    for database, sql in annotation.statements:
-        settings = annotation.settings
-        assert settings is not None
-        flags = events.SUPPRESS_USE if settings["changes_database"] else 0
-        query = EventBody(EventType.QUERY, encode_query(database, sql, _convert_settings(settings)), flags)
-        yield Transaction((query,), settings["time_us"], annotation.server_id, is_ddl=True)
+def _list_parts(change: TableChange) -> tuple[Any, Any, Any, bytes | None]:
+    if change.before is None:
+        raise CorruptRecordError(f"a change of table {change.table_id} lacks the rows that it replaced")
+    return change.upserts, change.before.upserts, change.before.deletes, change.transactions
 
 
 def _convert_settings(settings: Mapping[str, Any]) -> QuerySettings:

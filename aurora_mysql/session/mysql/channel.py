@@ -11,7 +11,7 @@ from functools import partial
 from typing import Any
 
 from aurora_mysql.core._native import Session
-from aurora_mysql.core.types import Departure
+from aurora_mysql.core.types import Departure, LinkOptions
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.eager_tasks import run_eagerly
 from aurora_mysql.session.mysql.packet_channel import PacketChannel, Phase, ProxiedClient
@@ -119,16 +119,12 @@ class Channel(PacketChannel):
         """True if the core may run the session's commands."""
         return False
 
-    def try_lend_socket(self, session: Session) -> bool:
+    def try_lend_socket(self, session: Session, link: LinkOptions | None) -> bool:
         """Let a thread of the core serve the idle connection until :meth:`take_back`. Raises OSError."""
-        transport, tls = self._transport, self._tls
-        needs_python = self._compression is not None or (tls is not None and tls.native is None)
-        if transport is None or self._descriptor < 0 or needs_python:
+        if (lendable := self.find_lendable_socket()) is None:
             return False
-        if self.is_receiving or self._reading_paused or transport.is_closing() or transport.get_write_buffer_size():
-            return False
-        session.lend_socket(transport.get_extra_info("socket"), None if tls is None else tls.native)
-        transport.pause_reading()
+        session.lend_socket(*lendable, link)
+        self.pause_for_lending()
         return True
 
     def take_back(self, left: Departure, *, was_lent: bool) -> None:
@@ -137,15 +133,7 @@ class Channel(PacketChannel):
         self.busy = left.commit is not None or left.failed is not None
         if transport is None or transport.is_closing() or not (was_lent or was_waiting):
             return
-        if left.is_broken:
-            transport.abort()
-            return
-        self._buffer[:0], self._expected = left.unread, 0
-        if was_lent:
-            transport.resume_reading()
-            transport.write(left.unsent)
-        if self._unread_bytes:
-            self.loop.call_soon(self.process)
+        self.resume_after_lending(left.unread, left.unsent, is_broken=left.is_broken, was_paused=was_lent)
 
     # --- errors ---
 

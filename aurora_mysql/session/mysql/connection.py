@@ -10,6 +10,7 @@ from typing import Any, Protocol, cast
 
 from aurora_mysql import MYSQL_VERSION
 from aurora_mysql.core._native import Session
+from aurora_mysql.core.types import LinkOptions
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.session.mysql.auth import new_scramble
@@ -173,8 +174,8 @@ class Connection(Channel):
     def may_use_core(self) -> bool:
         return not self.server.is_draining
 
-    def try_lend_socket(self, session: Session) -> bool:
-        return self.forwarder is None and super().try_lend_socket(session)
+    def try_lend_socket(self, session: Session, link: LinkOptions | None) -> bool:
+        return self.forwarder is None and super().try_lend_socket(session, link)
 
     def leave_core(self) -> None:
         """Take the session and its socket back from the native core, if it is there."""

@@ -11,12 +11,12 @@ import asyncio
 import logging
 import struct
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, Protocol
 
 from aurora_mysql.core import _native
-from aurora_mysql.core.types import Departure, Effects, NativeRecord, SessionOptions
+from aurora_mysql.core.types import Departure, Effects, LinkOptions, NativeRecord, SessionOptions
 from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -43,6 +43,8 @@ log = logging.getLogger(__name__)
 
 #: The socket is lent after this many native commands in a row, because moving it costs as much as several commands.
 LEND_AFTER = 8
+#: A link's command costs this many times more on the event loop, because the session leaves the core for its report.
+_LINK_COMMAND_WEIGHT = 4
 #: The number doubles up to this limit whenever the socket comes back too soon.
 _MAX_LEND_AFTER = 256
 #: Larger bulk changes stay in Arrow until a statement in Python needs their rows.
@@ -83,13 +85,15 @@ class NativeSession:
         #: The id of the transaction whose command waits for a lock on the event loop, and the timer for its timeout.
         self._wait: tuple[int, asyncio.TimerHandle] | None = None
         self.is_in_core = self._is_lent = False
+        #: The running command is a routed query that any reader may run.
+        self.is_replicated_read = False
         #: The core has declined the next command already.
         self._skips_next = False
         #: Why the core has declined a command when the session last left it, if the core knew.
         self._declined: PythonReason | None = None
         #: The statements and the key under which the running command was looked for in vain.
         self._uncompiled: tuple[NativeStatements, Key] | None = None
-        self._inline_commands, self._lend_after = 0, LEND_AFTER
+        self._inline_commands, self._link_commands, self._lend_after = 0, 0, LEND_AFTER
 
     # -- entering the core ------------------------------------------------------------------------------------------
 
@@ -248,13 +252,28 @@ class NativeSession:
         return self._session
 
     def _enter(self, session: _native.Session, payload: bytes) -> bool:
+        self._move_to_core(session)
+        return self._try_run(payload) or (self._try_expand_batches() and self._enter(session, payload))
+
+    def _move_to_core(self, session: _native.Session) -> None:
         ctx, prepared = self._handler.ctx, self.prepared
         self._transaction, ctx.transaction = ctx.transaction, None
         handle = None if self._transaction is None else self._transaction.handle
         session.enter(handle, prepared.last_id, prepared.count_room() if prepared.last_id else 0)
         self._services.engine.native.clients[session.id] = self
         self.is_in_core, self._inline_commands, ctx.kill_query = True, 0, False
-        return self._try_run(payload) or (self._try_expand_batches() and self._enter(session, payload))
+
+    def lend_link_if_due(self, describe: Callable[[], LinkOptions | None]) -> None:
+        """Count a link's command that the core has run, and after enough of them lend the idle link to a worker."""
+        self._link_commands += 1
+        if self._link_commands * _LINK_COMMAND_WEIGHT < self._lend_after:
+            return
+        self._link_commands = 0
+        if (native := self._find_statements()) is None or self._find_obstacle() or (link := describe()) is None:
+            return
+        self._move_to_core(self._open(native))
+        if not self._try_lend(link):
+            self.leave()
 
     def _try_expand_batches(self) -> bool:
         """Expand the bulk changes that have made the core decline, if that takes only milliseconds."""
@@ -280,7 +299,7 @@ class NativeSession:
 
     def _try_run(self, payload: bytes) -> bool:
         assert self._session is not None
-        response = self._session.execute(payload)
+        response = self._session.execute(payload, self.is_replicated_read)
         if response is None:
             self.leave()
             return False
@@ -328,12 +347,12 @@ class NativeSession:
         if self._inline_commands >= self._lend_after and self.is_in_core and not self._try_lend():
             self._inline_commands = 0
 
-    def _try_lend(self) -> bool:
+    def _try_lend(self, link: LinkOptions | None = None) -> bool:
         assert self._session is not None
         sessions = self._services.engine.native
         try:
             if sessions.lent_sockets < fd_limit.get_max_lent_sockets():
-                self._is_lent = self._channel.try_lend_socket(self._session)
+                self._is_lent = self._channel.try_lend_socket(self._session, link)
         except OSError as error:
             log.debug("connection %d stays on the event loop: %s", self._channel.connection_id, error)
         sessions.lent_sockets += self._is_lent
@@ -384,10 +403,13 @@ class NativeSession:
             self._fail_wait(*left.failed)
         if was_lent:
             engine.native.lent_sockets -= 1
-            is_soon = effects.statements - self._inline_commands < LEND_AFTER
+            is_soon = effects.statements - self._inline_commands < LEND_AFTER // (
+                _LINK_COMMAND_WEIGHT if self._channel.is_link else 1
+            )
             self._lend_after = min(2 * self._lend_after, _MAX_LEND_AFTER) if is_soon else LEND_AFTER
         self._declined = None if left.declined is None else PythonReason(left.declined)
-        self._skips_next = left.unread[4:5] in _STATEMENT_COMMANDS and self._declined is not PythonReason.BULK_ROWS
+        is_statement = left.unread[4:5] in _STATEMENT_COMMANDS and not (was_lent and self._channel.is_link)
+        self._skips_next = is_statement and self._declined is not PythonReason.BULK_ROWS
         self._channel.take_back(left, was_lent=was_lent)
 
     def _fail_wait(self, errno: int, record: tuple[Any, ...]) -> None:

@@ -1,7 +1,7 @@
 """A client socket: packet framing, sequence numbers, TLS, compression, back-pressure and connection phases.
 
 Each response is sent immediately. With many clients that takes a quarter of the event loop's time, but batching
-responses per iteration, or sending them through io_uring or another thread, lowers the throughput.
+responses per iteration, or sending them through another thread, lowers the throughput.
 
 The phase only advances: GREETED -> LOGIN -> COMMAND -> CLOSED. Nothing is read or written once it is CLOSED, so a
 rejected login cannot run a command and a demoted instance cannot acknowledge a commit.
@@ -15,8 +15,9 @@ import socket
 import ssl
 from abc import ABC, abstractmethod
 from enum import IntEnum
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from aurora_mysql.core._native import TlsSession
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.network.node_directory import is_local_peer
 from aurora_mysql.redo.direct_write import write_through
@@ -423,6 +424,36 @@ class PacketChannel(asyncio.Protocol, ABC):
     @property
     def write_paused(self) -> bool:
         return self.write_paused_since_s is not None or (self._compression is not None and self._compression.has_output)
+
+    # --- lending the socket to a native thread ---
+
+    def find_lendable_socket(self) -> tuple[Any, TlsSession | None] | None:
+        """Return the socket and its TLS state, unless the connection has buffered data or needs Python."""
+        transport, tls = self._transport, self._tls
+        needs_python = self._compression is not None or (tls is not None and tls.native is None)
+        if transport is None or self._descriptor < 0 or needs_python:
+            return None
+        if self.is_receiving or self._reading_paused or transport.is_closing() or transport.get_write_buffer_size():
+            return None
+        return transport.get_extra_info("socket"), None if tls is None else tls.native
+
+    def pause_for_lending(self) -> None:
+        assert self._transport is not None
+        self._transport.pause_reading()
+
+    def resume_after_lending(self, unread: bytes, unsent: bytes, *, is_broken: bool, was_paused: bool = True) -> None:
+        """Take over a native thread's buffers. Commands run in a later event loop iteration."""
+        if (transport := self._transport) is None or transport.is_closing():
+            return
+        if is_broken:
+            transport.abort()
+            return
+        self._buffer[:0], self._expected = unread, 0
+        if was_paused:
+            transport.resume_reading()
+            transport.write(unsent)
+        if self._unread_bytes:
+            self.loop.call_soon(self.process)
 
     # --- closing ---
 

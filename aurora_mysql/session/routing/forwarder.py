@@ -7,6 +7,7 @@ import logging
 import time
 from collections.abc import Callable
 
+from aurora_mysql.core._native import SharedState, StateCopy, is_query
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.session.mysql.packet_channel import PacketChannel
@@ -15,7 +16,6 @@ from aurora_mysql.session.routing import link_protocol as protocol
 from aurora_mysql.session.routing.link import Link
 from aurora_mysql.session.routing.read_policy import ReadPolicy
 from aurora_mysql.session.routing.routes import Target
-from aurora_mysql.session.routing.shared_state import SharedState, StateCopy
 from aurora_mysql.session.routing.state_tracker import StateTracker
 from aurora_mysql.session.routing.writer_session import WriterSession
 from aurora_mysql.sql.context.variables.variable_definitions import READ_CONSISTENCY
@@ -188,7 +188,7 @@ class Forwarder:
         ctx, began_s = self._handler.ctx, time.perf_counter()
         ctx.command, ctx.state, ctx.info = "Query", "executing on the writer", self._handler.decode(text)
         ctx.command_started_s = time.time()
-        self.state.counters = self._tracker.counters
+        self.state.set_counters(self._tracker.counters)
         link = await self._writer.run(
             payload,
             text,
@@ -203,7 +203,7 @@ class Forwarder:
         if ctx.transaction is not None and not link.flags & protocol.CONTINUES_READ_ONLY:
             await statements.rollback(ctx)
         if payload[0] in (commands.QUERY, commands.EXECUTE):
-            kind = "select" if commands.is_query(text) else "dml"
+            kind = "select" if is_query(text) else "dml"
             self._status[f"Aurora_fwd_replica_{kind}_stmt_count"] += 1
             self._status[f"Aurora_fwd_replica_{kind}_stmt_duration"] += int((time.perf_counter() - began_s) * 1e6)
 

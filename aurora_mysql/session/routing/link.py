@@ -5,17 +5,17 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-from typing import Protocol, cast
+from typing import Any, Protocol, cast
 
+from aurora_mysql.core._native import SharedState, StateCopy
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.direct_write import write_through
 from aurora_mysql.session.mysql.packet_channel import PacketChannel
 from aurora_mysql.session.mysql.protocol.client_packets import is_tls_request
 from aurora_mysql.session.mysql.protocol.wire import frames
 from aurora_mysql.session.routing import link_protocol as protocol
-from aurora_mysql.session.routing.link_protocol import Report, Request, decode_message, encode_frame, encode_message
+from aurora_mysql.session.routing.link_protocol import decode_message, encode_frame, encode_message
 from aurora_mysql.session.routing.routes import Target
-from aurora_mysql.session.routing.shared_state import SharedState, StateCopy
 
 log = logging.getLogger(__name__)
 
@@ -38,7 +38,7 @@ class Link(asyncio.Protocol):
     """One connection to an instance. It runs one request at a time.
 
     Attributes:
-        flags, isolation: from the last :class:`Report`.
+        copy: how much of the session's state the instance has, and its last report.
         has_started: the current command may have begun to run. It is meaningful only with CONFIRM_START.
         has_answered: part of the current response has been passed to the client.
         has_heard: the instance has sent something since :meth:`ping`.
@@ -48,15 +48,15 @@ class Link(asyncio.Protocol):
     def __init__(self, front: Front, target: Target, *, to_writer: bool) -> None:
         self.target, self._front, self._client = target, front, front.client
         self._loop = self._client.loop
-        self._copy = StateCopy(front.state)
+        self.copy = StateCopy(front.state)
         self._decoder = protocol.FrameDecoder()
         self._transport: asyncio.Transport | None = None
         self._descriptor = -1
         self._reply: asyncio.Future[tuple[int, bytes]] | None = None
         self._writable: asyncio.Future[None] | None = None
         self._resuming: asyncio.Task[None] | None = None
-        self.flags = 0
-        self.isolation: str | None = None
+        #: A relay thread has sent the next command already.
+        self._is_sent = False
         self.has_started = self.has_answered = self.has_heard = self._is_reading_client = False
         self.closed_by: int | None = None
         header = {
@@ -72,6 +72,14 @@ class Link(asyncio.Protocol):
         self._connecting = self._loop.create_task(self._connect())
 
     @property
+    def flags(self) -> int:
+        return self.copy.flags
+
+    @property
+    def isolation(self) -> str | None:
+        return self.copy.isolation
+
+    @property
     def in_transaction(self) -> bool:
         return self.isolation is not None
 
@@ -81,7 +89,7 @@ class Link(asyncio.Protocol):
 
     @property
     def is_same_login(self) -> bool:
-        return self._copy.is_same_login
+        return self.copy.is_same_login
 
     # -- requests -------------------------------------------------------------------------------------------------
 
@@ -95,18 +103,26 @@ class Link(asyncio.Protocol):
         Raises:
             MySQLError: the instance refused the session.
         """
-        body = [self._copy.catch_up(), self._front.state.counters, is_forwarded]
+        body = [self.copy.catch_up(), self._front.state.counters, is_forwarded]
         return await self._exchange(encode_message(protocol.OPEN, body))
 
     async def run(self, payload: bytes, options: int, read_only_isolation: str | None = None) -> int:
         """Send a command. Return DONE, NEEDS_WRITER, LAGGING, or how the link closed."""
-        state = self._front.state
-        request = Request(options, state.lsn, state.counters, self._copy.catch_up(), read_only_isolation, payload)
-        return await self._exchange(encode_message(protocol.COMMAND, request))
+        if self._is_sent:
+            self._is_sent = False
+        else:
+            self._send_request(self.copy.encode_command(payload, options, read_only_isolation))
+        return await self._await_reply()
 
     async def _exchange(self, frame: bytes, *, is_login: bool = False) -> int:
+        self._send_request(frame)
+        return await self._await_reply(is_login=is_login)
+
+    def _send_request(self, frame: bytes) -> None:
         self.has_started = self.has_answered = False
         self._write(frame)
+
+    async def _await_reply(self, *, is_login: bool = False) -> int:
         while self.closed_by is None:
             self._reply = self._loop.create_future()
             try:
@@ -171,7 +187,7 @@ class Link(asyncio.Protocol):
                 self._pass_output(body)
             elif kind == protocol.DONE:
                 # The link may close before the waiting task runs, and its owner must then know what was lost.
-                self._record(Report(*decode_message(body)))
+                self.copy.record(body)
                 self._resolve(kind, body)
             elif kind == protocol.STARTED:
                 self.has_started = True
@@ -184,12 +200,6 @@ class Link(asyncio.Protocol):
             elif kind != protocol.PONG:
                 log.info("%s does not support links; it may run an older release", self.target.id)
                 self.close()
-
-    def _record(self, report: Report) -> None:
-        state = self._front.state
-        self.flags, self.isolation = report.flags, report.isolation
-        state.lsn, state.counters = max(state.lsn, report.lsn), report.counters
-        self._copy.publish(report.changes)
 
     def _resolve(self, kind: int, body: bytes) -> None:
         if self._reply is not None and not self._reply.done():
@@ -214,6 +224,33 @@ class Link(asyncio.Protocol):
     @property
     def is_waiting_for_client(self) -> bool:
         return self._resuming is not None or self._is_reading_client
+
+    # -- lending the socket to a relay thread ---------------------------------------------------------------------
+
+    def find_lendable(self) -> tuple[Any, StateCopy] | None:
+        """Return the socket and the copy, unless the link has buffered data."""
+        transport = self._transport
+        if transport is None or transport.is_closing() or transport.get_write_buffer_size():
+            return None
+        is_idle = self._decoder.is_empty and self._resuming is None and not self.is_busy
+        return (transport.get_extra_info("socket"), self.copy) if is_idle else None
+
+    def pause_for_lending(self) -> None:
+        assert self._transport is not None
+        self._transport.pause_reading()
+
+    def resume_after_lending(self, unread: bytes, unsent: bytes) -> None:
+        """Take over the thread's buffers. Frames are handled in a later event loop iteration."""
+        if self._transport is not None and not self._transport.is_closing():
+            self._transport.resume_reading()
+            self._transport.write(unsent)
+        if unread:
+            self._decoder.add(unread)
+            self._loop.call_soon(self.data_received, b"")
+
+    def adopt_command(self, *, has_started: bool, has_answered: bool) -> None:
+        """Make the next :meth:`run` wait for the command that the thread has sent."""
+        self._is_sent, self.has_started, self.has_answered = True, has_started, has_answered
 
     # -- the connection -------------------------------------------------------------------------------------------
 

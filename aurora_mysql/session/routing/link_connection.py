@@ -11,8 +11,8 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, cast
 
-from aurora_mysql.core._native import Session
-from aurora_mysql.core.types import Departure
+from aurora_mysql.core._native import Session, ends_transaction, is_query
+from aurora_mysql.core.types import Departure, LinkOptions
 from aurora_mysql.engine.locks.report import count_held
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.direct_write import write_through
@@ -28,9 +28,7 @@ from aurora_mysql.session.routing.commands import (
     LONG_DATA,
     QUERY,
     RESET_CONNECTION,
-    ends_transaction,
     get_text,
-    is_query,
 )
 from aurora_mysql.session.routing.link_protocol import Changes, Report, Request, encode_frame, encode_message
 from aurora_mysql.session.routing.read_policy import GLOBAL, ReadPolicy
@@ -67,6 +65,8 @@ class LinkConnection(Connection):
         #: The command that is running, from when it can have effects until its DONE. It is b"" during a login.
         self._running: bytes | None = None
         self._began_s = 0.0
+        #: The last frame was a command that the core has run.
+        self._may_lend = False
         self._is_reading_file = False
         self._read_only_transaction: object = None
 
@@ -79,6 +79,7 @@ class LinkConnection(Connection):
         for kind, body in self._decoder.feed(data):
             if self.phase == Phase.CLOSED:
                 return
+            self._may_lend = False
             if kind == link.COMMAND:
                 self._accept_command(Request(*link.decode_message(body)))
             elif kind == link.INPUT:
@@ -192,12 +193,13 @@ class LinkConnection(Connection):
 
     def _run_if_read(self, request: Request, access: Access) -> None:
         if access in _READER_ACCESS:
-            self._prepare_and_run(request)
+            self._prepare_and_run(request, access is Access.READ)
         else:
             self._send_frame(encode_frame(link.NEEDS_WRITER))
 
-    def _prepare_and_run(self, request: Request) -> None:
-        assert self._tracker is not None
+    def _prepare_and_run(self, request: Request, is_read: bool = False) -> None:
+        assert self._tracker is not None and self.handler is not None
+        self.handler.native.is_replicated_read = is_read
         statement_id = self._tracker.find_unprepared(request.payload)
         if statement_id is None:
             self._run_command(request)
@@ -255,6 +257,7 @@ class LinkConnection(Connection):
         if payload is None or handler is None or tracker is None or self.phase != Phase.COMMAND:
             return
         self._running, self._is_reading_file = None, False
+        was_native = handler.native.is_in_core
         self.leave_core()  # the report has the state that the command has left
         ctx = handler.ctx
         if self._is_forwarded:
@@ -272,6 +275,24 @@ class LinkConnection(Connection):
         lsn = max(self._services.engine.visible_lsn, ctx.seen_lsn)
         report = Report(self._compute_flags(handler), isolation, lsn, tracker.counters, tracker.collect(payload))
         self._send_frame(encode_message(link.DONE, report))
+        if was_native and not self._is_forwarded:
+            self._may_lend = not report.flags & link.CONTINUES_READ_ONLY
+            self.loop.call_soon(self._lend_if_due, report.flags)
+
+    def _lend_if_due(self, flags: int) -> None:
+        handler, tracker = self.handler, self._tracker
+        if handler is None or tracker is None or not self._may_lend or self.phase != Phase.COMMAND:
+            return
+        ctx, self._may_lend = handler.ctx, False
+
+        def describe() -> LinkOptions | None:
+            if ctx.warnings or ctx.xa or not self._decoder.is_empty:
+                return None
+            fixed_flags = flags & (link.HOLDS_RESOURCES | link.HOLDS_DATA | link.READ_ONLY_BY_DEFAULT)
+            settings = tracker.pack_settings(autocommit=False), tracker.pack_settings(autocommit=True)
+            return LinkOptions(ctx.variables.get(READ_CONSISTENCY) or GLOBAL, fixed_flags, settings)
+
+        handler.native.lend_link_if_due(describe)
 
     def _compute_flags(self, handler: CommandHandler) -> int:
         ctx, services = handler.ctx, self._services
@@ -340,16 +361,31 @@ class LinkConnection(Connection):
             return str(status.get("Ssl_version", "")), str(status.get("Ssl_cipher", ""))
         return self._tls_details or ("", "")
 
-    def try_lend_socket(self, session: Session) -> bool:
-        """Decline, because each response needs a report."""
-        return False
+    def try_lend_socket(self, session: Session, options: LinkOptions | None) -> bool:
+        """Lend the socket only between two commands, with the `options` for their reports."""
+        return options is not None and super().try_lend_socket(session, options)
 
     def take_back(self, left: Departure, *, was_lent: bool) -> None:
-        """Run a command again that the core has undone while the command waited."""
+        """Take over the core's frames, or run a command again that the core has undone while the command waited."""
+        if was_lent:
+            assert self._tracker is not None
+            self._tracker.skip_native_changes()
+            if left.commit is not None or left.failed is not None:
+                self.busy, self._running = True, bytes((QUERY,))
+            self.resume_after_lending(b"", left.unsent, is_broken=left.is_broken)
+            self._decoder.add(left.unread)
+            self.loop.call_soon(self.data_received, b"")
+            return
         if left.unread:
             self.loop.call_soon(self._resume, self._repeat_command, self._running)
         else:
             self.busy = left.commit is not None or left.failed is not None
+
+    def _leave_worker(self) -> None:
+        """Take the socket back if it is lent, so that `_running` is accurate and frames can be sent."""
+        self._may_lend = False
+        if self._running is None:
+            self.leave_core()
 
     def _repeat_command(self, payload: bytes) -> None:
         self.run_here(payload)
@@ -370,6 +406,7 @@ class LinkConnection(Connection):
         return None
 
     def handle_kill(self) -> None:
+        self._leave_worker()
         if self._running is None and self.handler is not None and not self.handler.ctx.killed:
             self._send_frame(encode_frame(link.INTERRUPT))  # the statement may be running on another instance
         super().handle_kill()
@@ -377,6 +414,7 @@ class LinkConnection(Connection):
     def close(self, error: MySQLError | None = None) -> None:
         if self.phase == Phase.CLOSED:
             return
+        self._leave_worker()
         if self._running is not None and error is not None:
             self.send_error(error)
         if self.handler is not None and self.handler.ctx.killed:

@@ -3,7 +3,8 @@
 The *front* is the process that has the client's socket: a router, or a reader that forwards writes. It sends one JSON
 header line (see cluster/instance/proxied_clients.py), and then both sides send frames: a 4-byte length, a type byte and
 a body. The front begins with LOGIN or OPEN, and then sends one COMMAND at a time. A router outlives upgrades, so a
-change to this protocol needs a new :data:`VERSION`, and instances must go on serving the old one.
+change to this protocol needs a new :data:`VERSION`, and instances must go on serving the old one. Native threads
+handle ordinary commands at both ends (`core/native/src/routing/link.rs`).
 """
 
 from __future__ import annotations
@@ -131,6 +132,14 @@ class FrameDecoder:
 
     def __init__(self) -> None:
         self._buffer = bytearray()
+
+    @property
+    def is_empty(self) -> bool:
+        return not self._buffer
+
+    def add(self, data: bytes) -> None:
+        """Keep `data` for the next call of :meth:`feed`."""
+        self._buffer += data
 
     def feed(self, data: bytes) -> Iterator[tuple[int, bytes]]:
         """Yield the type and body of each frame that `data` completes."""

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from time import perf_counter
 from typing import Final, Protocol
 
+from aurora_mysql.redo.frames import MAX_LAG_MS
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.routing.state_tracker import StateTracker
 from aurora_mysql.sql.context.prepared_statement import StatementSource
@@ -18,8 +19,6 @@ from aurora_mysql.sql.transactions import statements
 
 EVENTUAL: Final = "EVENTUAL"
 GLOBAL: Final = "GLOBAL"
-#: The routing endpoint bypasses a reader that lags by more than this, even for a session that accepts old data.
-MAX_LAG_MS = 1000
 
 #: Levels at which a plain SELECT in a transaction neither locks nor reads uncommitted rows.
 _SNAPSHOT_LEVELS = ("REPEATABLE-READ", "READ-COMMITTED")
@@ -83,7 +82,8 @@ class ReadPolicy:
             return False
         if transaction is not None and transaction.snapshot_lsn and transaction.isolation == "REPEATABLE-READ":
             return False
-        return level == GLOBAL or self._engine.visible_lsn < lsn
+        newest_lsn = self._engine.native.core.find_newest_lsn() if level == GLOBAL else lsn
+        return newest_lsn is None or self._engine.visible_lsn < newest_lsn
 
     def is_far_behind(self, ctx: SessionContext) -> bool:
         """Return True if this reader should be bypassed although the session need not wait."""
@@ -92,16 +92,28 @@ class ReadPolicy:
         lag_ms = self._replication.get_lag_ms()
         return lag_ms is None or lag_ms > MAX_LAG_MS
 
-    def wait(self, callback: Callable[[bool], None]) -> None:
+    def wait(self, callback: Callable[[bool], None], reads: int = 1) -> None:
         """Call back with True when the reader has caught up with the writer, or with False if it is lagging."""
         status, began_s = self._services.status, perf_counter()
 
         def finish(has_caught_up: bool) -> None:
-            status["Aurora_fwd_replica_read_wait_count"] += 1
-            status["Aurora_fwd_replica_read_wait_duration"] += int((perf_counter() - began_s) * 1e6)
+            status["Aurora_fwd_replica_read_wait_count"] += reads
+            status["Aurora_fwd_replica_read_wait_duration"] += int((perf_counter() - began_s) * 1e6) * reads
             callback(has_caught_up)
 
         self._replication.request_sync(finish)
+
+    def wait_for_native_reads(self, reads: list[tuple[int, int]]) -> None:
+        """Send a SYNC for the core's reads, and then continue those that have a ticket."""
+        sessions, waiting = self._engine.native, [read for read in reads if read[1]]
+
+        def finish(has_caught_up: bool) -> None:
+            if has_caught_up:
+                sessions.core.resume_reads(waiting)
+            else:
+                sessions.take_back([session_id for session_id, _ in waiting])
+
+        self.wait(finish, len(waiting))
 
     async def catch_up(self) -> bool:
         """Wait as :meth:`wait` does, and return the outcome."""

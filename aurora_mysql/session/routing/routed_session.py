@@ -8,6 +8,8 @@ import math
 from collections.abc import Coroutine
 from typing import Any, Protocol, cast
 
+from aurora_mysql.core._native import SharedState, is_worth_reader
+from aurora_mysql.core.types import RelayDeparture, RelayOptions
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.session.eager_tasks import run_eagerly
@@ -17,8 +19,9 @@ from aurora_mysql.session.routing import commands
 from aurora_mysql.session.routing import link_protocol as protocol
 from aurora_mysql.session.routing.link import Link
 from aurora_mysql.session.routing.reader_choice import ReaderChoice
+from aurora_mysql.session.routing.relays import Relays
 from aurora_mysql.session.routing.routes import Routes
-from aurora_mysql.session.routing.shared_state import LIMITS, STATEMENT, SharedState
+from aurora_mysql.session.routing.shared_state import LIMITS
 from aurora_mysql.session.routing.writer_session import WriterSession
 from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.session.tls import HandshakeLimiter, TlsContext
@@ -32,6 +35,11 @@ SLOW_READ_S = 0.1
 READER_TIMEOUT_S = 0.5
 #: The pause after a failed attempt to open an idle session on the writer.
 _REOPEN_RETRY_S = 0.5
+#: A relay thread gets a session after this many commands. The number doubles, up to the limit, whenever the session
+#: comes back after fewer.
+_LEND_AFTER, _MAX_LEND_AFTER = 2, 64
+#: A relay thread leaves longer commands to Python.
+_MAX_RELAYED_BYTES = 60 << 10
 
 
 class SessionOwner(Protocol):
@@ -43,6 +51,10 @@ class SessionOwner(Protocol):
     counters: dict[str, int]
     routes: Routes
     readers: ReaderChoice
+    relays: Relays
+
+    @property
+    def may_lend(self) -> bool: ...
 
     @property
     def tls_context(self) -> TlsContext | None: ...
@@ -66,7 +78,9 @@ class RoutedSession(PacketChannel):
         self.state = SharedState()
         self._writer = WriterSession(self, lambda: router.routes.writer, is_forwarded=False)
         self._reader: Link | None = None
-        self._flags = protocol.AUTOCOMMIT
+        #: The session's number in the relays while one of their threads has its sockets, or else 0.
+        self._relayed = 0
+        self._commands, self._lend_after = 0, _LEND_AFTER
         self._limits: bytes | None = None
         self.wait_timeout_s = math.inf
         self._task: asyncio.Task[None] | None = None
@@ -117,11 +131,15 @@ class RoutedSession(PacketChannel):
             self.phase = Phase.COMMAND
             self.start_compression()
             self._router.session_logged_in(self)
-            self._note_report(self._writer.link)
+            self._apply_limits()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._transport = None
         self.close()
+
+    def close(self, error: MySQLError | None = None) -> None:
+        self.leave_relay()
+        super().close(error)
 
     def _handle_closed(self, *, aborted: bool) -> None:
         self._writer.close()
@@ -161,24 +179,26 @@ class RoutedSession(PacketChannel):
         self.busy, self._task, self._expected = False, None, 0
         if not self._is_eager and (self._unread_bytes or self._reading_paused):
             self.process()
+        self._commands += 1
+        if self._commands > self._lend_after:
+            self.loop.call_soon(self._try_lend)
 
     # -- routing --------------------------------------------------------------------------------------------------
 
-    def _find_sql(self, payload: bytes) -> str | None:
-        entry = self.state.decode(_make_statement_key(payload))
-        return None if entry is None else cast(str, entry[0])
-
-    async def _route(self, payload: bytes) -> None:
+    async def _route(self, payload: bytes, sent: tuple[bool, int] | None = None) -> None:
+        """Run a command. If a relay thread has `sent` it already, that says whether to the reader, and its options."""
         try:
-            text, writer = commands.get_text(payload, self._find_sql), self._writer
+            text, writer = self.state.get_text(payload), self._writer
             if (writer.has_lost_transaction or writer.has_lost_resources) and not writer.check_losses(payload, text):
                 return
             if payload[0] == commands.CLOSE_STATEMENT and not writer.is_pinned:
-                self.state.update({_make_statement_key(payload): None})  # instances learn it with their next command
+                self.state.close_statement(payload)
                 return
-            options = failures = 0
-            if self._may_be_read(payload, text):
-                outcome = await self._try_reader(payload, text)
+            copies = [None if link is None else link.copy for link in (writer.link, self._reader)]
+            is_read, options = sent or (self.state.may_be_read(payload, *copies), 0)
+            options, failures = options & protocol.ONLY_READ, 0
+            if is_read:
+                outcome = await self._try_reader(payload, text, is_sent=sent is not None)
                 if outcome == protocol.DONE or self.is_closed or not writer.check_losses(payload, text):
                     return
                 options = 0 if outcome == protocol.NEEDS_WRITER else protocol.ONLY_READ
@@ -187,24 +207,12 @@ class RoutedSession(PacketChannel):
         finally:
             self.idle_since_s = self.loop.time()
 
-    def _may_be_read(self, payload: bytes, text: bytes) -> bool:
-        """Return True if a reader should be asked to run the command."""
-        writer, flags = self._writer, self._flags
-        if self._reader is not None and self._reader.in_transaction:
-            if commands.is_query(text):
-                return writer.link is None or not writer.link.flags & protocol.HOLDS_DATA
-            return not writer.is_pinned and payload[0] != commands.PREPARE and commands.ends_transaction(text)
-        if writer.is_pinned:
-            return False
-        by_default = bool(flags & protocol.READ_ONLY_BY_DEFAULT)
-        if commands.is_query(text):
-            return by_default or bool(flags & protocol.AUTOCOMMIT)
-        return payload[0] != commands.PREPARE and commands.begins_read_only(text, by_default=by_default)
-
-    async def _try_reader(self, payload: bytes, text: bytes) -> int:
-        """Try to run a command on a reader. Return the outcome, which is LAGGING if no reader is usable."""
+    async def _try_reader(self, payload: bytes, text: bytes, *, is_sent: bool) -> int:
+        """Try to run a command on a reader. Return the outcome, which is LAGGING if no reader is usable or needed."""
         router, link = self._router, self._reader
-        if link is None or not link.in_transaction:
+        if link is None and self._writer.link is not None and not is_worth_reader(text):
+            return protocol.LAGGING
+        if link is None or not (link.in_transaction or is_sent):
             if self._writer.link is None and self.loop.time() >= self._reopen_after_s:
                 await self._reopen_writer()
             link = await self._choose_reader()
@@ -216,7 +224,7 @@ class RoutedSession(PacketChannel):
         self._end_read()
         if outcome == protocol.DONE:
             router.counters["statements_on_readers"] += 1
-            self._note_report(link)
+            self._apply_limits()
         elif outcome != protocol.NEEDS_WRITER and not self.is_closed:
             router.counters["readers_bypassed"] += 1
             router.readers.avoid(link.target, self.loop.time())
@@ -259,7 +267,7 @@ class RoutedSession(PacketChannel):
         link = await self._writer.run(
             payload,
             text,
-            autocommit=bool(self._flags & protocol.AUTOCOMMIT),
+            autocommit=bool(self.state.flags & protocol.AUTOCOMMIT),
             options=options,
             read_only_isolation=isolation,
             failures=failures,
@@ -268,22 +276,74 @@ class RoutedSession(PacketChannel):
         if link is None:
             return
         self._router.counters["statements_on_writer"] += payload[0] in (commands.QUERY, commands.EXECUTE)
-        self._note_report(link)
+        self._apply_limits()
         reader = self._reader
         if reader is not None and reader.in_transaction and not link.flags & protocol.CONTINUES_READ_ONLY:
             self._drop_reader()
 
-    def _note_report(self, link: Link | None) -> None:
-        if link is not None:
-            self._flags = link.flags
-        if (limits := self.state.values.get(LIMITS)) is not self._limits:
+    def _apply_limits(self) -> None:
+        if (limits := self.state.get(LIMITS)) != self._limits and limits is not None:
             self._limits = limits
-            self.wait_timeout_s, self.max_packet_bytes = self.state.decode(LIMITS)
+            self.wait_timeout_s, self.max_packet_bytes = protocol.decode_message(limits)
 
     def _drop_reader(self) -> None:
         link, self._reader = self._reader, None
         if link is not None:
             link.close()
+
+    # -- relay threads --------------------------------------------------------------------------------------------
+
+    def _try_lend(self) -> None:
+        """Let a relay thread serve the session if it is idle, and nothing about it needs attention."""
+        router, writer, reader = self._router, self._writer, self._reader
+        if self._relayed or self.busy or self.phase != Phase.COMMAND or writer.link is None or not router.may_lend:
+            return
+        if writer.has_lost_transaction or writer.has_lost_resources or router.routes.writer is None:
+            return
+        client, on_writer = self.find_lendable_socket(), writer.link.find_lendable()
+        on_reader = None if reader is None else reader.find_lendable()
+        if client is None or on_writer is None or (reader is not None and on_reader is None):
+            return
+        now_s, readers, reads_on_reader = self.loop.time(), router.readers, None
+        if not readers.list_usable(now_s):
+            reads_on_reader = False
+        elif reader is not None and reader.is_same_login and readers.choose(self, now_s) == reader.target:
+            reads_on_reader = True
+        max_bytes, is_local = min(self.max_packet_bytes, _MAX_RELAYED_BYTES), not writer.link.target.machine
+        options = RelayOptions(reads_on_reader, readers.valid_until_s - now_s, max_bytes, is_local)
+        self._commands = 0
+        try:
+            self._relayed = router.relays.lend(self, client, on_writer, on_reader, options)
+        except OSError as error:
+            log.debug("the client at %s stays on the event loop: %s", self.peer_host, error)
+            return
+        for end in (self, writer.link, reader):
+            if end is not None:
+                end.pause_for_lending()
+
+    def leave_relay(self) -> None:
+        if self._relayed:
+            self._router.relays.take_back(self._relayed)
+
+    def continue_in_python(self, left: RelayDeparture) -> None:
+        """Take over where the relay thread has stopped. Only `Relays.take_back` calls this."""
+        writer, reader, self._relayed = self._writer.link, self._reader, 0
+        assert writer is not None, "nothing closes the links of a lent session"
+        self._lend_after = min(2 * self._lend_after, _MAX_LEND_AFTER) if left.commands < _LEND_AFTER else _LEND_AFTER
+        self.idle_since_s = self.loop.time() - left.age_s
+        self._apply_limits()
+        self.resume_after_lending(*left.client, is_broken=left.is_broken)
+        writer.resume_after_lending(*left.writer)
+        if reader is not None and left.reader is not None:
+            reader.resume_after_lending(*left.reader)
+        if left.running is not None:
+            payload, is_on_reader, options, has_started, has_answered = left.running
+            link = reader if is_on_reader and reader is not None else writer
+            link.adopt_command(has_started=has_started, has_answered=has_answered)
+            self.sequence = 1
+            self._start(self._route(payload, (is_on_reader, options)))
+            if self._read_began_s:
+                self._read_began_s -= left.age_s
 
     # -- failovers ------------------------------------------------------------------------------------------------
 
@@ -377,7 +437,3 @@ class RoutedSession(PacketChannel):
         elif now_s - self._pinged_s > READER_TIMEOUT_S:
             self._router.readers.avoid(reader.target, now_s, is_silent=True)
             reader.close()
-
-
-def _make_statement_key(payload: bytes) -> str:
-    return f"{STATEMENT}{int.from_bytes(payload[1:5], 'little')}"

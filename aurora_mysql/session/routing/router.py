@@ -10,7 +10,8 @@ from collections import Counter, OrderedDict
 from aurora_mysql.errors import ConfigError, MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.session.routing.reader_choice import ReaderChoice
-from aurora_mysql.session.routing.routed_session import RoutedSession
+from aurora_mysql.session.routing.relays import Relays
+from aurora_mysql.session.routing.routed_session import SLOW_READ_S, RoutedSession
 from aurora_mysql.session.routing.routes import Routes
 from aurora_mysql.session.server_certificate import ServerCertificate
 from aurora_mysql.session.settings import ServerOptions
@@ -22,7 +23,7 @@ log = logging.getLogger(__name__)
 
 _BACKLOG = 1024
 _WATCH_INTERVAL_S = 0.05
-#: A session has a socket to its client, to the writer and to a reader.
+#: A session has a socket to its client, to the writer and to a reader. A relay thread needs as many again.
 _FILES_PER_SESSION, _RESERVED_FILES = 3, 64
 _REPORTED = ("statements_on_readers", "statements_on_writer", "readers_bypassed", "security_group_refusals")
 
@@ -40,7 +41,8 @@ class Router:
         self.handshakes = HandshakeLimiter()
         self.counters: dict[str, int] = Counter()
         self.routes = Routes()
-        self.readers = ReaderChoice()
+        self.relays = Relays(self.counters, SLOW_READ_S)
+        self.readers = ReaderChoice(self.relays.outdate_routes)
         self._loop = asyncio.get_running_loop()
         self._certificate = ServerCertificate(options, ThreadPool(1, "certificate"))
         self._listener: asyncio.Server | None = None
@@ -84,24 +86,39 @@ class Router:
         self.stop_listening()
         self._maintenance.cancel()
         for session in [*self._logging_in, *self._sessions]:
+            session.leave_relay()
             session.sequence = 0
             session.close(None if session.busy else mysql_error(1053))
+        self.relays.close()
 
     def set_routes(self, routes: Routes) -> None:
+        for session in list(self._sessions):
+            session.leave_relay()  # first, because a command that it resumes was sent under the old routes
         self.routes = routes
         self.readers.set_readers(routes.readers)
         for session in [*self._logging_in, *self._sessions]:
             session.follow_routes()
 
     def report(self) -> dict[str, int]:
-        return {"sessions": len(self._sessions), **{name: self.counters[name] for name in _REPORTED}}
+        report = {"sessions": len(self._sessions), **{name: self.counters[name] for name in _REPORTED}}
+        on_writer, on_readers = self.relays.count_statements()
+        report["statements_on_writer"] += on_writer
+        report["statements_on_readers"] += on_readers
+        return report
 
     # -- called by sessions ---------------------------------------------------------------------------------------
+
+    @property
+    def may_lend(self) -> bool:
+        """True if there are descriptors for one more session in a relay thread."""
+        return len(self._sessions) + len(self._logging_in) + len(self.relays) < self._max_sessions
 
     def session_opened(self, session: RoutedSession) -> MySQLError | None:
         """Register a new client, or return the error to refuse it with. The writer applies max_connections."""
         if len(self._sessions) >= self._max_sessions:
             return mysql_error(1040)
+        if not self.may_lend and self.relays:
+            self.relays.take_back_oldest()
         self._logging_in[session] = None
         if len(self._logging_in) > min(self.options.max_half_open, self._max_sessions - len(self._sessions)):
             next(iter(self._logging_in)).close()
@@ -144,11 +161,13 @@ class Router:
                 log.warning("keeping the previous TLS certificate: %s", error)
 
     def _check_timeouts(self) -> None:
+        self.relays.refresh_idle_times()
         now_s = self._loop.time()
         for session in list(self._sessions):
             paused_s = session.write_paused_since_s
             if paused_s is not None and now_s - paused_s > self.options.net_write_timeout_s:
                 session.close()
             elif not session.busy and now_s - session.idle_since_s > session.wait_timeout_s:
+                session.leave_relay()
                 session.sequence = 0
                 session.close(mysql_error(4031))

@@ -74,7 +74,7 @@ class StateTracker:
             changes[IDENTITY] = _pack(_describe_identity(handler))
         if (settings := (*_get_settings(ctx), handler.password_expired)) != self._settings:
             self._settings = settings
-            changes[_SETTINGS] = _pack(dict(zip((*_SETTING_FIELDS, "password_expired"), settings, strict=True)))
+            changes[_SETTINGS] = self.pack_settings(autocommit=ctx.autocommit)
             changes[LIMITS] = _pack([handler.wait_timeout_s(), handler.connection.max_packet_bytes])
         if ctx.warnings != self._warnings:
             self._warnings = list(ctx.warnings)
@@ -89,6 +89,15 @@ class StateTracker:
         if is_new or payload[:1] != b"\x03":
             self._collect_statements(payload, changes, is_new=is_new)
         return changes or None
+
+    def pack_settings(self, *, autocommit: bool) -> bytes:
+        """Serialize the settings that were last collected, with this value of autocommit."""
+        settings = dict(zip((*_SETTING_FIELDS, "password_expired"), self._settings, strict=True))
+        return _pack(settings | {"autocommit": autocommit})
+
+    def skip_native_changes(self) -> None:
+        """Accept the settings as they are, because the core has reported its changes."""
+        self._settings = (*_get_settings(self._handler.ctx), self._handler.password_expired)
 
     def _collect_statements(self, payload: bytes, changes: Changes, *, is_new: bool) -> None:
         statements, code = self._handler.statements, payload[:1]

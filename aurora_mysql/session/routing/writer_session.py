@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
+from aurora_mysql.core._native import ends_lost_transaction, may_commit
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.session.routing import commands
 from aurora_mysql.session.routing import link_protocol as protocol
@@ -59,8 +60,7 @@ class WriterSession:
     @property
     def is_pinned(self) -> bool:
         """True if the session has state that exists only on the writer."""
-        link = self.link
-        return link is not None and (link.isolation is not None or bool(link.flags & protocol.HOLDS_RESOURCES))
+        return self.link is not None and self.link.copy.is_pinned
 
     def close(self) -> None:
         """End the session on the writer, without reporting a loss later."""
@@ -102,7 +102,7 @@ class WriterSession:
         elif self.has_lost_transaction and code in (commands.QUERY, commands.EXECUTE):
             self.has_lost_transaction = False
             # A prepared XA transaction is not lost, and the new writer reports any other one as unknown.
-            if not commands.is_rollback(payload, text) and not commands.is_xa_decision(payload, text):
+            if not ends_lost_transaction(text):
                 client.send_error(make_lost_transaction_error(is_forwarded=self._is_forwarded))
                 return False
         return True
@@ -178,9 +178,7 @@ class WriterSession:
             if link is None:
                 await self._pause(deadline_s)
                 continue
-            is_risky = not options & protocol.ONLY_READ and commands.may_commit(
-                payload, text, autocommit=autocommit, in_transaction=link.in_transaction
-            )
+            is_risky = not options & protocol.ONLY_READ and may_commit(payload, text, autocommit, link.in_transaction)
             # Only on loopback is the confirmation certain to arrive before the news of the instance's end.
             confirms = is_risky and not link.target.machine
             outcome = await link.run(payload, options | confirms * protocol.CONFIRM_START, read_only_isolation)

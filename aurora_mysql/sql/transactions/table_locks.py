@@ -98,7 +98,7 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
         raise mysql_error(1412)
     ctx.table_locks.update(modes)
     if "WRITE" in modes.values():
-        engine.locks.table_lockers.add(ctx.connection_id)
+        engine.locks.set_table_locker(ctx.connection_id, True)
     for key in modes:
         for name in _related_tables(engine.catalog, engine.catalog.tables[key]):
             ctx.table_locks.setdefault(name, "RELATED")
@@ -185,7 +185,7 @@ def unlock_tables(engine: Engine, ctx: SessionContext) -> None:
             engine, owner, [one.resource for one in list_held(engine.locks, owner.id) if one.resource[0] in ("m", "t")]
         )
         ctx.table_locks.clear()
-        engine.locks.table_lockers.discard(ctx.connection_id)
+        engine.locks.set_table_locker(ctx.connection_id, False)
 
 
 async def acquire_global_read_lock(engine: Engine, ctx: SessionContext) -> None:
@@ -209,5 +209,5 @@ def end_session(engine: Engine, ctx: SessionContext) -> None:
     if ctx.lock_owner is not None:
         engine.locks.release_all(ctx.lock_owner)
     ctx.table_locks.clear()
-    engine.locks.table_lockers.discard(ctx.connection_id)
+    engine.locks.set_table_locker(ctx.connection_id, False)
     ctx.named_locks.clear()

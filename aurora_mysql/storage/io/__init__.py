@@ -1,1 +1,1 @@
-"""Disk and runtime interfaces, io_uring and fault injection."""
+"""Disk and runtime interfaces, native threads and fault injection."""

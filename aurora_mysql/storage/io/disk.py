@@ -7,11 +7,9 @@ The interface is minimal, so that an implementation can define exactly what surv
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import errno
 import fcntl
 import logging
-import mmap
 import os
 import secrets
 import time
@@ -21,10 +19,8 @@ from functools import partial
 from pathlib import Path
 from typing import Literal, Protocol
 
-from aurora_mysql.core._native import CopyFiles
-from aurora_mysql.storage.io.async_stat import InodeCallback, create_stat_operations
-from aurora_mysql.storage.io.io_uring import WriteCallback, WriteRing
-from aurora_mysql.storage.io.journal_threads import JournalThreads
+from aurora_mysql.core._native import CopyFiles, JournalThread
+from aurora_mysql.storage.io.native_threads import InodeCallback, NativeThreads, WriteCallback
 from aurora_mysql.util import durable_files, path_checks
 
 log = logging.getLogger(__name__)
@@ -40,12 +36,8 @@ _FLAGS: dict[OpenMode, int] = {
     "replace": os.O_RDWR | os.O_CREAT | os.O_TRUNC,
 }
 
-#: The alignment of direct writes, large enough for any device.
-_BLOCK_BYTES = 4096
 #: Larger writes go through the page cache.
-_DIRECT_BYTES = 256 << 10
-#: A write of up to this size can be asynchronous at any offset.
-MAX_ASYNC_BYTES = _DIRECT_BYTES - _BLOCK_BYTES
+MAX_ASYNC_BYTES = 252 << 10
 #: Larger writes use a loop and a separate sync, because one call may write only a part.
 _ONE_CALL_BYTES = 1 << 20
 #: Linux's values; some builds of Python lack the names in `os`.
@@ -190,11 +182,12 @@ class Disk(Protocol):
 
 
 class LocalFile:
-    __slots__ = ("_direct", "_fd", "_ring")
+    __slots__ = ("_appender", "_fd", "_is_appending", "_threads")
 
-    def __init__(self, fd: int, ring: WriteRing | None = None) -> None:
-        self._fd, self._ring = fd, ring
-        self._direct: _DirectAppender | None = None
+    def __init__(self, fd: int, threads: NativeThreads | None = None) -> None:
+        self._fd, self._threads = fd, threads
+        self._appender: JournalThread | None = None
+        self._is_appending = False
 
     def read_at(self, size: int, offset: int) -> bytes:
         return os.pread(self._fd, size, offset)
@@ -213,15 +206,23 @@ class LocalFile:
             return 0  # this file system needs two calls
 
     def try_write_async(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
-        if self._ring is None:
+        threads, data = self._threads, b"".join(buffers)
+        if threads is None or threads.is_closed or self._is_appending or len(data) > MAX_ASYNC_BYTES:
             return False
-        if self._direct is None:
-            try:
-                self._direct = _DirectAppender(self._fd, self._ring)
-            except OSError:
-                self._ring = None  # this file system has no direct I/O
-                return False
-        return self._direct.begin(buffers, offset, done)
+        try:
+            appender = self._appender = self._appender or threads.start_appender(self._fd)
+        except OSError:
+            self._threads = None  # this file system has no direct I/O
+            return False
+        self._is_appending = True
+        appender.submit([], data, offset, partial(self._finish_append, done))
+        return True
+
+    def _finish_append(self, done: WriteCallback, error: str | None, _fence: bytes | None) -> None:
+        if error is not None:
+            self._threads = self._appender = None
+        self._is_appending = False
+        done(error is None)
 
     def for_shared_write(self) -> File | None:
         return self
@@ -263,86 +264,8 @@ class LocalFile:
         return os.fstat(self._fd).st_ino
 
     def close(self) -> None:
+        self._threads = self._appender = None  # a write in flight has its own descriptor
         os.close(self._fd)
-        if self._direct is not None:
-            self._direct.close()
-
-
-class _DirectAppender:
-    """Appends to a file with O_DIRECT.
-
-    Direct I/O writes whole blocks, so the last block is zero-padded and rewritten until it is full. Its earlier bytes
-    are rewritten unchanged, so a write torn between sectors damages nothing durable. Only one write is in flight, so
-    this object is also the ring's `Operation`.
-    """
-
-    __slots__ = ("_buffer", "_closed", "_done", "_end", "_filled", "_plain_fd", "_ring", "address", "at", "fd", "size")
-
-    def __init__(self, fd: int, ring: WriteRing) -> None:
-        """Raises OSError if the file system does not support direct I/O."""
-        self._plain_fd, self._ring = fd, ring
-        self._done: WriteCallback | None = None  # the callback of the write in flight
-        self._closed, self.fd = False, -1
-        self.fd = os.open(f"/proc/self/fd/{fd}", os.O_WRONLY | os.O_DIRECT | os.O_CLOEXEC)
-        self._buffer = mmap.mmap(-1, _DIRECT_BYTES)
-        self.address = ctypes.addressof(ctypes.c_char.from_buffer(self._buffer))
-        self.at = self.size = 0
-        self._end = -1  # the buffer starts with the file's last partial block, which ends at this offset
-        self._filled = 0  # the buffer is zero from this index on
-
-    def begin(self, buffers: Sequence[bytes], offset: int, done: WriteCallback) -> bool:
-        buffer = self._buffer
-        buffered_end, self._end = self._end, -1  # if this write is declined, the file changes without the buffer
-        used = offset % _BLOCK_BYTES
-        data = b"".join(buffers)
-        end = used + len(data)
-        size = -(-end // _BLOCK_BYTES) * _BLOCK_BYTES
-        if self._closed or self._done is not None or size > _DIRECT_BYTES:
-            return False
-        if used and buffered_end != offset:
-            try:
-                buffer[:used] = os.pread(self._plain_fd, used, offset - used)
-            except (OSError, IndexError):  # IndexError means a short read
-                return False
-        buffer[used:end] = data
-        if end < self._filled:
-            buffer[end : self._filled] = bytes(self._filled - end)
-        self._filled = end
-        self.at, self.size, self._done = offset - used, size, done
-        if not self._ring.queue_write(self):
-            self._done = None
-            return False
-        return True
-
-    def on_complete(self, result: int) -> object:
-        """Handle the completion of the write; see `Operation`."""
-        durable = result == self.size
-        done, self._done = self._done, None
-        assert done is not None
-        if durable:
-            end = self._filled
-            rest = end % _BLOCK_BYTES
-            if rest != end:
-                self._buffer[:rest] = self._buffer[end - rest : end]
-            self._end = self.at + end
-        if self._closed or not durable:
-            self.close()
-        return done(durable)
-
-    def close(self) -> None:
-        """Refuse further writes. A write in flight continues, and closes the descriptor when it completes."""
-        self._closed = True
-        if self._done is not None:
-            return
-        # Swap before closing: the copy's thread and the event loop (in `on_complete`) may both get here.
-        fd, self.fd = self.fd, -1
-        if fd >= 0:
-            os.close(fd)
-
-    def __del__(self) -> None:
-        """Close the descriptor if the ring was closed during a write, which then never completes."""
-        self._done = None
-        self.close()
 
 
 class _LocalWatch:
@@ -362,13 +285,13 @@ class _LocalWatch:
 
 
 class LocalDisk:
-    """The local file system. With `ring` and `journal_threads`, it supports asynchronous writes."""
+    """The local file system. With `threads`, it supports asynchronous writes."""
 
-    def __init__(self, ring: WriteRing | None = None, journal_threads: JournalThreads | None = None) -> None:
-        self._ring, self._journal_threads = ring, journal_threads
+    def __init__(self, threads: NativeThreads | None = None) -> None:
+        self._threads = threads
 
     def open(self, path: Path, mode: OpenMode) -> File:
-        return LocalFile(os.open(path, _FLAGS[mode] | os.O_CLOEXEC, 0o600), self._ring)
+        return LocalFile(os.open(path, _FLAGS[mode] | os.O_CLOEXEC, 0o600), self._threads)
 
     def watch(self, path: Path, size: int) -> Watch:
         return _LocalWatch(os.open(path, os.O_RDONLY | os.O_CLOEXEC), size)
@@ -386,20 +309,20 @@ class LocalDisk:
         return path.stat().st_ino
 
     def try_stat_async(self, paths: Sequence[Path], callback: InodeCallback) -> bool:
-        return self._ring is not None and self._ring.queue_stats(partial(create_stat_operations, paths, callback))
+        return self._threads is not None and self._threads.try_look_up(paths, callback)
 
     def start_journal_writer(self, journal: File) -> JournalWriter | None:
-        if self._journal_threads is None:
+        if self._threads is None:
             return None
         assert isinstance(journal, LocalFile)
         try:
-            return self._journal_threads.start(journal._fd)
+            return self._threads.start_appender(journal._fd)
         except OSError as error:
             log.info("the journal is written by a Python thread: %s", error)
             return None
 
     def open_journal_target(self, segment: File, fence: Watch) -> JournalTarget:
-        if self._journal_threads is None:
+        if self._threads is None:
             return JournalTarget(segment, None)
         assert isinstance(segment, LocalFile) and isinstance(fence, _LocalWatch)
         return JournalTarget(segment, CopyFiles(segment._fd, fence._fd))

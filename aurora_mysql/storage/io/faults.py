@@ -10,9 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from aurora_mysql.storage.io.async_stat import InodeCallback
 from aurora_mysql.storage.io.disk import Disk, File, JournalTarget, JournalWriter, OpenMode, Watch
-from aurora_mysql.storage.io.io_uring import WriteCallback
+from aurora_mysql.storage.io.native_threads import InodeCallback, WriteCallback
 
 
 @dataclass(frozen=True, slots=True)

@@ -240,7 +240,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
     def _request_path_check(self, now_s: float) -> None:
         """Start a check that the paths still refer to the open files. The caller holds the volume's lock.
 
-        io_uring is preferred, because each system call of the copy's thread takes the GIL from the event loop.
+        A native thread is preferred, because each system call of the copy's thread takes the GIL from the event loop.
         """
         if self._check_pending:
             return

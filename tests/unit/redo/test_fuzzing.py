@@ -6,15 +6,17 @@ import asyncio
 from contextlib import suppress
 from datetime import date, datetime, timedelta
 from decimal import Decimal
+from itertools import filterfalse
 
 import msgpack
 import pyarrow as pa
 import pytest
 
 from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.core._native import Rows
 from aurora_mysql.errors import CorruptRecordError, StorageError, VolumeFormatError
 from aurora_mysql.redo import codec
-from aurora_mysql.redo.column_codec import COLUMNAR_ROWS
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore, is_columnar
 from aurora_mysql.redo.frame_protocol import FrameProtocol
 from aurora_mysql.redo.frames import HELLO, REDO, encode_frame, read_frame
@@ -29,10 +31,15 @@ ROW = (1, None, 1.5, "żółw", b"\xff", Decimal("-0.10"), date(2020, 1, 2), dat
 ARROW = pa.table({"id": [1, 2, 3], "name": ["a", None, "żółw"]})
 COMMITS = {
     "rows": Commit(changes=[TableChange(1, [ROW], [(2,)], RowsBefore([(0, 7)], [ROW]))], counters={1: 9}),
-    "columns": Commit(changes=[TableChange(1, [ROW] * (COLUMNAR_ROWS + 1))]),
+    "group": Commit(changes=[TableChange(1, [ROW, (ZeroDate(1, 0, 0, 0),)], (), RowsBefore([None, ()]), bytes(4))]),
     "arrow": Commit(changes=[TableChange(1, ColumnRows(ARROW), [], RowsBefore(ColumnsBefore((0, 1), ARROW), []))]),
     "schema": Commit(schema=SchemaChange(CatalogDelta(tables={("d", "items"): ITEMS}), ["SELECT 1"])),
 }
+
+
+def has_arrow_before(change: TableChange) -> bool:
+    parts = (change.before.upserts, change.before.deletes) if change.before else ()
+    return any(isinstance(part, ColumnRows | ColumnsBefore) for part in parts)
 
 
 def parse_records(payloads: list[bytes]) -> None:
@@ -49,15 +56,25 @@ def parse_records(payloads: list[bytes]) -> None:
                     change.upserts.table.validate()
                     with suppress(UnicodeDecodeError):
                         list(change.upserts)
+                # The core must be able to read and write again whatever it has accepted.
+                for change in filterfalse(is_columnar, commit.changes):
+                    if type(change.upserts) is Rows and not has_arrow_before(change):
+                        again = codec.decode_body(0, b"\x94\0" + codec.encode_changes([change]) + b"\x80\xc0")
+                        assert repr(again.changes[0].upserts) == repr(change.upserts)
 
 
-@pytest.mark.parametrize("stepwise", [False, True])
+@pytest.mark.parametrize("seed", [0, 1])
 @pytest.mark.parametrize("kind", COMMITS)
-def test_damaged_record(kind: str, stepwise: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    if stepwise:
-        monkeypatch.setattr(codec, "_STREAM_FROM_BYTES", 0)
+def test_damaged_record(kind: str, seed: int) -> None:
     (payload,) = codec.encode_commit(COMMITS[kind])
-    for mutant in generate_mutations(payload, int(stepwise), MUTATIONS):
+    for mutant in generate_mutations(payload, seed, MUTATIONS):
+        parse_records([mutant])
+
+
+def test_damaged_columns_of_an_earlier_release() -> None:
+    columns = [1, (0, ["a"]), (1, ["1.5E-7"]), *((kind, bytes(8)) for kind in (2, 3, 4))]
+    payload = b"\1\0" + msgpack.packb((0, [(1, None, [], columns)], {}, None))
+    for mutant in generate_mutations(payload, 0, 5 * MUTATIONS):
         parse_records([mutant])
 
 

@@ -8,19 +8,21 @@ from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Any
 
+import msgpack
 import pyarrow as pa
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from aurora_mysql.catalog import model
+from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.redo.catalog_codec import decode_catalog, decode_delta, encode_catalog, encode_delta
-from aurora_mysql.redo.codec import CommitAssembler, encode_changes, encode_commit, is_large_record
-from aurora_mysql.redo.column_codec import COLUMNAR_ROWS
+from aurora_mysql.redo.codec import CommitAssembler, decode_body, encode_changes, encode_commit, is_large_record
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.header import peek_commit_time
 from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange, diff_rows
+from aurora_mysql.redo.values import pack_value, unpack_value
 from aurora_mysql.storage.quorum.layout import Record
 
 
@@ -58,17 +60,11 @@ VALUES = st.one_of(
     st.binary(),
     st.decimals(allow_nan=False, allow_infinity=False, places=9),
     st.dates(),
+    st.builds(ZeroDate, st.integers(0, 9999), st.just(0), st.integers(0, 31), st.none() | st.integers(0, 10**10)),
+    st.builds(Decimal.scaleb, st.decimals(-999, 999, places=2), st.integers(-40, 40)),
     st.datetimes(),
     st.timedeltas(timedelta(hours=-839), timedelta(hours=839)),
 )
-COLUMN_KINDS: list[st.SearchStrategy[Any]] = [
-    st.none() | st.datetimes(),
-    st.none() | st.dates(),
-    st.none() | st.timedeltas(timedelta(hours=-839), timedelta(hours=839)),
-    st.none() | st.decimals(allow_nan=False, allow_infinity=False, places=2),
-    st.none() | st.text(max_size=5),
-    VALUES,
-]
 
 EVERY_TYPE = (
     None, 0, -1, 2**64 - 1, -(2**63), 1.5, -0.0, math.inf, "", "żółw\0", b"", b"\xff\0", Decimal("-0.10"),
@@ -91,14 +87,23 @@ def test_small_commits_round_trip_whatever_the_part_size(rows: list[tuple[Any, .
     assert typed_content(round_trip(commit, part_bytes=part_bytes)) == typed_content(commit)
 
 
-@given(st.data())
-@settings(max_examples=25, deadline=None)
-def test_bulk_changes_round_trip(data: st.DataObject) -> None:
-    kinds = data.draw(st.lists(st.sampled_from(COLUMN_KINDS), min_size=1, max_size=4))
-    some = data.draw(st.lists(st.tuples(*kinds), min_size=1, max_size=12))
-    rows = (some * (COLUMNAR_ROWS + 1))[: COLUMNAR_ROWS + 1]
-    commit = Commit(changes=[TableChange(1, rows, [(5,)])])
-    assert typed_content(round_trip(commit)) == typed_content(commit)
+@given(st.lists(st.lists(VALUES, max_size=4).map(tuple), max_size=6))
+@settings(max_examples=150, deadline=None)
+def test_the_core_agrees_with_the_codec_of_earlier_releases(rows: list[tuple[Any, ...]]) -> None:
+    earlier = msgpack.packb((1, [(1, rows, ())], {}, None), default=pack_value)
+    assert decode_body(0, earlier).changes[0].upserts == rows
+    encoded = encode_changes([TableChange(1, rows)])
+    assert msgpack.unpackb(encoded, ext_hook=unpack_value, use_list=False) == ((1, tuple(rows), ()),)
+
+
+def test_the_msgpack_columns_of_earlier_releases_are_read() -> None:
+    def pack(number: int) -> bytes:
+        return number.to_bytes(8, "little", signed=True) + (-(2**63)).to_bytes(8, "little", signed=True)
+
+    columns = [2, (0, ["a", date.max]), (1, ["0E-10", None]), (2, pack(1)), (3, pack(-1)), (4, pack(-5))]
+    found = decode_body(0, msgpack.packb((1, [(1, None, (), columns)], {}, None), default=pack_value))
+    first = "a", Decimal("0E-10"), datetime(1970, 1, 1, 0, 0, 0, 1), date(1969, 12, 31), timedelta(microseconds=-5)
+    assert repr(list(found.changes[0].upserts)) == repr([first, (date.max, None, None, None, None)])
 
 
 def test_a_large_commit_is_split_and_becomes_visible_with_its_last_part() -> None:
@@ -115,10 +120,9 @@ def test_a_large_commit_is_split_and_becomes_visible_with_its_last_part() -> Non
 
 
 def test_a_value_that_is_not_a_storage_value_is_refused() -> None:
-    for value in (object(), datetime(2020, 1, 1, tzinfo=UTC), {1, 2}):
-        for count in (1, COLUMNAR_ROWS + 1):
-            with pytest.raises(TypeError):
-                encode_commit(Commit(changes=[TableChange(1, [(value,)] * count)]))
+    for value in (object(), datetime(2020, 1, 1, tzinfo=UTC), {1, 2}, 2**64, "\udc80", Decimal("NaN")):
+        with pytest.raises(TypeError):
+            encode_commit(Commit(changes=[TableChange(1, [(value,)])]))
 
 
 TABLE = model.Table(
@@ -222,7 +226,7 @@ def test_slow_to_decode_records_are_recognized(rows: int) -> None:
     assert is_large_record(payload) == (rows > 10)
 
 
-def test_a_large_body_is_decoded_change_by_change() -> None:
+def test_a_large_body_round_trips() -> None:
     changes = [TableChange(1, [(n, i, f"{i * 7919 % 100_003}") for i in range(50_000)]) for n in range(3)]
     commit = Commit(commit_time_us=7, changes=changes, counters={1: 9})
     body = encode_changes(changes)

@@ -24,7 +24,7 @@ def tool(): pytest.skip("in a fixture")
 
 def test_with_a_fixture(tool): ...
 
-def test_expected(): pytest.skip("this kernel has no io_uring for us")
+def test_expected(): pytest.skip("this file system has no direct writes")
 
 def test_expected_failure(): pytest.xfail("known")
 """

@@ -45,6 +45,12 @@ impl Borrow<[u8]> for InlineKey {
     }
 }
 
+impl std::hash::Hash for InlineKey {
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        (**self).hash(state);
+    }
+}
+
 impl Ord for InlineKey {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {

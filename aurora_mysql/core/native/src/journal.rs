@@ -1,12 +1,14 @@
-//! The thread that performs the system calls of a shared journal's write. It knows nothing about formats or quorums.
+//! The thread that appends to a shared journal, or to the segment of a copy that has a disk of its own. It knows nothing
+//! about formats or quorums.
 //!
-//! A write puts data into several segments through the page cache, appends to the journal with a sync, and then reads
+//! A journal's write puts data into several segments through the page cache, appends to the journal with a sync, and then reads
 //! the fences. Any of these calls can wait for the disk, and together they cost the event loop a single wake-up.
 
 use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::PathBuf;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 
@@ -75,6 +77,18 @@ pub fn spawn<T: Send + 'static>(file: File, completions: Arc<Completions<T>>) ->
     Ok(sender)
 }
 
+/// Starts a thread that looks up inode numbers. Its outcome has 8 bytes for each path, which are 0 after a failure.
+pub fn spawn_lookups<T: Send + 'static>(completions: Arc<Completions<T>>) -> io::Result<SyncSender<(Vec<PathBuf>, T)>> {
+    let (sender, requests) = sync_channel::<(Vec<PathBuf>, T)>(1);
+    std::thread::Builder::new().name("inodes".into()).spawn(move || {
+        for (paths, token) in requests {
+            let inodes = paths.iter().flat_map(|path| path.metadata().map_or(0, |found| found.ino()).to_ne_bytes());
+            completions.add(token, Ok(Some(inodes.collect())));
+        }
+    })?;
+    Ok(sender)
+}
+
 /// Returns `None` for an unreadable fence too: each copy then reads its own, and handles the error.
 fn read_common_fence(segments: &[SegmentWrite]) -> Option<Vec<u8>> {
     let mut fences = segments.iter().map(|write| {
@@ -98,15 +112,18 @@ struct DirectAppender {
 impl DirectAppender {
     fn append(&mut self, data: &[u8], offset: u64) -> io::Result<()> {
         let kept = offset as usize % BLOCK_BYTES;
-        if kept > 0 && offset != self.end {
-            return Err(io::Error::other("a write must start a block or continue the previous write"));
-        }
         let used = kept + data.len();
         let size = used.next_multiple_of(BLOCK_BYTES);
         self.memory.resize(self.memory.len().max(size + BLOCK_BYTES), 0);
         let start = self.memory.as_ptr().align_offset(BLOCK_BYTES);
         let blocks = &mut self.memory[start..][..size];
-        blocks[..kept].copy_from_slice(&self.tail[..kept]);
+        if kept > 0 && offset != std::mem::take(&mut self.end) {
+            // Another thread has written the start of the block.
+            let length = self.file.read_at(&mut blocks[..BLOCK_BYTES], offset - kept as u64)?;
+            (length >= kept).then_some(()).ok_or(io::ErrorKind::UnexpectedEof)?;
+        } else {
+            blocks[..kept].copy_from_slice(&self.tail[..kept]);
+        }
         blocks[kept..used].copy_from_slice(data);
         blocks[used..].fill(0);
         self.file.write_all_at(blocks, offset - kept as u64)?;

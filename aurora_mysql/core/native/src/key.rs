@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::collation::Collation;
 use crate::error::{Error, Result};
 use crate::store::record::MAX_SORT_KEY_BYTES;
-use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value, Values};
+use crate::value::{CALENDAR_DAYS, DAY_US, EPOCH_JULIAN_DAY, IRREGULAR_BASE_DAY, Kind, Value, Values, YEAR_ZERO_DAY};
 
 /// No encoded value starts with this byte, so `prefix + END` sorts after every key that starts with `prefix`.
 pub const END: u8 = 0xff;
@@ -19,11 +19,6 @@ const NULL: u8 = 0;
 const STRING: u8 = 1;
 const ZERO: u8 = 0x40;
 const DECIMAL_ZERO: u8 = 0x60;
-
-/// The day numbers from which `catalog/values/zero_date.py` counts the dates of year 0, and the other zero dates.
-const YEAR_ZERO_DAY: i64 = *CALENDAR_DAYS.start() - 1000;
-const IRREGULAR_BASE_DAY: i64 = *CALENDAR_DAYS.end() + 100_000;
-pub const EPOCH_JULIAN_DAY: i64 = 2_440_588;
 
 /// Appends a value of a column of type `kind`. The caller has already replaced text with one of its collation's keys.
 pub fn append(key: &mut Vec<u8>, kind: Kind, value: Value) -> Result<()> {

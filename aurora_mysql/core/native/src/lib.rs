@@ -2,6 +2,7 @@
 //!
 //! Only the `python` module calls the interpreter. Everything else can run on any thread without the GIL.
 
+mod binlog;
 mod collation;
 mod columns;
 mod context;
@@ -15,10 +16,14 @@ mod journal;
 mod key;
 mod literals;
 mod locks;
+mod msgpack;
 mod packet;
 mod python;
+mod redo;
+mod routing;
 mod rows;
 mod session;
+mod socket;
 mod store;
 mod tls;
 mod transaction;

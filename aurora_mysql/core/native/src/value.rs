@@ -7,6 +7,12 @@ pub const MAX_ROW_BYTES: usize = 1 << 20;
 pub const DAY_US: i64 = 86_400_000_000;
 /// The days from 0001-01-01 to 9999-12-31, counted from 1970-01-01. Other days stand for MySQL's zero dates.
 pub const CALENDAR_DAYS: std::ops::RangeInclusive<i64> = -719_162..=2_932_896;
+/// The day numbers from which `catalog/values/zero_date.py` counts the dates of year 0, and the other zero dates.
+pub const YEAR_ZERO_DAY: i64 = *CALENDAR_DAYS.start() - 1000;
+pub const IRREGULAR_BASE_DAY: i64 = *CALENDAR_DAYS.end() + 100_000;
+pub const EPOCH_JULIAN_DAY: i64 = 2_440_588;
+/// `date(1970, 1, 1).toordinal()`
+pub const EPOCH_ORDINAL: i64 = 719_163;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value<'a> {
@@ -151,6 +157,24 @@ impl<'a> Iterator for Values<'a> {
 /// Returns false for the day numbers that stand for zero dates.
 pub fn is_calendar_day(days: i64) -> bool {
     CALENDAR_DAYS.contains(&days)
+}
+
+/// Returns the year, month and day of a day number, which may stand for a zero date.
+pub fn split_day(days: i64) -> Option<(u16, u8, u8)> {
+    if is_calendar_day(days) {
+        let date = time::Date::from_julian_day((days + EPOCH_JULIAN_DAY) as i32).ok()?;
+        return Some((date.year() as u16, date.month() as u8, date.day()));
+    }
+    let rank = u32::try_from(days - if days < 0 { YEAR_ZERO_DAY } else { IRREGULAR_BASE_DAY }).ok()?;
+    let fields @ (year, month, day) = (u16::try_from(rank / 32 / 13).ok()?, (rank / 32 % 13) as u8, (rank % 32) as u8);
+    (join_zero_date(year, month, day)? == days).then_some(fields)
+}
+
+/// Returns the day number that stands for a zero date.
+pub fn join_zero_date(year: u16, month: u8, day: u8) -> Option<i64> {
+    let rank = (i64::from(year) * 13 + i64::from(month)) * 32 + i64::from(day);
+    (year <= 9999 && month <= 12 && day <= 31)
+        .then_some(rank + if year == 0 { YEAR_ZERO_DAY } else { IRREGULAR_BASE_DAY })
 }
 
 #[cfg(test)]

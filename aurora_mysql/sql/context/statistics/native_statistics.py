@@ -75,6 +75,9 @@ class NativeStatistics:
         status["Bytes_sent"] += counts.sent_bytes
         status["Aurora_native_parallel_statements"] += counts.parallel_statements
         status["Aurora_native_latch_wait_ns"] += counts.latch_wait_ns
+        if counts.read_waits:
+            status["Aurora_fwd_replica_read_wait_count"] += counts.read_waits
+            status["Aurora_fwd_replica_read_wait_duration"] += counts.read_wait_us
 
     def collect_records(self) -> None:
         for fields in self.engine.native.core.take_records():

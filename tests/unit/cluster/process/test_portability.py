@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import os
-import platform
 import signal
 import subprocess
 from collections.abc import Awaitable, Callable
@@ -22,7 +20,6 @@ from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.supervisor.handlers import Requests
 from aurora_mysql.cluster.supervisor.supervisor import Supervisor
 from aurora_mysql.storage.io.disk import LocalDisk, write_durable
-from aurora_mysql.storage.io.io_uring import WriteRing
 from tests.support.engine_world import until
 
 
@@ -100,38 +97,3 @@ def test_the_supervisor_reaps_children_that_it_did_not_start(tmp_path: Path) -> 
         return not any(Path(f"/proc/{pid}").exists() for pid in pids)
 
     run_supervisor(tmp_path, [], lambda: until(are_reaped, "the zombies to go", 30))
-
-
-@pytest.mark.parametrize(("machine", "barriers"), [("aarch64", 2), ("ppc64le", 2), ("riscv64", 2), ("x86_64", 0)])
-def test_a_completion_is_read_between_barriers(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, machine: str, barriers: int
-) -> None:
-    load, libatomic = ctypes.PyDLL, Mock()
-    monkeypatch.setattr(platform, "machine", lambda: machine)
-    monkeypatch.setattr(ctypes, "PyDLL", lambda name, **options: libatomic if name else load(name, **options))
-
-    async def main() -> None:
-        ring = WriteRing.try_create(asyncio.get_running_loop())
-        if ring is None:
-            pytest.skip("this kernel has no io_uring for us")
-        with (tmp_path / "file").open("wb") as file:
-            data = ctypes.create_string_buffer(b"data")
-            write = Mock(fd=file.fileno(), address=ctypes.addressof(data), size=4, at=0)
-            assert ring.queue_write(write)
-            await until(lambda: write.on_complete.called)
-        ring.close()
-        write.on_complete.assert_called_once_with(4)
-
-    asyncio.run(main())
-    assert libatomic.atomic_thread_fence.call_count == barriers
-
-
-def test_io_uring_is_not_used_without_a_memory_barrier(monkeypatch: pytest.MonkeyPatch) -> None:
-    load = ctypes.PyDLL
-    monkeypatch.setattr(platform, "machine", lambda: "aarch64")
-    monkeypatch.setattr(ctypes, "PyDLL", lambda name, **options: load(name and f"missing-{name}", **options))
-
-    async def main() -> None:
-        assert WriteRing.try_create(asyncio.get_running_loop()) is None
-
-    asyncio.run(main())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from aurora_mysql.session.routing.shared_state import SharedState, StateCopy
+from aurora_mysql.core._native import SharedState, StateCopy
 
 
 @pytest.mark.parametrize(
@@ -20,5 +20,5 @@ def test_origin_ends_with_its_statement(key, change, expected):
     state = SharedState()
     copy = StateCopy(state)
     copy.publish({key: b"text", f"origin:{key}": b"in a"})
-    state.update(change)
+    StateCopy(state).publish(change)
     assert copy.catch_up() == (expected or change)

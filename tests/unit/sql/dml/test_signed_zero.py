@@ -7,9 +7,9 @@ import pytest
 from aurora_mysql.backup.redo_diff import RedoDiff
 from aurora_mysql.binlog.row_reader import MISSING
 from aurora_mysql.replication.replica.table_applier import TableApplier
-from aurora_mysql.replication.source.row_order import order_rows
 from aurora_mysql.sql.context.plan import make_runtime_context
 from tests.support.local_server import query, run_local_server
+from tests.support.row_events import list_transactions
 from tests.support.schema_session import with_session
 
 NEGATE = "UPDATE t SET f = -f WHERE id = 1"
@@ -46,7 +46,7 @@ def read_rows(session):
 
 def list_events(server, commit):
     engine = server.services.engine
-    events = order_rows(engine.keys_of(engine.catalog.tables["d", "t"]), commit.changes)
+    (events,) = list_transactions([engine.catalog.tables["d", "t"]], commit)
     return [(repr(tuple(old)), repr(tuple(new))) for old, new in events]
 
 

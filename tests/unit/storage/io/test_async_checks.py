@@ -1,4 +1,4 @@
-"""Test the file identity checks that a copy's thread runs alongside io_uring writes."""
+"""Test the file identity checks that a copy's thread runs alongside native writes."""
 
 from __future__ import annotations
 
@@ -6,10 +6,8 @@ import asyncio
 import threading
 from pathlib import Path
 
-import pytest
-
 from aurora_mysql.storage.io.disk import LocalDisk
-from aurora_mysql.storage.io.io_uring import WriteRing
+from aurora_mysql.storage.io.native_threads import NativeThreads
 from aurora_mysql.storage.io.runtime import ThreadRuntime, WakeupEvent
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.volume.volume import Volume, create_volume
@@ -43,8 +41,8 @@ class CountingRuntime(ThreadRuntime):
 class BlockingDisk(LocalDisk):
     """A disk whose identity checks block unless `checks_allowed` is set."""
 
-    def __init__(self, ring: WriteRing) -> None:
-        super().__init__(ring)
+    def __init__(self, threads: NativeThreads) -> None:
+        super().__init__(threads)
         self.checks_allowed = threading.Event()
         self.checks_allowed.set()
 
@@ -56,10 +54,8 @@ class BlockingDisk(LocalDisk):
 def test_slow_check_is_requested_only_once(tmp_path: Path) -> None:
     async def main() -> None:
         loop = asyncio.get_running_loop()
-        ring = WriteRing.try_create(loop)
-        if ring is None:
-            pytest.skip("this kernel has no io_uring for us")
-        disk, runtime, layout = BlockingDisk(ring), CountingRuntime(), default_layout(tmp_path)
+        threads = NativeThreads(loop)
+        disk, runtime, layout = BlockingDisk(threads), CountingRuntime(), default_layout(tmp_path)
         durable: asyncio.Queue[int] = asyncio.Queue()
 
         def open_volume() -> Volume:
@@ -93,6 +89,6 @@ def test_slow_check_is_requested_only_once(tmp_path: Path) -> None:
         finally:
             disk.checks_allowed.set()
             await asyncio.to_thread(volume.close)
-            ring.close()
+            threads.close()
 
     asyncio.run(asyncio.wait_for(main(), 60))

@@ -10,10 +10,7 @@ use pyo3::{IntoPyObjectExt, intern};
 
 use crate::context::Tag;
 use crate::error::Error;
-use crate::value::{DAY_US, Value, Values, is_calendar_day};
-
-/// `date(1970, 1, 1).toordinal()`
-const EPOCH_ORDINAL: i64 = 719_163;
+use crate::value::{DAY_US, EPOCH_ORDINAL, Value, Values, is_calendar_day};
 
 /// The arguments that encode and decode a string with lone surrogates, which stand for invalid bytes in SQL text.
 const SURROGATES: (&str, &str) = ("utf-8", "surrogatepass");

@@ -2,22 +2,24 @@
 
 use std::collections::HashMap;
 use std::os::fd::{AsRawFd, RawFd};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
+use super::convert::duplicate_descriptor;
 use super::counters::Counters;
+use super::redo::{NetChanges, convert_written};
 use super::statement::{convert_record, convert_totals};
 use super::store::Table;
 use super::transaction::Transaction;
-use super::write_set::{NetChanges, convert_changes};
 use crate::ids::{Lsn, OwnerId, SessionId, TableId};
 use crate::session::{self, Notices};
 
+type WaitingRead = (SessionId, u64);
 type Tuples<'py> = Vec<Bound<'py, PyTuple>>;
-type TableChanges<'py> = Vec<(TableId, NetChanges<'py>)>;
 
 #[pyclass(frozen)]
 pub struct Core(pub Arc<session::Core>);
@@ -33,10 +35,11 @@ impl Core {
         self.0.mailbox.event.0.as_raw_fd()
     }
 
-    fn poll(&self) -> (Vec<SessionId>, Vec<OwnerId>, Vec<OwnerId>) {
+    fn poll(&self) -> (Vec<SessionId>, Vec<OwnerId>, Vec<OwnerId>, Vec<WaitingRead>) {
         self.0.mailbox.event.reset();
-        let Notices { returned, woken, ended_views } = std::mem::take(&mut *self.0.mailbox.notices.lock().unwrap());
-        (returned, woken, ended_views)
+        let Notices { returned, woken, ended_views, waiting_reads } =
+            std::mem::take(&mut *self.0.mailbox.notices.lock().unwrap());
+        (returned, woken, ended_views, waiting_reads)
     }
 
     fn stop(&self) {
@@ -47,6 +50,8 @@ impl Core {
         let mut state = self.0.shared.latch();
         (state.visible_lsn, state.allows_views) = (visible_lsn, allows_views);
         (state.is_writer, state.is_write_guarded) = (is_writer, is_write_guarded);
+        drop(state);
+        self.0.announce();
     }
 
     fn publish_table(&self, id: TableId, table: Option<&Table>) {
@@ -59,6 +64,34 @@ impl Core {
 
     fn set_deadline(&self, monotonic_s: f64) {
         self.0.deadline_ns.store((monotonic_s * 1e9) as u64, SeqCst);
+        self.0.announce();
+    }
+
+    fn set_table_locks(&self, has_table_locks: bool) {
+        self.0.has_table_locks.store(has_table_locks, SeqCst);
+        self.0.announce();
+    }
+
+    fn set_recent_until(&self, monotonic_s: f64) {
+        self.0.freshness.recent_until_ns.store((monotonic_s * 1e9) as u64, SeqCst);
+    }
+
+    fn keep_commit_mark(&self, file: &Bound<PyAny>, token: u64) -> PyResult<()> {
+        *self.0.freshness.own.lock().unwrap() = Some((duplicate_descriptor(file)?.into(), token));
+        self.0.announce();
+        Ok(())
+    }
+
+    fn follow_commit_mark(&self, py: Python, path: PathBuf) -> PyResult<()> {
+        Ok(py.detach(|| self.0.freshness.follow(&path))?)
+    }
+
+    fn find_newest_lsn(&self) -> Option<Lsn> {
+        self.0.freshness.find_newest_lsn()
+    }
+
+    fn resume_reads(&self, reads: Vec<WaitingRead>) {
+        reads.into_iter().for_each(|(id, ticket)| _ = self.0.with_session(id, |it| it.resume_read(ticket)));
     }
 
     fn get_horizon_lsn(&self) -> Lsn {
@@ -86,10 +119,10 @@ impl Core {
         writers.into_iter().map(|(owner, handle)| Transaction::wrap(&self.0, owner.id, handle)).collect()
     }
 
-    fn take_commits<'py>(&self, py: Python<'py>) -> PyResult<(Vec<SessionId>, f64, TableChanges<'py>)> {
+    fn take_commits(&self) -> (Vec<SessionId>, f64, u16, Vec<(TableId, NetChanges)>) {
         let group = self.0.commits.take_group(&self.0);
-        let changes = group.changes.iter().map(|(&table, changes)| Ok((table, convert_changes(py, changes)?)));
-        Ok((group.sessions, group.queued_s, changes.collect::<PyResult<_>>()?))
+        let changes = group.changes.into_iter().map(|(table, rows)| (table, convert_written(rows))).collect();
+        (group.sessions, group.queued_s, group.transactions, changes)
     }
 
     fn clear_commits(&self) -> Vec<SessionId> {
@@ -112,13 +145,15 @@ impl Core {
         std::mem::take(&mut self.0.shared.latch().hits)
     }
 
-    fn take_counts(&self) -> [u64; 4] {
+    fn take_counts(&self) -> [u64; 6] {
         let statistics = &self.0.statistics;
         let counters = [
             &statistics.received_bytes,
             &statistics.sent_bytes,
             &statistics.parallel_statements,
             &self.0.shared.latch_wait_ns,
+            &self.0.freshness.waits[0],
+            &self.0.freshness.waits[1],
         ];
         counters.map(|counter| counter.swap(0, Relaxed))
     }

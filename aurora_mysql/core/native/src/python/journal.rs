@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
@@ -78,5 +79,20 @@ impl JournalThread {
         }
         let request = Request { segments, entries: entries.to_vec(), offset, token: done };
         Ok(self.0.try_send(request).map_err(|_| io::Error::other("the journal already has a write in flight"))?)
+    }
+}
+
+#[pyclass(frozen)]
+pub struct InodeThread(SyncSender<(Vec<PathBuf>, Py<PyAny>)>);
+
+#[pymethods]
+impl InodeThread {
+    #[new]
+    fn new(completions: &JournalCompletions) -> io::Result<Self> {
+        journal::spawn_lookups(completions.0.clone()).map(Self)
+    }
+
+    fn submit(&self, paths: Vec<PathBuf>, done: Py<PyAny>) -> io::Result<()> {
+        self.0.try_send((paths, done)).map_err(|_| io::Error::other("the thread has a lookup waiting"))
     }
 }

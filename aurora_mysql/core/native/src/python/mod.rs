@@ -1,5 +1,6 @@
 //! The Python interface. `_native.pyi` has its types and documentation.
 
+mod binlog;
 mod collation;
 mod convert;
 mod core;
@@ -10,6 +11,8 @@ mod journal;
 mod literals;
 mod locks;
 mod plan;
+mod redo;
+mod routing;
 mod rows;
 mod session;
 mod statement;
@@ -42,17 +45,23 @@ mod _native {
     #[pymodule_export]
     use super::{
         StoreError, UnstorableError,
+        binlog::{EventWriter, RowEncoder, RowTransactions, frame_event},
         collation::{Collation, WeightTable},
         convert::register_zero_dates,
         core::Core,
         counters::Counters,
         execution::Execution,
         full_text::{TextQuery, Tokenizer},
-        journal::{CopyFiles, JournalCompletions, JournalThread},
+        journal::{CopyFiles, InodeThread, JournalCompletions, JournalThread},
         literals::split_literals,
         locks::Locks,
         plan::{Plan, Program},
-        rows::Rows,
+        redo::{NetChange, decode_changes, encode_change},
+        routing::{
+            Relay, SharedState, StateCopy, ends_lost_transaction, ends_transaction, is_kill, is_query, is_worth_reader,
+            may_commit,
+        },
+        rows::{Projection, Rows},
         session::Session,
         statement::{PreparedText, Statement, StatementCache},
         store::{Filler, LoadedRows, SavedTable, Store, Table},

@@ -12,10 +12,13 @@ use super::statement::{PreparedText, StatementCache, convert_record};
 use super::tls::TlsSession;
 use super::transaction::{Transaction, parse_isolation};
 use crate::context::{Declined, SessionFlags};
-use crate::ids::{OwnerId, SessionId};
-use crate::session::connection::{Connection, Departure, Socket};
+use crate::ids::{Lsn, OwnerId, SessionId};
+use crate::session::connection::{Connection, Departure};
+use crate::session::link::{Consistency, Gate, Link};
 use crate::session::prepared::Change;
+use crate::session::protocol::STATUS_AUTOCOMMIT;
 use crate::session::runner::{Effects, Settings, Wait};
+use crate::socket::Socket;
 
 /// The fields of `SessionOptions` in `core/types.py`.
 #[derive(FromPyObject)]
@@ -34,6 +37,14 @@ struct Options {
     lock_timeout_s: Option<f64>,
     tracks_autocommit: bool,
     tracks_transactions: bool,
+}
+
+/// The fields of `LinkOptions` in `core/types.py`.
+#[derive(FromPyObject)]
+struct LinkOptions {
+    consistency: String,
+    fixed_flags: u8,
+    settings: [Vec<u8>; 2],
 }
 
 impl TryFrom<Options> for Settings {
@@ -130,9 +141,13 @@ impl Session {
         (last_id, changes.iter().map(convert).collect::<Vec<_>>()).into_pyobject(py)
     }
 
-    fn execute<'py>(&self, py: Python<'py>, command: &[u8]) -> Option<Bound<'py, PyBytes>> {
-        let response = self.lock().run_inline(&self.core, command).ok()?;
-        Some(PyBytes::new(py, &response))
+    fn execute<'py>(&self, py: Python<'py>, command: &[u8], is_replicated_read: bool) -> Option<Bound<'py, PyBytes>> {
+        let mut connection = self.lock();
+        connection.runner.is_replicated_read = is_replicated_read;
+        let response = connection.run_inline(&self.core, command);
+        connection.runner.is_replicated_read = false;
+        drop(connection);
+        Some(PyBytes::new(py, &response.ok()?))
     }
 
     fn resume<'py>(&self, py: Python<'py>) -> Option<Bound<'py, PyBytes>> {
@@ -150,10 +165,24 @@ impl Session {
         if let Some(Wait::Lock { owner, .. }) = self.lock().runner.wait { Some(owner.id) } else { None }
     }
 
-    fn lend_socket(&self, socket: &Bound<PyAny>, tls: Option<&TlsSession>) -> PyResult<()> {
+    fn lend_socket(&self, socket: &Bound<PyAny>, tls: Option<&TlsSession>, link: Option<LinkOptions>) -> PyResult<()> {
         let (descriptor, worker) =
             (duplicate_descriptor(socket)?, self.core.workers.get_or_start(self.id, &self.core)?);
-        Ok(self.lock().attach(Socket { descriptor, tls: tls.map(|tls| tls.0.clone()), worker })?)
+        let mut connection = self.lock();
+        let link = link.map(|LinkOptions { consistency, fixed_flags, settings }| Link {
+            consistency: match &*consistency {
+                "EVENTUAL" => Consistency::Eventual,
+                "SESSION" => Consistency::Session,
+                _ => Consistency::Global,
+            },
+            fixed_flags,
+            settings,
+            has_reported_autocommit: connection.runner.settings.status & STATUS_AUTOCOMMIT != 0,
+            frames: Vec::new(),
+            request: (0, Lsn(0)),
+            gate: Gate::Open,
+        });
+        Ok(connection.attach(Socket { descriptor, tls: tls.map(|tls| tls.0.clone()) }, worker, link)?)
     }
 
     fn get_activity<'py>(&self, py: Python<'py>) -> PyResult<(f64, Option<Bound<'py, PyTuple>>)> {

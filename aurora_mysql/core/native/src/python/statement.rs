@@ -66,7 +66,15 @@ impl Statement {
         let template =
             Template { sample, count, given, pinned, sized, kinds, numeric, has_cells, hex_cells, names_columns };
         let (action, tag, totals) = (parse_action(action)?, Arc::new(tag), Default::default());
-        Ok(Self(Arc::new(statement::Statement { action, template, header, warning_count, tag, totals })))
+        Ok(Self(Arc::new(statement::Statement {
+            action,
+            template,
+            header,
+            warning_count,
+            tag,
+            totals,
+            is_replicated_read: false.into(),
+        })))
     }
 }
 

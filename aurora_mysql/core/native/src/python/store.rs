@@ -13,7 +13,7 @@ use super::UnstorableError;
 use super::collation::{Collation, parse_kind};
 use super::convert::{duplicate_descriptor, encode_tuple};
 use super::full_text::Tokenizer;
-use super::rows::Rows;
+use super::rows::{Rows, run_sized, to_row_set};
 use crate::columns::Column;
 use crate::error::Result;
 use crate::ids::Lsn;
@@ -25,9 +25,6 @@ use crate::store::save::Position;
 use crate::store::scan::{KeyRange, Scan};
 use crate::value::{Kind, Value, Values};
 use crate::{key, store};
-
-/// Splitting text into terms takes a few milliseconds for this much.
-const MAX_SPLIT_BYTES_WITH_GIL: usize = 128 << 10;
 
 /// A number of rows, and the three buffers of each of their columns.
 type Batch = (usize, Vec<(PyBackedBytes, PyBackedBytes, PyBackedBytes)>);
@@ -217,7 +214,7 @@ impl Table {
     /// Runs a scan, unless a bound has another type than its column: comparing those needs SQL's conversion rules.
     fn read(&self, py: Python, ranges: PyResult<Vec<KeyRange>>, scan: Scan) -> PyResult<Option<Rows>> {
         match ranges {
-            Ok(ranges) => Ok(self.store.scan(&self.table, &Scan { ranges: &ranges, ..scan })?.map(Rows)),
+            Ok(ranges) => Ok(self.store.scan(&self.table, &Scan { ranges: &ranges, ..scan })?.map(Rows::from)),
             Err(error) if error.is_instance_of::<UnstorableError>(py) => Ok(None),
             Err(error) => Err(error),
         }
@@ -251,29 +248,23 @@ impl Table {
     }
 
     fn apply(&self, deleted: &Bound<PyAny>, rows: &Bound<PyAny>, lsn: Lsn, horizon_lsn: Lsn) -> PyResult<()> {
-        let (mut writes, mut encoded, mut scratch) = (Vec::new(), Vec::with_capacity(512), Vec::with_capacity(512));
-        for key in deleted.try_iter()? {
-            writes.push((self.encode_key(0, key?.cast()?)?.into(), Record::TOMBSTONE.0.into()));
-        }
-        let (py, mut held_bytes) = (rows.py(), 0);
-        let splits_rows = self.table.schema().splitters.iter().any(Option::is_some);
-        for row in rows.try_iter()? {
-            encode_tuple(row?.cast()?, &mut encoded)?;
-            held_bytes += encoded.len();
-            let mut encode = || self.table.definition.encode(&Values(&encoded).collect::<Vec<_>>(), &mut scratch);
-            if splits_rows && held_bytes > MAX_SPLIT_BYTES_WITH_GIL {
-                held_bytes = 0;
-                py.detach(|| {
-                    writes.push(encode()?);
-                    self.store.apply(&self.table, std::mem::take(&mut writes), lsn, horizon_lsn);
-                    Result::Ok(())
-                })?;
-            } else {
-                writes.push(encode()?);
+        let (py, deleted, rows) = (rows.py(), to_row_set(deleted)?, to_row_set(rows)?);
+        Ok(run_sized(py, rows.count_bytes(), || {
+            let mut writes = Vec::with_capacity(deleted.len() + rows.len());
+            let (mut values, mut scratch) = (Vec::new(), Vec::with_capacity(512));
+            for key in deleted.iter() {
+                scratch.clear();
+                self.table.schema().append_key(&mut scratch, 0, key)?;
+                writes.push((scratch[..].into(), Record::TOMBSTONE.0.into()));
             }
-        }
-        self.store.apply(&self.table, writes, lsn, horizon_lsn);
-        Ok(())
+            for row in rows.iter() {
+                values.clear();
+                values.extend(row);
+                writes.push(self.table.definition.encode(&values, &mut scratch)?);
+            }
+            self.store.apply(&self.table, writes, lsn, horizon_lsn);
+            Result::Ok(())
+        })?)
     }
 
     fn apply_batch(&self, py: Python, batch: Batch, lsn: Lsn, horizon_lsn: Lsn) -> PyResult<()> {

@@ -6,19 +6,19 @@ use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
-use super::convert::{encode_row, to_object, to_tuple, untag};
+use super::convert::{encode_row, to_tuple, untag};
+use super::redo::{NetChanges, convert_written};
 use crate::context::Tag;
 use crate::ids::TableId;
 use crate::key;
+use crate::redo::WrittenRows;
 use crate::transaction::write_set::{self, RowChange};
 use crate::transaction::{Handle, SLICE};
-use crate::value::{Kind, Value, Values};
+use crate::value::{Kind, Values};
 
 type Tuples<'py> = Vec<Bound<'py, PyTuple>>;
 /// A key, the committed row, the new or the deleted row, and whether it is deleted.
 type Change<'py> = (Bound<'py, PyTuple>, Option<Bound<'py, PyTuple>>, Bound<'py, PyTuple>, bool);
-/// The new rows, their old values in the format of `RowsBefore.upserts`, and the deleted rows.
-pub type NetChanges<'py> = (Tuples<'py>, Vec<Option<Bound<'py, PyTuple>>>, Tuples<'py>);
 
 /// Encodes a key. Equal numbers of different types have the same key, as they do in Python. With the `kinds` of a
 /// primary key's columns, the result is the row store's key.
@@ -35,31 +35,6 @@ fn encode_change((key, before, row, is_deleted): Change, kinds: &[Kind]) -> PyRe
     let encode =
         |before: Bound<PyTuple>| if before.is(&row) { Ok(encoded.clone()) } else { encode_row(&before).map(Arc::from) };
     Ok((encode_key(&key, kinds)?, RowChange { before: before.map(encode).transpose()?, row: encoded, is_deleted }))
-}
-
-pub fn convert_changes<'py>(py: Python<'py>, changes: &[RowChange]) -> PyResult<NetChanges<'py>> {
-    let (mut upserts, mut old_values, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
-    for change in changes {
-        match (&change.before, change.after()) {
-            (before, Some(after)) => {
-                upserts.push(to_tuple(py, Values(after))?);
-                old_values.push(before.as_ref().map(|before| diff_rows(py, before, after)).transpose()?);
-            }
-            (Some(before), None) => deleted.push(to_tuple(py, Values(before))?),
-            (None, None) => {}
-        }
-    }
-    Ok((upserts, old_values, deleted))
-}
-
-fn diff_rows<'py>(py: Python<'py>, before: &[u8], after: &[u8]) -> PyResult<Bound<'py, PyTuple>> {
-    let mut diff = Vec::new();
-    for (position, (old, new)) in (0..).zip(Values(before).zip(Values(after))) {
-        if !old.is_identical(&new) {
-            diff.extend([to_object(py, Value::Int(position))?, to_object(py, old)?]);
-        }
-    }
-    PyTuple::new(py, diff)
 }
 
 #[pyclass(frozen)]
@@ -161,8 +136,17 @@ impl TableWrites {
         self.copy_slice(start, count).iter().map(|one| Ok((to_tuple(py, Values(&one.row))?, one.is_deleted))).collect()
     }
 
-    fn list_net_changes<'py>(&self, py: Python<'py>, start: usize, count: usize) -> PyResult<NetChanges<'py>> {
-        convert_changes(py, &self.copy_slice(start, count))
+    fn list_net_changes(&self, py: Python, start: usize, count: usize) -> Option<NetChanges> {
+        let collect = || {
+            let mut rows = WrittenRows::default();
+            // Other sessions may need the transaction's lock meanwhile.
+            for first in (start..start + count).step_by(SLICE) {
+                let changes = self.copy_slice(first, SLICE.min(start + count - first));
+                changes.iter().for_each(|change| _ = rows.add(change, 0));
+            }
+            (rows.len() > 0).then(|| convert_written(rows))
+        };
+        if count > SLICE { py.detach(collect) } else { collect() }
     }
 
     fn list_batches(&self, py: Python) -> Vec<Py<PyAny>> {

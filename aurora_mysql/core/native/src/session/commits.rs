@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use super::Core;
 use super::runner::{Runner, Wait};
 use crate::ids::{Lsn, SessionId, TableId};
-use crate::transaction::write_set::RowChange;
+use crate::redo::WrittenRows;
 
 // A group stops growing at these sizes, so that the event loop handles it in a few milliseconds.
 const MAX_GROUP_ROWS: usize = 1000;
@@ -27,7 +27,9 @@ pub struct CommitQueue(Mutex<State>);
 #[derive(Default)]
 pub struct Group {
     pub sessions: Vec<SessionId>,
-    pub changes: BTreeMap<TableId, Vec<RowChange>>,
+    pub changes: BTreeMap<TableId, WrittenRows>,
+    /// The number of transactions that have an effect.
+    pub transactions: u16,
     /// The total time for which the transactions were queued.
     pub queued_s: f64,
     rows: usize,
@@ -41,9 +43,12 @@ impl Group {
         *is_submitted = true;
         let mut transaction = runner.transaction.as_ref().expect("a commit has a transaction").lock().unwrap();
         transaction.complete_statement();
+        let mut has_effect = false;
         for (table, writes) in transaction.writes.list_tables().filter(|(_, writes)| writes.count_rows() > 0) {
-            self.changes.entry(table).or_default().extend(writes.list(0).cloned());
+            let rows = self.changes.entry(table).or_default();
+            writes.list(0).for_each(|change| has_effect |= rows.add(change, self.transactions));
         }
+        self.transactions += u16::from(has_effect);
         self.sessions.push(id);
         self.queued_s += runner.started.elapsed().as_secs_f64();
         self.rows += transaction.writes.count_rows();

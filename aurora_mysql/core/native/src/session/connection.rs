@@ -1,13 +1,10 @@
 //! A session's buffers, and its socket while the event loop has lent it to a worker thread.
 
-use std::os::fd::OwnedFd;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex};
-
-use rustix::io::Errno;
-use rustix::net::{RecvFlags, SendFlags, recv, send};
 
 use super::Core;
+use super::link::{Gate, Link};
 use super::protocol::{Frame, append_packet, read_frame};
 use super::runner::{Effects, Runner, Settings, Wait, WaitError};
 use super::statement::Action;
@@ -17,17 +14,11 @@ use crate::context::{Attempt, Declined};
 use crate::ids::{Lsn, SessionId};
 use crate::locks::Waker;
 use crate::packet::HEADER_BYTES;
-use crate::tls::TlsSession;
+use crate::socket::Socket;
 use crate::transaction::Handle;
 
 /// Python applies back-pressure to a client that sends more ahead of its responses.
 const MAX_INPUT_BYTES: usize = 64 << 10;
-
-pub struct Socket {
-    pub descriptor: OwnedFd,
-    pub tls: Option<Arc<Mutex<TlsSession>>>,
-    pub worker: Arc<Worker>,
-}
 
 /// Everything that Python needs to continue a session.
 pub struct Departure {
@@ -37,7 +28,7 @@ pub struct Departure {
     pub commit: Option<(Vec<u8>, Record)>,
     /// The error and the record of a statement whose lock wait has failed.
     pub failed: Option<(WaitError, Record)>,
-    /// Decrypted packets whose commands have had no effect.
+    /// Decrypted packets, or a link's frames, whose commands have had no effect.
     pub unread: Vec<u8>,
     /// Bytes that the socket has not taken.
     pub unsent: Vec<u8>,
@@ -49,7 +40,9 @@ pub struct Departure {
 pub struct Connection {
     id: SessionId,
     pub runner: Runner,
-    socket: Option<Socket>,
+    socket: Option<(Socket, Arc<Worker>)>,
+    /// Set while the lent socket is a router's link.
+    link: Option<Link>,
     /// False once the worker has given the session back. A commit may then still send its response.
     is_watched: bool,
     is_broken: bool,
@@ -69,6 +62,7 @@ impl Connection {
             id,
             runner,
             socket: None,
+            link: None,
             is_watched: false,
             is_broken: false,
             declined: None,
@@ -105,36 +99,51 @@ impl Connection {
     }
 
     /// Lets a worker serve the socket. The session must not wait for a lock.
-    pub fn attach(&mut self, socket: Socket) -> std::io::Result<()> {
-        socket.worker.watch(&socket.descriptor, self.id.0)?;
-        (self.socket, self.is_watched) = (Some(socket), true);
+    pub fn attach(&mut self, socket: Socket, worker: Arc<Worker>, link: Option<Link>) -> std::io::Result<()> {
+        worker.watch(&socket.descriptor, self.id.0)?;
+        (self.socket, self.is_watched, self.runner.is_routed) = (Some((socket, worker)), true, link.is_some());
+        self.link = link;
         Ok(())
     }
 
     /// Reads from the socket. `buffer` is scratch space.
     pub fn receive(&mut self, core: &Core, buffer: &mut [u8]) {
-        let (true, Some(socket)) = (self.is_watched, &self.socket) else { return };
-        let earlier = self.input.len();
-        match (recv(&socket.descriptor, &mut *buffer, RecvFlags::DONTWAIT), &socket.tls) {
-            (Err(Errno::AGAIN | Errno::INTR), _) => return,
-            (Ok((0, _)), _) => return self.give_back(core),
-            (Err(_), _) => self.is_broken = true,
-            (Ok((size, _)), None) => self.input.extend_from_slice(&buffer[..size]),
-            (Ok((size, _)), Some(tls)) => {
-                self.is_broken = tls.lock().unwrap().decrypt(&buffer[..size], &mut self.input).is_err();
-            }
-        }
-        core.statistics.received_bytes.fetch_add((self.input.len() - earlier) as u64, Relaxed);
-        if self.is_broken || self.input.len() > MAX_INPUT_BYTES {
+        let (true, Some((socket, _))) = (self.is_watched, &self.socket) else { return };
+        let input = self.link.as_mut().map_or(&mut self.input, |link| &mut link.frames);
+        let (earlier, result) = (input.len(), socket.receive(buffer, input));
+        core.statistics.received_bytes.fetch_add((input.len() - earlier) as u64, Relaxed);
+        self.is_broken = result.is_err();
+        if result != Ok(true) || input.len() > MAX_INPUT_BYTES {
             self.give_back(core);
         }
     }
 
-    /// Runs the next command if it can run, and returns whether it waits for a lock. `response` is scratch space.
+    /// Lets the read with this ticket run. Ticket 0 makes any read check its freshness again.
+    pub fn resume_read(&mut self, ticket: u64) {
+        let is_unstarted_read = self.runner.allows_only_reads && !self.input.is_empty() && self.runner.wait.is_none();
+        match self.link.as_mut().map(|link| &mut link.gate) {
+            Some(gate @ (Gate::Lsn(..) | Gate::Open)) if ticket == 0 && is_unstarted_read => *gate = Gate::Unchecked,
+            Some(gate) if matches!(*gate, Gate::Sync(own) if own == ticket) => *gate = Gate::Open,
+            _ => return,
+        }
+        self.socket.iter().for_each(|(_, worker)| worker.schedule([self.id]));
+    }
+
+    /// Returns whether the next command of a link may run now.
+    fn prepare_routed(&mut self, core: &Core) -> Attempt<bool> {
+        let Some(link) = &mut self.link else { return Ok(true) };
+        link.unwrap_command(&mut self.runner, &mut self.input)?;
+        Ok(self.input.is_empty() || link.check_freshness(core, self.id, &self.runner, first_command(&self.input))?)
+    }
+
+    /// Runs the next command if it can run, and returns whether it waits for a lock or for redo. `response` is scratch space.
     pub fn advance(&mut self, core: &Core, response: &mut Vec<u8>) -> bool {
         self.send_acknowledgement(core);
         if !self.is_watched {
             return false;
+        }
+        if let waiting @ (Ok(false) | Err(_)) = self.prepare_routed(core) {
+            return waiting.inspect_err(|_| self.give_back(core)).is_ok();
         }
         response.clear();
         // COM_STMT_CLOSE has no response, so the next command may have arrived with it.
@@ -170,7 +179,13 @@ impl Connection {
         match (result, &self.runner.wait) {
             (Err(reason), _) => self.declined = Some(reason),
             (_, Some(Wait::Lock { .. })) => {}
-            (_, Some(Wait::Commit { .. })) => core.commits.push(self.id),
+            (_, Some(Wait::Commit { .. })) => {
+                // If the front doesn't get the confirmation, Python undoes the command.
+                if self.link.as_ref().and_then(Link::get_confirmation).is_some_and(|frame| !self.try_send(&frame)) {
+                    return false;
+                }
+                core.commits.push(self.id);
+            }
             (_, None) => self.remove_command(),
         }
         result.is_ok()
@@ -208,6 +223,7 @@ impl Connection {
         self.send_acknowledgement(core);
         self.stop_watching();
         self.socket = None;
+        (self.runner.is_routed, self.runner.allows_only_reads) = (false, false);
         self.runner.settings.flags.has_old_catalog = false;
         let submitted = self.runner.wait.take_if(|wait| matches!(wait, Wait::Commit { is_submitted: true, .. }));
         let (is_interruptible, declined) = match &self.runner.wait {
@@ -232,12 +248,13 @@ impl Connection {
             commit = Some((response, self.runner.describe(&statement, first_command(&self.input), measurement)));
             self.remove_command();
         }
+        let input = std::mem::take(&mut self.input);
         Departure {
             effects: std::mem::take(&mut self.runner.effects),
             transaction,
             commit,
             failed,
-            unread: std::mem::take(&mut self.input),
+            unread: self.link.take().map_or(input, |link| link.frames),
             unsent: std::mem::take(&mut self.unsent),
             is_broken: self.is_broken,
             declined,
@@ -245,25 +262,24 @@ impl Connection {
     }
 
     fn respond(&mut self, core: &Core, response: &[u8]) {
-        let socket = self.socket.as_ref().expect("only a session with a socket responds");
         core.statistics.sent_bytes.fetch_add(response.len() as u64, Relaxed);
-        let mut ciphertext = Vec::new();
-        let data = socket.tls.as_ref().map_or(response, |tls| {
-            tls.lock().unwrap().encrypt(response, &mut ciphertext);
-            &ciphertext
-        });
-        // After an error, the event loop repeats the write and handles the error.
-        let sent = send(&socket.descriptor, data, SendFlags::DONTWAIT | SendFlags::NOSIGNAL).unwrap_or(0);
-        if sent < data.len() {
-            self.unsent = data[sent..].to_vec();
+        let frames = self.link.as_mut().map(|link| link.wrap_response(core, &self.runner, response));
+        if !self.try_send(frames.as_deref().unwrap_or(response)) {
             self.give_back(core);
         } else if !self.input.is_empty() {
-            socket.worker.schedule([self.id]); // Other sessions get a turn between pipelined commands.
+            // Other sessions get a turn between pipelined commands.
+            self.socket.iter().for_each(|(_, worker)| worker.schedule([self.id]));
         }
+    }
+
+    fn try_send(&mut self, data: &[u8]) -> bool {
+        self.unsent = self.socket.as_ref().expect("only a session with a socket responds").0.send(data);
+        self.unsent.is_empty()
     }
 
     fn remove_command(&mut self) {
         self.input.drain(..HEADER_BYTES + first_command(&self.input).len());
+        self.link.iter_mut().for_each(Link::remove_command);
     }
 
     /// Stops serving the socket, and asks the event loop to take the session.
@@ -273,8 +289,8 @@ impl Connection {
     }
 
     fn stop_watching(&mut self) {
-        if let (true, Some(socket)) = (std::mem::take(&mut self.is_watched), &self.socket) {
-            socket.worker.unwatch(&socket.descriptor);
+        if let (true, Some((socket, worker))) = (std::mem::take(&mut self.is_watched), &self.socket) {
+            worker.unwatch(&socket.descriptor);
         }
     }
 }

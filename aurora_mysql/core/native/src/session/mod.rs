@@ -5,6 +5,8 @@
 pub mod command;
 pub mod commits;
 pub mod connection;
+pub mod freshness;
+pub mod link;
 pub mod prepared;
 pub mod protocol;
 pub mod runner;
@@ -14,19 +16,19 @@ pub mod template;
 mod worker;
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, RwLock};
-
-use rustix::time::{ClockId, clock_gettime};
 
 use crate::ids::{OwnerId, SessionId};
 use crate::locks::Waker;
+use crate::socket::Event;
 use crate::transaction::counters::Counters;
 use crate::transaction::shared::{Shared, Wake};
 use commits::CommitQueue;
 use connection::Connection;
+use freshness::{Freshness, get_time_ns};
 use statistics::Statistics;
-use worker::{Event, Pool};
+use worker::Pool;
 
 /// What the event loop must attend to.
 #[derive(Default)]
@@ -37,6 +39,8 @@ pub struct Notices {
     pub woken: Vec<OwnerId>,
     /// The transactions whose watched read views have ended.
     pub ended_views: Vec<OwnerId>,
+    /// The reads that need a SYNC, with their tickets. Ticket 0 doesn't wait for the answer.
+    pub waiting_reads: Vec<(SessionId, u64)>,
 }
 
 pub struct Mailbox {
@@ -62,6 +66,9 @@ pub struct Core {
     pub mailbox: Arc<Mailbox>,
     /// After this time on the monotonic clock, Python must first confirm that no other writer has taken over.
     pub deadline_ns: AtomicU64,
+    pub freshness: Freshness,
+    /// A session holds a WRITE lock from LOCK TABLES, so readers must not answer without asking.
+    pub has_table_locks: AtomicBool,
 }
 
 impl Core {
@@ -87,6 +94,8 @@ impl Core {
             statistics: Statistics::default(),
             mailbox,
             deadline_ns: u64::MAX.into(),
+            freshness: Freshness::default(),
+            has_table_locks: false.into(),
         })
     }
 
@@ -96,9 +105,23 @@ impl Core {
         Some(visit(&mut session.lock().unwrap()))
     }
 
+    /// Updates the writer's commit mark, and continues the reads that the visible LSN satisfies.
+    pub fn announce(&self) {
+        let (visible_lsn, is_writer) = {
+            let state = self.shared.latch();
+            (state.visible_lsn, state.is_writer)
+        };
+        let is_valid = is_writer && !self.has_table_locks.load(SeqCst);
+        self.freshness.write_mark(visible_lsn, if is_valid { self.deadline_ns.load(SeqCst) } else { 0 });
+        let mut waiting = self.freshness.waiting.lock().unwrap();
+        let ready: Vec<_> = waiting.extract_if(.., |(lsn, _)| *lsn <= visible_lsn).map(|(_, id)| id).collect();
+        drop(waiting);
+        if !ready.is_empty() {
+            self.workers.schedule(&ready);
+        }
+    }
+
     fn may_serve(&self) -> bool {
-        let now = clock_gettime(ClockId::Monotonic);
-        let now_ns = now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64;
-        now_ns < self.deadline_ns.load(SeqCst) && !self.statistics.is_full()
+        get_time_ns() < self.deadline_ns.load(SeqCst) && !self.statistics.is_full()
     }
 }

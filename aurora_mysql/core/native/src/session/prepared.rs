@@ -87,6 +87,13 @@ impl PreparedStatements {
         Some(prepared)
     }
 
+    /// Returns whether a COM_STMT_EXECUTE, whose `body` starts with the id, would change the statement's types.
+    pub fn has_new_types(&self, body: &[u8]) -> bool {
+        let Some((id, body)) = body.split_first_chunk() else { return false };
+        let prepared = self.get(u32::from_le_bytes(*id));
+        prepared.is_some_and(|it| read_types(body, it.parameter_count).is_some_and(|types| *types != it.types))
+    }
+
     pub fn take_changes(&mut self) -> Vec<Change> {
         let describe = |prepared: &mut Prepared| {
             prepared.has_new_types = false;

@@ -84,6 +84,12 @@ pub struct Runner {
     /// When the running or the last command arrived.
     pub started: Instant,
     lock_wait_s: f64,
+    /// The commands come from a link, whose reports can't have most changes of the session's state.
+    pub is_routed: bool,
+    /// A routed command may run only if a reader could run it.
+    pub allows_only_reads: bool,
+    /// Python has found that the command reads only replicated data.
+    pub is_replicated_read: bool,
 }
 
 impl Runner {
@@ -98,6 +104,9 @@ impl Runner {
             effects,
             started: Instant::now(),
             lock_wait_s: 0.0,
+            is_routed: false,
+            allows_only_reads: false,
+            is_replicated_read: false,
         }
     }
 
@@ -187,10 +196,16 @@ impl Runner {
         let (query, arena) = (command.strip_prefix(&[COM_QUERY]).and_then(Query::parse), Bump::new());
         let found = match (command, &query) {
             (_, Some(query)) => self.find_by_text(query, command, resumed),
+            ([COM_STMT_EXECUTE, body @ ..], _) if self.is_routed && self.prepared.has_new_types(body) => None,
             ([COM_STMT_EXECUTE, body @ ..], _) => self.find_prepared(body, resumed, &arena),
+            _ if self.is_routed && command != [COM_PING] => None,
             _ => return self.run_without_statement(command, out).ok_or(Declined::NotCompiled),
         };
         let (statement, given) = found.ok_or(Declined::NotCompiled)?;
+        if self.is_replicated_read {
+            statement.is_replicated_read.store(true, Relaxed);
+        }
+        require(!self.is_routed || self.may_run_routed(&statement), Declined::NotCompiled)?;
         let values = statement.template.fill(given, &arena);
         let outcome = match &statement.action {
             Action::Run(plan) => self.execute(core, &statement, plan, &values, out, waker)?,
@@ -217,6 +232,23 @@ impl Runner {
         }
         self.finish(core, &statement, command, outcome, out);
         Ok(())
+    }
+
+    /// Returns whether a link can report the statement's effects, and whether `ReadPolicy` would let it run.
+    fn may_run_routed(&self, statement: &Statement) -> bool {
+        let Settings { isolation, is_read_only, status, .. } = self.settings;
+        let has_snapshots = matches!(isolation, Isolation::RepeatableRead | Isolation::ReadCommitted);
+        match statement.action {
+            _ if statement.warning_count > 0 => false,
+            Action::Set(Setting::Isolation(_) | Setting::ReadOnly(_)) => false,
+            _ if !self.allows_only_reads => true,
+            Action::Commit | Action::Rollback => true,
+            Action::Begin(is_declared) => (is_declared || is_read_only) && has_snapshots,
+            _ if !statement.is_replicated_read.load(Relaxed) => false,
+            _ if self.transaction.is_some() => true,
+            _ if status & STATUS_AUTOCOMMIT != 0 => isolation != Isolation::ReadUncommitted,
+            _ => is_read_only && has_snapshots,
+        }
     }
 
     /// Runs BEGIN, COMMIT or ROLLBACK, but leaves a transaction with rows to commit open.

@@ -1,6 +1,7 @@
 //! Compiled statements, and the cache in which equivalent sessions find them by their text.
 
 use std::collections::HashMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, RwLock};
 
 use super::command::Command;
@@ -41,6 +42,8 @@ pub struct Statement {
     pub warning_count: u16,
     pub tag: Tag,
     pub totals: Mutex<Option<Totals>>,
+    /// Python has found that the statement reads only replicated data.
+    pub is_replicated_read: AtomicBool,
 }
 
 /// The statements of one text. A new list replaces the old one, so that a command can go on without a lock.

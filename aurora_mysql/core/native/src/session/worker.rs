@@ -8,36 +8,19 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use rustix::buffer::spare_capacity;
-use rustix::event::{EventfdFlags, Timespec, epoll, eventfd};
+use rustix::event::{Timespec, epoll};
 use rustix::io::Errno;
 
 use super::Core;
 use crate::ids::SessionId;
+use crate::socket::Event;
 
 const EVENT_TOKEN: u64 = u64::MAX;
 const READ_BYTES: usize = 16 << 10;
 /// A worker signals queued commits when it runs out of commands, or after this time. Larger groups cost less.
 const MAX_GATHER_TIME: Duration = Duration::from_micros(500);
-/// A worker looks for lock waits that have timed out at this interval.
+/// A worker looks for waits for locks and redo that have timed out at this interval.
 const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(50);
-
-/// An eventfd, which is readable from a signal until the next reset.
-pub struct Event(pub OwnedFd);
-
-impl Event {
-    pub fn new() -> io::Result<Self> {
-        Ok(Self(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?))
-    }
-
-    pub fn signal(&self) {
-        rustix::io::write(&self.0, &1u64.to_ne_bytes()).expect("an eventfd accepts a signal");
-    }
-
-    pub fn reset(&self) {
-        let result = rustix::io::read(&self.0, &mut [0; 8]);
-        assert!(matches!(result, Ok(_) | Err(Errno::AGAIN)), "an eventfd can't be read: {result:?}");
-    }
-}
 
 pub struct Worker {
     poller: OwnedFd,

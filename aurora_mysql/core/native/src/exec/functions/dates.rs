@@ -6,7 +6,7 @@ use time::{Date, Month};
 use super::{Environment, date_format};
 use crate::exec::decimal::Decimal;
 use crate::exec::temporal::{SECOND_US, to_calendar, to_microseconds};
-use crate::key::EPOCH_JULIAN_DAY;
+use crate::value::EPOCH_JULIAN_DAY;
 use crate::value::Value::{DateTime, Int, Text, Time};
 use crate::value::{DAY_US, Value, is_calendar_day};
 

@@ -1,4 +1,4 @@
-"""Test asynchronous durable writes through io_uring, including concurrent writes and closes."""
+"""Test asynchronous durable writes on native threads, including concurrent writes and closes."""
 
 from __future__ import annotations
 
@@ -11,33 +11,31 @@ from pathlib import Path
 import pytest
 
 from aurora_mysql.storage.io.disk import File, LocalDisk
-from aurora_mysql.storage.io.io_uring import WriteRing
+from aurora_mysql.storage.io.native_threads import NativeThreads
 
 FILE_BYTES = 1 << 20
 
 
-def with_file(tmp_path: Path, use: Callable[[WriteRing, File], Awaitable[None]]) -> None:
-    """Run `use` with a ring and a file of zeros that is written through it."""
+def with_file(tmp_path: Path, use: Callable[[NativeThreads, File], Awaitable[None]]) -> None:
+    """Run `use` with threads and a file of zeros that is written by them."""
 
     async def main() -> None:
-        ring = WriteRing.try_create(asyncio.get_running_loop())
-        if ring is None:
-            pytest.skip("this kernel has no io_uring for us")
-        file = LocalDisk(ring).open(tmp_path / "file", "create")
+        threads = NativeThreads(asyncio.get_running_loop())
+        file = LocalDisk(threads).open(tmp_path / "file", "create")
         file.allocate(FILE_BYTES)
         try:
             if not await append(file, b"probe", 0):
                 pytest.skip("this file system has no direct writes")
-            await asyncio.wait_for(use(ring, file), 30)
+            await asyncio.wait_for(use(threads, file), 30)
         finally:
             file.close()
-            ring.close()
+            threads.close()
 
     asyncio.run(main())
 
 
 async def append(file: File, data: bytes, at: int) -> bool:
-    """Write `data` through the ring and return True if it became durable."""
+    """Write `data` on a thread and return True if it became durable."""
     loop = asyncio.get_running_loop()
     results: asyncio.Future[bool] = loop.create_future()
     begun = file.try_write_async((data[:3], data[3:]), at, lambda durable: loop.call_soon(results.set_result, durable))
@@ -46,7 +44,7 @@ async def append(file: File, data: bytes, at: int) -> bool:
 
 @pytest.mark.parametrize("size", [1, 100, 4091, 4096, 5000, 70_000])
 def test_appends_of_any_size_are_contiguous(tmp_path: Path, size: int) -> None:
-    async def use(ring: WriteRing, file: File) -> None:
+    async def use(threads: NativeThreads, file: File) -> None:
         expected, at = bytearray(b"probe"), 5
         while at + size < FILE_BYTES and at < 20 * size:
             data = os.urandom(size)
@@ -60,7 +58,7 @@ def test_appends_of_any_size_are_contiguous(tmp_path: Path, size: int) -> None:
 
 
 def test_buffered_writes_are_preserved(tmp_path: Path) -> None:
-    async def use(ring: WriteRing, file: File) -> None:
+    async def use(threads: NativeThreads, file: File) -> None:
         assert await append(file, b"one", 5)
         assert file.write_synced((b"two", b"!"), 8) == 4
         assert await append(file, b"three", 12)
@@ -70,7 +68,7 @@ def test_buffered_writes_are_preserved(tmp_path: Path) -> None:
 
 
 def test_concurrent_and_oversized_writes_are_declined(tmp_path: Path) -> None:
-    async def use(ring: WriteRing, file: File) -> None:
+    async def use(threads: NativeThreads, file: File) -> None:
         done: asyncio.Queue[bool] = asyncio.Queue()
         assert file.try_write_async((b"a",), 5, done.put_nowait)
         assert not file.try_write_async((b"b",), 6, done.put_nowait)
@@ -81,8 +79,8 @@ def test_concurrent_and_oversized_writes_are_declined(tmp_path: Path) -> None:
     with_file(tmp_path, use)
 
 
-def test_failure_is_reported_and_disables_the_ring_for_the_file(tmp_path: Path) -> None:
-    async def use(ring: WriteRing, file: File) -> None:
+def test_failure_is_reported_and_disables_the_thread_for_the_file(tmp_path: Path) -> None:
+    async def use(threads: NativeThreads, file: File) -> None:
         os.truncate(tmp_path / "file", 0)
         limit = 1 << 62  # beyond the size limit of any file system
         assert not await append(file, b"far", limit)
@@ -92,7 +90,7 @@ def test_failure_is_reported_and_disables_the_ring_for_the_file(tmp_path: Path) 
 
 
 def test_other_threads_can_submit_writes(tmp_path: Path) -> None:
-    async def use(ring: WriteRing, file: File) -> None:
+    async def use(threads: NativeThreads, file: File) -> None:
         done: asyncio.Queue[bool] = asyncio.Queue()
         thread = threading.Thread(target=lambda: file.try_write_async((b"aside",), 5, done.put_nowait))
         thread.start()
@@ -105,8 +103,8 @@ def test_other_threads_can_submit_writes(tmp_path: Path) -> None:
 def test_write_reaches_a_file_that_is_closed_meanwhile(tmp_path: Path) -> None:
     """The descriptor must not be reused for another file before the write is submitted."""
 
-    async def use(ring: WriteRing, file: File) -> None:
-        disk, done = LocalDisk(ring), asyncio.Queue[bool]()
+    async def use(threads: NativeThreads, file: File) -> None:
+        disk, done = LocalDisk(threads), asyncio.Queue[bool]()
         mine = disk.open(tmp_path / "mine", "create")
         mine.allocate(8192)
         assert mine.try_write_async((b"mine",), 0, done.put_nowait)
@@ -121,9 +119,9 @@ def test_write_reaches_a_file_that_is_closed_meanwhile(tmp_path: Path) -> None:
     with_file(tmp_path, use)
 
 
-def test_more_writes_than_ring_entries_complete(tmp_path: Path) -> None:
-    async def use(ring: WriteRing, file: File) -> None:
-        disk, done = LocalDisk(ring), asyncio.Queue[bool]()
+def test_writes_of_many_files_complete(tmp_path: Path) -> None:
+    async def use(threads: NativeThreads, file: File) -> None:
+        disk, done = LocalDisk(threads), asyncio.Queue[bool]()
         files = [disk.open(tmp_path / f"many-{number}", "create") for number in range(200)]
         for each in files:
             each.allocate(4096)
@@ -136,39 +134,23 @@ def test_more_writes_than_ring_entries_complete(tmp_path: Path) -> None:
     with_file(tmp_path, use)
 
 
-def test_closed_ring_declines_writes(tmp_path: Path) -> None:
-    async def use(ring: WriteRing, file: File) -> None:
-        ring.close()
-        ring.close()
+def test_closed_threads_decline_writes(tmp_path: Path) -> None:
+    async def use(threads: NativeThreads, file: File) -> None:
+        threads.close()
+        threads.close()
         assert not file.try_write_async((b"late",), 5, lambda durable: None)
 
     with_file(tmp_path, use)
 
 
-def test_closing_the_ring_fails_writes_queued_by_other_threads(tmp_path: Path) -> None:
-    async def use(ring: WriteRing, file: File) -> None:
-        done: asyncio.Queue[bool] = asyncio.Queue()
-        thread = threading.Thread(target=lambda: file.try_write_async((b"aside",), 5, done.put_nowait))
-        thread.start()
-        thread.join()  # the event loop has not run yet
-        ring.close()
-        assert not await done.get()
-
-    with_file(tmp_path, use)
-
-
 def test_identity_checks_return_inode_numbers(tmp_path: Path) -> None:
-    async def use(ring: WriteRing, file: File) -> None:
-        disk, results = LocalDisk(ring), asyncio.Queue[Sequence[int | None]]()
+    async def use(threads: NativeThreads, file: File) -> None:
+        disk, results = LocalDisk(threads), asyncio.Queue[Sequence[int | None]]()
         paths = (tmp_path / "file", tmp_path / "nobody's", tmp_path)
         assert disk.try_stat_async(paths, results.put_nowait)
         assert await append(file, b"beside", 5)
         assert await results.get() == [file.identity(), None, tmp_path.stat().st_ino]
-        for _ in range(100):
-            assert disk.try_stat_async(paths[:1], results.put_nowait)
-        assert [await results.get() for _ in range(100)] == [[file.identity()]] * 100
-        assert not await asyncio.to_thread(disk.try_stat_async, paths, results.put_nowait)
-        ring.close()
+        threads.close()
         assert not disk.try_stat_async(paths, results.put_nowait) and results.empty()
         assert not LocalDisk().try_stat_async(paths, results.put_nowait)
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from aurora_mysql.storage.io.disk import LocalDisk
-from aurora_mysql.storage.io.journal_threads import JournalThreads
+from aurora_mysql.storage.io.native_threads import NativeThreads
 from aurora_mysql.storage.volume.volume import Volume
 from tests.unit.storage.volume.test_shared_journal import OPTIONS, crash, wait_for_journal
 from tests.unit.storage.volume.test_volume import VolumeHarness, write
@@ -41,8 +41,8 @@ class Journal:
 
 def with_journal(directory: Path, use: Callable[[Journal], Awaitable[None]]) -> None:
     async def main() -> None:
-        with closing(JournalThreads(asyncio.get_running_loop())) as threads:
-            await asyncio.wait_for(use(Journal(LocalDisk(None, threads), directory)), 60)
+        with closing(NativeThreads(asyncio.get_running_loop())) as threads:
+            await asyncio.wait_for(use(Journal(LocalDisk(threads), directory)), 60)
 
     asyncio.run(main())
 

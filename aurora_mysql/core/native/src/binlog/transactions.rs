@@ -1,0 +1,164 @@
+//! Splits a commit into its transactions, and turns each one's net effect into events that apply one row at a time.
+//!
+//! The redo doesn't keep the order of a transaction's writes. Deletes come first and inserts last, so that keys are
+//! freed before they are taken. An update that takes a unique value from another update becomes a delete and an insert.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use super::events::{DELETE_ROWS, Event, INCIDENT, TABLE_MAP, UPDATE_ROWS, WRITE_ROWS};
+use super::images::{Column, append_image};
+use super::{Conversion, Failure};
+use crate::key;
+use crate::rows::RowSet;
+use crate::value::{Value, Values, encode_values};
+
+/// A rows event ends with the first row beyond this size.
+const ROWS_EVENT_BYTES: usize = 32 << 10;
+
+pub struct Table {
+    pub columns: Vec<Column>,
+    /// The bodies of the table map, of a rows event up to its bitmaps, and of the incident for an unfit value.
+    pub table_map: Vec<u8>,
+    pub rows_header: Vec<u8>,
+    pub incident: Vec<u8>,
+    /// These return a row's normalized values in each unique index.
+    pub unique: Vec<Conversion>,
+    /// The columns of unique multi-valued indexes.
+    pub arrays: Vec<usize>,
+}
+
+/// One change of a redo record.
+pub struct Change {
+    pub upserts: Arc<RowSet>,
+    pub old_values: Option<Arc<RowSet>>,
+    pub deleted: Arc<RowSet>,
+    /// See `WrittenRows`. It is empty if the commit is one transaction.
+    pub transactions: Vec<u8>,
+}
+
+/// One transaction's rows in one table.
+pub struct TableRows<'a> {
+    table: &'a Table,
+    deleted: Vec<&'a [u8]>,
+    updated: Vec<(Vec<u8>, &'a [u8])>,
+    inserted: Vec<&'a [u8]>,
+}
+
+pub fn count_transactions(change: &Change) -> usize {
+    change.transactions.as_chunks().0.iter().map(|&number| usize::from(u16::from_le_bytes(number))).max().unwrap_or(0)
+        + 1
+}
+
+/// Adds the rows of a table's changes to their transactions.
+pub fn split<'a>(table: &'a Table, changes: &'a [Change], out: &mut [Vec<TableRows<'a>>]) -> Result<(), Failure> {
+    for change in changes {
+        let mut numbers = change.transactions.as_chunks().0.iter().map(|&number| u16::from_le_bytes(number).into());
+        let deleted = change.deleted.entries().map(|row| (row, None, true));
+        let old_values = |number: usize| change.old_values.as_ref().and_then(|all| all.get(number));
+        let upserts = change.upserts.entries().enumerate().map(|(number, row)| (row, old_values(number), false));
+        for (row, old_values, is_deleted) in deleted.chain(upserts) {
+            let (tables, Some(row)) = (&mut out[numbers.next().unwrap_or(0_usize)], row) else { continue };
+            if tables.last().is_none_or(|last| !std::ptr::eq(last.table, table)) {
+                tables.push(TableRows { table, deleted: Vec::new(), updated: Vec::new(), inserted: Vec::new() });
+            }
+            let rows = tables.last_mut().expect("the table was added");
+            match old_values.map(|old_values| restore(row, old_values)).transpose()? {
+                None if is_deleted => rows.deleted.push(row),
+                None => rows.inserted.push(row),
+                Some(old) if old == row => {}
+                Some(old) => rows.updated.push((old, row)),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the row that `row` has replaced.
+fn restore(row: &[u8], old_values: &[u8]) -> Result<Vec<u8>, Failure> {
+    let (mut values, mut pairs) = (Values(row).collect::<Vec<_>>(), Values(old_values));
+    while let Some(position) = pairs.next() {
+        let position = if let Value::Int(number) = position { usize::try_from(number).ok() } else { None };
+        let (target, old) = (position.and_then(|at| values.get_mut(at)).zip(pairs.next()))
+            .ok_or_else(|| Failure::Other("a before-image is malformed".into()))?;
+        *target = old;
+    }
+    Ok(encode_values(&values))
+}
+
+impl TableRows<'_> {
+    /// Appends the table's events. If MySQL can't store a value, this returns an incident instead.
+    pub fn encode(&self, events: &mut Vec<Event>) -> Result<Option<Event>, Failure> {
+        match self.append_events(events) {
+            Err(Failure::Unfit) => Ok(Some((INCIDENT, self.table.incident.clone(), 0))),
+            result => result.map(|()| None),
+        }
+    }
+
+    fn append_events(&self, events: &mut Vec<Event>) -> Result<(), Failure> {
+        let must_split = self.find_conflicts()?;
+        let updates = |is_split: bool| {
+            let is_wanted = |number: usize| must_split.contains(&number) == is_split;
+            let numbers: Vec<_> = (0..self.updated.len()).filter(|&number| is_wanted(number)).collect();
+            numbers.into_iter().map(|number| [&*self.updated[number].0, self.updated[number].1])
+        };
+        self.append(
+            DELETE_ROWS,
+            self.deleted.iter().map(|&row| [row]).chain(updates(true).map(|[old, _]| [old])),
+            events,
+        )?;
+        self.append(UPDATE_ROWS, updates(false), events)?;
+        self.append(
+            WRITE_ROWS,
+            updates(true).map(|[_, new]| [new]).chain(self.inserted.iter().map(|&row| [row])),
+            events,
+        )
+    }
+
+    fn append<'r, const IMAGES: usize>(
+        &self,
+        kind: u8,
+        rows: impl Iterator<Item = [&'r [u8]; IMAGES]>,
+        events: &mut Vec<Event>,
+    ) -> Result<(), Failure> {
+        let (Table { columns, table_map, rows_header, .. }, mut rows) = (self.table, rows.peekable());
+        while rows.peek().is_some() {
+            let mut body = Vec::with_capacity(512);
+            body.extend(
+                rows_header.iter().copied().chain(std::iter::repeat_n(0xff, IMAGES * columns.len().div_ceil(8))),
+            );
+            while let Some(images) = rows.next_if(|_| body.len() < ROWS_EVENT_BYTES) {
+                images.into_iter().try_for_each(|row| append_image(columns, row, &mut body))?;
+            }
+            events.extend([(TABLE_MAP, table_map.clone(), 0), (kind, body, 0)]);
+        }
+        Ok(())
+    }
+
+    /// Returns the numbers of the updates that may collide with a row that is updated later.
+    fn find_conflicts(&self) -> Result<HashSet<usize>, Failure> {
+        let mut conflicts = HashSet::new();
+        if self.updated.is_empty() || self.updated.len() + self.inserted.len() < 2 {
+            return Ok(conflicts);
+        }
+        for normalize in &self.table.unique {
+            let compute_key = |row: &[u8]| {
+                let (mut values, mut key) = (Vec::new(), Vec::new());
+                normalize(row, &mut values)?;
+                Values(&values).for_each(|value| key::append_number_as(&mut key, None, value));
+                Ok::<_, Failure>(Some(key).filter(|_| !Values(&values).any(|value| value.is_null())))
+            };
+            let keys = self.updated.iter().map(|(old, new)| Ok((compute_key(old)?, compute_key(new)?)));
+            let keys: Vec<_> = keys.collect::<Result<_, Failure>>()?;
+            let released: HashSet<_> =
+                keys.iter().filter(|(old, new)| old.is_some() && old != new).map(|it| &it.0).collect();
+            conflicts.extend((0..keys.len()).filter(|&number| released.contains(&keys[number].1)));
+        }
+        for (number, (old, new)) in self.updated.iter().enumerate() {
+            if self.table.arrays.iter().any(|&at| Values(old).nth(at) != Values(new).nth(at)) {
+                conflicts.insert(number);
+            }
+        }
+        Ok(conflicts)
+    }
+}

@@ -1,0 +1,180 @@
+//! The Python classes that write binary log events.
+
+use std::sync::{Arc, Mutex};
+
+use pyo3::exceptions::PyValueError;
+use pyo3::prelude::*;
+use pyo3::types::{PyBytes, PyString};
+
+use super::rows::{Projection, to_row_set};
+use crate::binlog::events::{self, Chunk, Event, Log, Origin, XID};
+use crate::binlog::images::{Column, append_image};
+use crate::binlog::transactions::{Change, Table, count_transactions, split};
+use crate::binlog::{Conversion, Failure};
+use crate::value::Values;
+
+impl From<PyErr> for Failure {
+    fn from(error: PyErr) -> Self {
+        Self::Other(error.into())
+    }
+}
+
+impl From<Failure> for PyErr {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Unfit => PyValueError::new_err("MySQL can't store a value"),
+            Failure::Other(error) => {
+                error.downcast().map_or_else(|other| PyValueError::new_err(other.to_string()), |it| *it)
+            }
+        }
+    }
+}
+
+#[pyfunction]
+pub fn frame_event(event: Event, time_us: u64, server_id: u32, end_position: u64, has_checksum: bool) -> Vec<u8> {
+    let mut out = Vec::new();
+    events::frame(&event, Origin { time_us, server_id }, end_position, has_checksum, &mut out);
+    out
+}
+
+fn wrap_conversion(function: Py<PyAny>) -> Conversion {
+    Box::new(move |text, out| {
+        let data: Option<Vec<u8>> =
+            Python::attach(|py| function.bind(py).call1((PyString::from_bytes(py, text)?,))?.extract())?;
+        data.map(|data| out.extend(data)).ok_or(Failure::Unfit)
+    })
+}
+
+fn wrap_projection(projection: Py<Projection>) -> Conversion {
+    Box::new(move |row, out| Ok(projection.get().append(&Values(row).collect::<Vec<_>>(), out)?))
+}
+
+#[pyclass(frozen)]
+pub struct RowEncoder(Arc<Table>);
+
+#[pymethods]
+impl RowEncoder {
+    #[new]
+    fn new(
+        columns: Vec<(usize, String, Option<Py<PyAny>>)>,
+        bodies: [Vec<u8>; 3],
+        unique: Vec<Py<Projection>>,
+        arrays: Vec<usize>,
+    ) -> PyResult<Self> {
+        let columns = columns.into_iter().map(|(position, format, function)| {
+            let format = serde_json::from_str(&format).map_err(|error| PyValueError::new_err(error.to_string()))?;
+            Ok(Column { position, format, conversion: function.map(wrap_conversion) })
+        });
+        let (columns, unique) = (columns.collect::<PyResult<_>>()?, unique.into_iter().map(wrap_projection).collect());
+        let [table_map, rows_header, incident] = bodies;
+        Ok(Self(Arc::new(Table { columns, table_map, rows_header, incident, unique, arrays })))
+    }
+
+    fn encode_images(&self, rows: &Bound<PyAny>) -> PyResult<Vec<u8>> {
+        let mut out = Vec::new();
+        to_row_set(rows)?.iter().try_for_each(|row| append_image(&self.0.columns, row.0, &mut out))?;
+        Ok(out)
+    }
+}
+
+/// The upserts, their old values, the deleted rows, and the transactions.
+type Fields<'py> = (Bound<'py, PyAny>, Option<Bound<'py, PyAny>>, Bound<'py, PyAny>, Option<Vec<u8>>);
+
+#[pyclass(frozen)]
+pub struct RowTransactions(Vec<(Arc<Table>, Vec<Change>)>);
+
+#[pymethods]
+impl RowTransactions {
+    #[new]
+    fn new(tables: Vec<(Bound<RowEncoder>, Vec<Fields>)>) -> PyResult<Self> {
+        let convert = |(upserts, old_values, deleted, transactions): Fields| {
+            Ok(Change {
+                upserts: to_row_set(&upserts)?,
+                old_values: old_values.as_ref().map(to_row_set).transpose()?,
+                deleted: to_row_set(&deleted)?,
+                transactions: transactions.unwrap_or_default(),
+            })
+        };
+        let tables = (tables.into_iter()).map(|(table, changes)| {
+            Ok((table.get().0.clone(), changes.into_iter().map(convert).collect::<PyResult<_>>()?))
+        });
+        Ok(Self(tables.collect::<PyResult<_>>()?))
+    }
+
+    fn __len__(&self) -> usize {
+        self.0.iter().flat_map(|(_, changes)| changes).map(count_transactions).max().unwrap_or(1)
+    }
+}
+
+#[pyclass(frozen)]
+pub struct EventWriter {
+    log: Mutex<Log>,
+    begin: Event,
+    commit: Event,
+}
+
+#[pymethods]
+impl EventWriter {
+    #[new]
+    fn new(
+        uuid: [u8; 16],
+        server_version: u32,
+        end: (u64, u64),
+        file: (u64, u64),
+        begin: Event,
+        commit: Event,
+    ) -> Self {
+        let log = Log { uuid, server_version, offset: end.0, next_gtid: end.1, file, chunks: Vec::new() };
+        Self { log: log.into(), begin, commit }
+    }
+
+    #[getter]
+    fn offset(&self) -> u64 {
+        self.log.lock().unwrap().offset
+    }
+
+    #[getter]
+    fn next_gtid(&self) -> u64 {
+        self.log.lock().unwrap().next_gtid
+    }
+
+    fn start_file(&self, magic: &[u8]) {
+        let mut log = self.log.lock().unwrap();
+        log.file = (log.offset, log.next_gtid);
+        log.reserve(magic.len()).extend_from_slice(magic);
+    }
+
+    fn add_event(&self, event: Event, time_us: u64, server_id: u32) {
+        self.log.lock().unwrap().add_event(&event, Origin { time_us, server_id });
+    }
+
+    fn add_transaction(&self, events: Vec<Event>, time_us: u64, server_id: u32, commit_time_us: u64, is_ddl: bool) {
+        self.log.lock().unwrap().add_transaction(&events, Origin { time_us, server_id }, commit_time_us, is_ddl);
+    }
+
+    fn add_rows(&self, rows: &RowTransactions, time_us: u64, server_id: u32) -> PyResult<()> {
+        let mut transactions: Vec<_> = std::iter::repeat_with(Vec::new).take(rows.__len__()).collect();
+        rows.0.iter().try_for_each(|(table, changes)| split(table, changes, &mut transactions))?;
+        for tables in transactions {
+            let mut events = vec![self.begin.clone()];
+            let incident = tables.iter().find_map(|table| table.encode(&mut events).transpose()).transpose()?;
+            let mut log = self.log.lock().unwrap();
+            match incident {
+                // The transaction is committed, and another attempt would fail too. Replicas stop at an incident.
+                Some(incident) => events = vec![incident],
+                None if events.len() == 1 => events.push(self.commit.clone()),
+                None => events.push((XID, log.next_gtid.to_le_bytes().into(), 0)),
+            }
+            log.add_transaction(&events, Origin { time_us, server_id }, time_us, false);
+        }
+        Ok(())
+    }
+
+    fn take_chunks<'py>(&self, py: Python<'py>, takes_last: bool) -> Vec<(u64, u64, Bound<'py, PyBytes>)> {
+        let mut log = self.log.lock().unwrap();
+        let count = log.chunks.len().saturating_sub((!takes_last).into());
+        let chunks: Vec<Chunk> = log.chunks.drain(..count).collect();
+        drop(log);
+        chunks.into_iter().map(|(offset, gtid, data)| (offset, gtid, PyBytes::new(py, &data))).collect()
+    }
+}

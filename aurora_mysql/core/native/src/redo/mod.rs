@@ -1,0 +1,8 @@
+//! The rows of redo records (docs/formats.md, "Redo records"). Python handles the header, compression and the catalog.
+
+pub mod change;
+pub mod net_change;
+mod values;
+mod written;
+
+pub use written::WrittenRows;
