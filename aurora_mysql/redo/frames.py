@@ -27,10 +27,13 @@ MAX_FRAME_BYTES = 64 << 20
 #: The largest frame that the server accepts, which bounds the memory that an unauthenticated peer can use.
 MAX_REQUEST_BYTES = 64 << 10
 
+#: A new packer allocates 256 KiB, which costs more than most frames. It holds the GIL, so threads can share it.
+_packer = msgpack.Packer()
+
 
 def encode_frame(kind: int, body: Any) -> bytes:
     """Encode one frame."""
-    packed: bytes = msgpack.packb(body, use_bin_type=True)
+    packed: bytes = _packer.pack(body)
     return HEAD.pack(len(packed), kind) + packed
 
 

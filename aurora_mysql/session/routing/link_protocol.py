@@ -120,7 +120,7 @@ def encode_frame(kind: int, body: bytes = b"") -> bytes:
 
 def encode_message(kind: int, value: Any) -> bytes:
     """Encode a frame whose body is `value` in msgpack."""
-    return encode_frame(kind, msgpack.packb(value, unicode_errors="surrogateescape"))
+    return encode_frame(kind, msgpack.packb(value, unicode_errors="surrogateescape", buf_size=1024))
 
 
 def decode_message(body: bytes) -> Any:

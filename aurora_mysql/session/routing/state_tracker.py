@@ -269,7 +269,7 @@ def _pack_origin(source: StatementSource) -> bytes:
 
 
 def _pack(value: Any) -> bytes:
-    data: bytes = msgpack.packb(value, default=_pack_extension, unicode_errors="surrogateescape")
+    data: bytes = msgpack.packb(value, default=_pack_extension, unicode_errors="surrogateescape", buf_size=1024)
     return data
 
 

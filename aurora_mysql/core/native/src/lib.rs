@@ -29,3 +29,7 @@ mod tls;
 mod transaction;
 mod value;
 mod write;
+
+/// Threads free much of what other threads have allocated, for which glibc's allocator took a sixth of a commit's time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,12 +1,12 @@
 //! A thread of the router that serves lent sessions. It never takes the GIL.
 
-use std::collections::{HashMap, HashSet};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use foldhash::{HashMap, HashSet};
 use rustix::buffer::spare_capacity;
 use rustix::event::{Timespec, epoll};
 use rustix::io::Errno;
@@ -103,7 +103,7 @@ impl Relay {
 
     fn run(&self, slow_read: Duration) {
         let (mut events, mut buffer) = (Vec::with_capacity(64), vec![0; READ_BYTES]);
-        let (mut reading, mut checked) = (HashSet::<u64, foldhash::fast::RandomState>::default(), Instant::now());
+        let (mut reading, mut checked) = (HashSet::default(), Instant::now());
         let interval = Timespec::try_from(slow_read / 2).expect("the interval is short");
         while !self.is_closed.load(SeqCst) {
             let result =

@@ -50,8 +50,8 @@ pub struct Connection {
     wait_error: Option<WaitError>,
     /// A command stays here until it has its response.
     input: Vec<u8>,
-    /// The response of a finished commit, until it is sent.
-    acknowledgement: Vec<u8>,
+    /// The LSN of a visible commit, until its transaction has ended and its response is sent.
+    committed_lsn: Option<Lsn>,
     unsent: Vec<u8>,
 }
 
@@ -68,7 +68,7 @@ impl Connection {
             declined: None,
             wait_error: None,
             input: Vec::new(),
-            acknowledgement: Vec::new(),
+            committed_lsn: None,
             unsent: Vec::new(),
         }
     }
@@ -191,21 +191,29 @@ impl Connection {
         result.is_ok()
     }
 
-    /// Completes a submitted commit, and returns its response if the event loop has the socket.
+    /// Notes that a submitted commit is visible. If the event loop has the socket, this returns the response.
+    ///
+    /// Otherwise the worker ends the transaction, whose locks and rows are still in its processor's cache.
     pub fn finish_commit(&mut self, core: &Core, lsn: Lsn) -> Option<Vec<u8>> {
         let Some(Wait::Commit { is_submitted: true, .. }) = self.runner.wait else { return None };
-        self.runner.finish_commit(core, first_command(&self.input), &mut self.acknowledgement, lsn);
+        self.committed_lsn = self.socket.is_some().then_some(lsn);
+        self.socket.is_none().then(|| self.end_commit(core, lsn))
+    }
+
+    fn end_commit(&mut self, core: &Core, lsn: Lsn) -> Vec<u8> {
+        let mut response = Vec::with_capacity(64);
+        self.runner.finish_commit(core, first_command(&self.input), &mut response, lsn);
         self.remove_command();
-        self.socket.is_none().then(|| std::mem::take(&mut self.acknowledgement))
+        response
     }
 
     pub fn has_acknowledgement(&self) -> bool {
-        !self.acknowledgement.is_empty()
+        self.committed_lsn.is_some()
     }
 
     pub fn send_acknowledgement(&mut self, core: &Core) {
-        if self.has_acknowledgement() {
-            let response = std::mem::take(&mut self.acknowledgement);
+        if let Some(lsn) = self.committed_lsn.take() {
+            let response = self.end_commit(core, lsn);
             self.respond(core, &response);
         }
     }

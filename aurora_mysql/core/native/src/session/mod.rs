@@ -15,9 +15,10 @@ pub mod statistics;
 pub mod template;
 mod worker;
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, RwLock};
+
+use foldhash::HashMap;
 
 use crate::ids::{OwnerId, SessionId};
 use crate::locks::Waker;

@@ -1,7 +1,8 @@
 //! A session's prepared statements, as far as the core knows them, and the changes that Python must take over.
 
-use std::collections::HashMap;
 use std::sync::Arc;
+
+use foldhash::HashMap;
 
 use super::protocol::{STATUS_OFFSET, read_types};
 use super::statement::{Preparation, PreparedText};

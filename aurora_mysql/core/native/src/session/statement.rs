@@ -1,8 +1,9 @@
 //! Compiled statements, and the cache in which equivalent sessions find them by their text.
 
-use std::collections::HashMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, RwLock};
+
+use foldhash::HashMap;
 
 use super::command::Command;
 use super::statistics::Totals;

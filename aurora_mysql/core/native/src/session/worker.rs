@@ -1,12 +1,12 @@
 //! The threads that serve lent sockets. Each has its own epoll set, and none of them ever takes the GIL.
 
-use std::collections::HashSet;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
+use foldhash::HashSet;
 use rustix::buffer::spare_capacity;
 use rustix::event::{Timespec, epoll};
 use rustix::io::Errno;
@@ -52,7 +52,7 @@ impl Worker {
 
     fn run(&self, core: &Core) {
         let (mut events, mut buffer, mut response) = (Vec::with_capacity(64), vec![0; READ_BYTES], Vec::new());
-        let (mut ready, mut lock_waiters, mut checked) = (Vec::new(), HashSet::new(), Instant::now());
+        let (mut ready, mut lock_waiters, mut checked) = (Vec::new(), HashSet::default(), Instant::now());
         let interval = Timespec::try_from(LOCK_CHECK_INTERVAL).expect("the interval is short");
         let mut gathering_since = None;
         while !self.is_stopped.load(SeqCst) {
