@@ -7,6 +7,7 @@ stop their readers during a rolling upgrade.
 from __future__ import annotations
 
 import dataclasses
+from functools import lru_cache
 
 from aurora_mysql.catalog.model import User
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
@@ -41,7 +42,12 @@ _DEFAULTS = dataclasses.asdict(AccountControls())
 
 
 def read_controls(user: User) -> AccountControls:
-    return AccountControls(**{name: int(value) for name, value in user.attributes.items() if name in _DEFAULTS})
+    return _parse_controls(tuple(map(user.attributes.get, _DEFAULTS)))
+
+
+@lru_cache(maxsize=1024)
+def _parse_controls(values: tuple[str | None, ...]) -> AccountControls:
+    return AccountControls(**{name: int(it) for name, it in zip(_DEFAULTS, values, strict=True) if it is not None})
 
 
 def with_controls(user: User, **changes: int) -> User:

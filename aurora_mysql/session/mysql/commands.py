@@ -6,7 +6,6 @@ import asyncio
 import re
 import time
 from collections.abc import Callable, Coroutine
-from functools import partial
 from typing import Any
 
 from aurora_mysql.binlog.commands import COM_REGISTER_SLAVE
@@ -59,27 +58,6 @@ class CommandHandler(ResponseWriter):
         if self.tracker is not None:
             self.tracker.list_statements = lambda: tuple(self.statements.ids)
         self._status = connection.server.services.status
-        self._commands: dict[int, Callable[[bytes], None]] = {
-            0x01: self._quit,
-            0x02: self._init_db,
-            0x04: self._field_list,
-            0x07: self._refresh,
-            0x09: self._statistics,
-            0x0A: self._process_info,
-            0x0C: self._process_kill,
-            0x0D: self._debug,
-            0x0E: self._ping,
-            0x11: self._change_user,
-            0x16: self.statements.prepare,
-            0x17: self.statements.execute,
-            0x18: self.statements.send_long_data,
-            0x1A: self.statements.reset,
-            0x1B: self._set_option,
-            0x1C: self.statements.fetch,
-            0x1F: self._reset_connection,
-            COM_REGISTER_SLAVE: partial(binlog_dump.register_replica, self),
-            **dict.fromkeys(binlog_dump.DUMP_COMMANDS, partial(binlog_dump.start_dump, self)),
-        }
 
     # --- lifecycle ---
 
@@ -146,11 +124,11 @@ class CommandHandler(ResponseWriter):
         elif code == 0x19:
             self.statements.close(payload)
             return None
-        command = self._commands.get(code)
+        command = _COMMANDS.get(code)
         if command is None:
             raise mysql_error(1047)
         self._begin(counted=code not in _UNCOUNTED)
-        command(payload)
+        command(self, payload)
         return None
 
     def _begin(self, *, counted: bool = True) -> None:
@@ -302,3 +280,26 @@ class CommandHandler(ResponseWriter):
     def _change_user(self, payload: bytes) -> None:
         self.ctx.command = "Change user"
         self.connection.start(change_user(self, self.statements, payload[1:]))
+
+
+_COMMANDS: dict[int, Callable[[CommandHandler, bytes], None]] = {
+    0x01: CommandHandler._quit,
+    0x02: CommandHandler._init_db,
+    0x04: CommandHandler._field_list,
+    0x07: CommandHandler._refresh,
+    0x09: CommandHandler._statistics,
+    0x0A: CommandHandler._process_info,
+    0x0C: CommandHandler._process_kill,
+    0x0D: CommandHandler._debug,
+    0x0E: CommandHandler._ping,
+    0x11: CommandHandler._change_user,
+    0x16: lambda handler, payload: handler.statements.prepare(payload),
+    0x17: lambda handler, payload: handler.statements.execute(payload),
+    0x18: lambda handler, payload: handler.statements.send_long_data(payload),
+    0x1A: lambda handler, payload: handler.statements.reset(payload),
+    0x1B: CommandHandler._set_option,
+    0x1C: lambda handler, payload: handler.statements.fetch(payload),
+    0x1F: CommandHandler._reset_connection,
+    COM_REGISTER_SLAVE: binlog_dump.register_replica,
+    **dict.fromkeys(binlog_dump.DUMP_COMMANDS, binlog_dump.start_dump),
+}

@@ -490,8 +490,10 @@ class PacketChannel(asyncio.Protocol, ABC):
                 alert = self._tls.close_notify()
                 if alert:
                     transport.write(alert)
+            has_unsent = transport.get_write_buffer_size() > 0
             transport.close()
-            self.loop.call_later(LINGER_S, transport.abort)
+            if has_unsent:
+                self.loop.call_later(LINGER_S, transport.abort)
         self._wake(ConnectionAbortedError("connection closed"))
         self._handle_closed(aborted=aborted)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 
 from aurora_mysql.catalog.account_controls import read_controls
 from aurora_mysql.catalog.model import User
@@ -20,6 +20,8 @@ from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.transactions import statements as verbs
 from aurora_mysql.sql.transactions import table_locks, xa
 
+_MAX_LOOKUPS, _MAX_CACHED_NAME_CHARS = 4096, 64
+
 
 class SessionOperations:
     """The part of the executor that starts, resets and ends sessions and describes them to the session layer."""
@@ -30,10 +32,22 @@ class SessionOperations:
         self.planning = Planning(services)
         #: Cached (catalog version, result) of :meth:`native_share`.
         self._native_share = -1, 0.0
+        #: What recent logins have looked up in this version of the catalog. Each lookup reads all accounts or grants.
+        self._catalog = self.engine.catalog
+        self._accounts: dict[tuple[str, str], User | None] = {}
+        self._databases: dict[Hashable, str] = {}
         ServerModes(services).start()
 
     async def change_database(self, ctx: SessionContext, name: str) -> None:
-        use_database(self.engine.catalog, ctx, name)
+        self._expire_lookups()
+        if (key := (ctx.user.user, ctx.user.host, ctx.roles, name)) not in self._databases:
+            use_database(self._catalog, ctx, name)
+            self._databases[key] = ctx.database
+        ctx.database = self._databases[key]
+
+    def _expire_lookups(self) -> None:
+        if self._catalog is not self.engine.catalog or len(self._accounts) + len(self._databases) > _MAX_LOOKUPS:
+            self._catalog, self._accounts, self._databases = self.engine.catalog, {}, {}
 
     async def field_list(self, ctx: SessionContext, table: str, wildcard: str) -> Sequence[ResultColumn]:
         quoted = table.replace("`", "``")
@@ -82,7 +96,14 @@ class SessionOperations:
         return flags
 
     def find_account(self, user: str, host: str) -> User | None:
-        return find_account(self.engine.catalog, user, host)
+        self._expire_lookups()
+        # Unknown names are cached too, so that the time doesn't reveal which accounts exist.
+        if (user, host) not in self._accounts:
+            found = find_account(self._catalog, user, host)
+            if len(user) > _MAX_CACHED_NAME_CHARS:
+                return found
+            self._accounts[user, host] = found
+        return self._accounts[user, host]
 
     def native_share(self) -> float:
         """Return the fraction of accounts with a password that use mysql_native_password."""

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import struct
 from dataclasses import dataclass, field
+from functools import lru_cache
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql.protocol import constants
@@ -11,6 +13,9 @@ from aurora_mysql.session.mysql.protocol.wire import Reader
 
 #: Enough for any client. Further attributes are ignored, as in MySQL.
 MAX_ATTRIBUTES = 64
+_MAX_CACHED_BYTES = 1024
+#: The capabilities, the client's own packet limit, the collation and a filler.
+_FIXED_FIELDS = struct.Struct("<I4xB23x")
 
 
 @dataclass(slots=True)
@@ -38,13 +43,10 @@ def parse_login(payload: bytes, server_capabilities: int) -> LoginRequest:
         MySQLError: 1043 for any other packet, including the protocol before 4.1.
     """
     reader = Reader(payload)
-    capabilities = reader.uint(4)
+    capabilities, collation_id = _FIXED_FIELDS.unpack(reader.take(_FIXED_FIELDS.size))
     if not capabilities & constants.CLIENT_PROTOCOL_41:
         raise mysql_error(1043)
     capabilities &= server_capabilities | constants.CLIENT_SSL
-    reader.uint(4)  # the client's own packet limit
-    collation_id = reader.uint(1)
-    reader.take(23)
     codec = charset_of_collation(collation_id).codec
     user = reader.null_terminated().decode(codec, "replace")
     if capabilities & constants.CLIENT_PLUGIN_AUTH_LENENC:
@@ -90,13 +92,20 @@ def parse_change_user(payload: bytes, capabilities: int, collation_id: int) -> L
 
 def _parse_attributes(reader: Reader) -> dict[str, str]:
     """Parse the optional connection attributes. A length that overruns the packet is an error."""
+    block = reader.lenenc_bytes() if reader.remaining else b""
+    return dict((_split_short_attributes if len(block) <= _MAX_CACHED_BYTES else _split_attributes)(block))
+
+
+def _split_attributes(block: bytes) -> tuple[tuple[str, str], ...]:
     attributes: dict[str, str] = {}
-    if not reader.remaining:
-        return attributes
-    block = Reader(reader.lenenc_bytes())
-    while block.remaining:
-        key = block.lenenc_bytes().decode("utf-8", "replace")
-        value = block.lenenc_bytes().decode("utf-8", "replace")
+    reader = Reader(block)
+    while reader.remaining:
+        key = reader.lenenc_bytes().decode("utf-8", "replace")
+        value = reader.lenenc_bytes().decode("utf-8", "replace")
         if len(attributes) < MAX_ATTRIBUTES:
             attributes[key] = value
-    return attributes
+    return tuple(attributes.items())
+
+
+#: A client process sends the same attributes with each of its connections.
+_split_short_attributes = lru_cache(maxsize=256)(_split_attributes)

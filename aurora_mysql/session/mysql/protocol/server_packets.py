@@ -20,15 +20,24 @@ from aurora_mysql.sql.result import ResultColumn
 
 def greeting(version: str, connection_id: int, scramble: bytes, capabilities: int, plugin: str) -> bytes:
     """Build a Handshake v10 packet. `scramble` is the 20-byte authentication challenge."""
+    start, middle, end = _split_greeting(version, capabilities, plugin)
+    return b"".join(
+        (start, (connection_id & 0xFFFFFFFF).to_bytes(4, "little"), scramble[:8], middle, scramble[8:], end)
+    )
+
+
+@lru_cache(maxsize=8)
+def _split_greeting(version: str, capabilities: int, plugin: str) -> list[bytes]:
+    """Return the parts around the connection id and the first 8 bytes of the scramble, and around its other 12."""
     return make_handshake_v10(
         capabilities=Capabilities(capabilities),
         server_charset=CharacterSet.utf8mb4,
         server_version=version,
-        connection_id=connection_id & 0xFFFFFFFF,
-        auth_data=scramble + b"\0",
+        connection_id=int.from_bytes(b"****"),
+        auth_data=b"*" * 20 + b"\0",
         status_flags=ServerStatus.SERVER_STATUS_AUTOCOMMIT,
         auth_plugin_name=plugin,
-    )
+    ).split(b"*" * 12)
 
 
 def ok(

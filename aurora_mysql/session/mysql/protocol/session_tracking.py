@@ -75,7 +75,10 @@ class SessionTracker:
     def _find_changed_variables(self) -> dict[str, Any]:
         ctx, old = self._ctx, self._variables
         changed = {} if ctx.autocommit == self._autocommit else {"autocommit": ctx.autocommit}
-        for name in sorted(old.keys() | ctx.variables.keys()):
+        new = ctx.variables
+        for name in sorted(
+            [name for name in new if name not in old or new[name] is not old[name]] + [*old.keys() - new]
+        ):
             if name in VARIABLES and (value := self._get(name)) != old.get(name, VARIABLES[name].default):
                 changed[name] = value
         return changed
