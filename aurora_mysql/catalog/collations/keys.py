@@ -215,6 +215,7 @@ class _IrregularChars(dict[str, bool]):
         return unicodedata.normalize("NFC", decomposed).lower() != unicodedata.normalize("NFC", key)
 
 
+_ASCII_BYTES = bytes(range(128))
 _get_irregular_chars = lru_cache(256)(_IrregularChars)
 
 
@@ -226,4 +227,5 @@ def has_irregular_chars(text: str, collation: str | None) -> bool:
     if text.isascii() or collation is None or is_binary_collation(collation) or is_language_collation(collation):
         return False
     irregular = _get_irregular_chars(collation)
-    return any(irregular[character] for character in set(text))
+    others = text.encode(errors="surrogatepass").translate(None, _ASCII_BYTES).decode(errors="surrogatepass")
+    return any(irregular[character] for character in set(others))

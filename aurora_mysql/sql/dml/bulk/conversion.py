@@ -51,6 +51,10 @@ class Repeated(Sequence[Value]):
         return self.value if isinstance(selected, int) else Repeated(self.value, len(selected))
 
 
+#: A cast is tried on this many rows first. Arrow doesn't stop at a lossy value, and builds an error for each of them.
+_PROBED_ROWS = 1000
+
+
 def try_convert_values(column: Column, values: Sequence[Value], convert: Converter, *, utc: bool) -> Any:
     """Convert Python values with :func:`try_convert_array`."""
     kind = arrow_type(column.type)
@@ -120,6 +124,8 @@ def try_cast_array(column: Column, values: Any, kind: Any, *, utc: bool) -> Any:
     try:
         if pa.types.is_decimal(kind) and not pa.types.is_decimal(source_type):
             values = pc.cast(values, pa.decimal128(20 if pa.types.is_unsigned_integer(source_type) else 19, 0))
+        if len(values) > _PROBED_ROWS:
+            pc.cast(values.slice(0, _PROBED_ROWS), kind)
         result = pc.cast(values, kind)
     except pa.ArrowInvalid:
         return None
