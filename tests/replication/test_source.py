@@ -99,6 +99,27 @@ def assert_replicated(cluster, replica, *queries):
         assert sorted(cluster.query(sql), key=repr) == sorted(replica.query(sql), key=repr), sql
 
 
+def test_each_of_many_concurrent_transactions_has_its_own_gtid(cluster, mysql, run):
+    run("CREATE TABLE t (id INT PRIMARY KEY, n INT)", "CREATE TABLE u (id INT PRIMARY KEY)")
+    before = GtidSet.parse(cluster.query("SELECT @@gtid_executed")[0][0])
+
+    def write(first):
+        with closing(cluster.connect(database="d")) as connection, connection.cursor() as cursor:
+            for key in range(first, first + 100):
+                cursor.execute(f"INSERT INTO t VALUES ({key}, {key})")
+                cursor.execute(f"INSERT INTO u VALUES ({key})")
+                connection.commit()
+
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(write, range(0, 800, 100)))
+    assert_replicated(cluster, mysql)
+    logged = list(dump(cluster, GtidDump(7, before, flags=DUMP_NON_BLOCKING)))
+    gtids = [event for event in logged if isinstance(event, events.Gtid)]
+    assert len(gtids) == 800 and len({gtid.commit_time_us for gtid in gtids}) < 800
+    keys = [event.images[1:5] for event in logged if isinstance(event, events.Rows)]
+    assert keys[::2] == keys[1::2] and len(set(keys)) == 800
+
+
 def dump(cluster, request, endpoint="cluster", **options):
     """Yield the decoded events of a dump command."""
     with closing(cluster.connect(endpoint, **options)) as connection:

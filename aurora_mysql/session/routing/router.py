@@ -104,7 +104,7 @@ class Router:
         on_writer, on_readers = self.relays.count_statements()
         report["statements_on_writer"] += on_writer
         report["statements_on_readers"] += on_readers
-        return report
+        return report | {"sessions_in_threads": len(self.relays)}
 
     # -- called by sessions ---------------------------------------------------------------------------------------
 

@@ -27,7 +27,7 @@ COLUMNS = {
 }
 ROWS = list(zip(*COLUMNS.values(), strict=True))
 COLLATION = load_collation("utf8mb4_0900_ai_ci")
-SCHEMA = list(COLUMNS), len(COLUMNS), [], [*([(at, None)] for at in range(len(COLUMNS))), [(3, COLLATION)]]
+SCHEMA = list(COLUMNS), len(COLUMNS), [], [*([(at, None)] for at in range(len(COLUMNS))), [(3, COLLATION)]], []
 
 
 def test_a_saved_file_has_its_rows_under_their_keys(tmp_path):

@@ -13,7 +13,7 @@ from aurora_mysql.core._native import Store, StoreError, UnstorableError
 from aurora_mysql.engine.rowstore.layout import _copy_buffers
 
 KINDS = ["int", "int", "text"]
-SCHEMA = KINDS, 3, [], [[(0, None)], [(1, None)], [(2, None), (1, None)]]
+SCHEMA = KINDS, 3, [], [[(0, None)], [(1, None)], [(2, None), (1, None)]], []
 EVERYTHING = [((), ())]
 
 

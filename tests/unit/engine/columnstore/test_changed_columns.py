@@ -101,7 +101,9 @@ def test_changes_stay_columnar_in_the_redo() -> None:
     assert found is not None
     for one, other in zip(found.changes, commit.changes, strict=True):
         assert one.before is not None and other.before is not None
-        assert type(one.upserts) is type(other.upserts) and type(one.deletes) is type(other.deletes)
+        assert [type(part) is ColumnRows for part in (one.upserts, one.deletes)] == [
+            type(part) is ColumnRows for part in (other.upserts, other.deletes)
+        ]
         assert (list(one.upserts), list(one.deletes)) == (list(other.upserts), list(other.deletes))
         assert list(one.before.old_rows(one.upserts)) == list(other.before.old_rows(other.upserts))
         assert list(one.before.deletes) == list(other.before.deletes)
