@@ -172,7 +172,7 @@ def test_pages_of_replaced_rows_and_dropped_tables_are_reused(file):
     store, kept = create(file, 8 << 20)
     for lsn in range(1, 60):
         rows = [(key, lsn, "x" * 100) for key in range(500)]
-        dropped = store.create_table((KINDS, 3, [], [[(0, None)], [(2, None)]]))
+        dropped = store.create_table((KINDS, 3, [], [[(0, None)], [(2, None)]], []))
         load(dropped, rows)
         dropped.drop()
         kept.apply((), rows, lsn, lsn)
@@ -206,7 +206,7 @@ def test_a_longer_index_serves_the_scans_of_one_that_is_not_built_yet(file):
     load(table, rows)
     table.finish_load(0)
     indexes = [*SCHEMA[3], [(2, None)], [(1, None), (2, None)]]
-    new = table.redefine((KINDS, 3, [], indexes), [0, 1, 2], [1, 2, None, None], None, 1)
+    new = table.redefine((KINDS, 3, [], indexes, []), [0, 1, 2], [1, 2, None, None], None, 1)
     assert read_all(table, 1) is None and read_all(new, 0) is None and read_all(new, 1, index=4) is None
     for _ in ("before the build", "after it"):
         assert list(new.scan(3, [(("a",), ("a",))], 1, 3, 1, False, False)) == rows[2:8:2]
