@@ -15,7 +15,7 @@ from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import FencedError, QuorumLostError, StorageError, mysql_error
 from aurora_mysql.redo.codec import encode_changes, encode_commit
-from aurora_mysql.redo.column_rows import is_columnar
+from aurora_mysql.redo.column_rows import ColumnsBefore, is_columnar
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.util.gil import yield_gil
 from aurora_mysql.util.histogram import DurationHistogram
@@ -369,7 +369,7 @@ class CommitLog:
                 self.rows_inserted += len(change.upserts)
             else:
                 # Old values that are stored as columns come from a bulk UPDATE, which inserts nothing.
-                inserted = old_values.count(None) if isinstance(old_values, list) else 0
+                inserted = 0 if isinstance(old_values, ColumnsBefore) else old_values.count(None)
                 self.rows_inserted += inserted
                 self.rows_updated += len(old_values) - inserted
 
