@@ -13,6 +13,7 @@ pytest_plugins = [
     "tests.support.installation",
     "tests.support.skips",
     "tests.support.slowest_files",
+    "tests.support.temporary_directories",
     "tests.support.tiers",
 ]
 
