@@ -166,7 +166,7 @@ def catalog_change(past: Catalog, present: Catalog, filled: Mapping[int, Table])
     if BINLOG_STATE_KEY in present.tables:
         tables[BINLOG_STATE_KEY] = present.tables[BINLOG_STATE_KEY]
     variables = {**past.globals, **{name: present.globals.get(name) for name in ALWAYS_PERSISTED}}
-    return present.difference(replace(past, tables=tables, globals=variables))
+    return present.difference(replace(past, tables=tables, globals=variables, drafts=present.drafts))
 
 
 def keep_login(past: Catalog, present: Catalog, user: str) -> Catalog:

@@ -26,7 +26,7 @@ from aurora_mysql.catalog.collations.keys import (
     to_version_2,
 )
 from aurora_mysql.catalog.collations.unicode.collator import has_unspelled_weights
-from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Column, ColumnType, Table
+from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Catalog, Column, ColumnType, Table
 from aurora_mysql.catalog.type_names import BINARY_TYPES, CHARACTER_TYPES, GEOMETRY_TYPES
 from aurora_mysql.catalog.values.wide_decimal import is_wide, to_bignum
 from aurora_mysql.errors import unsupported
@@ -253,6 +253,15 @@ def drop_table_statements(tables: Iterable[Table]) -> list[str]:
             statements.append(f"DROP VIEW vol.main.{table.physical_name}")
         statements.append(f"DROP TABLE vol.main.{table.storage_name}")
     return statements
+
+
+def drop_unshared_statements(tables: Iterable[Table], remaining: Catalog) -> list[str]:
+    """Return the statements that drop what `tables` use in DuckDB, unless one of the `remaining` tables uses it."""
+    gone = [table for table in tables if table.id not in remaining.tables_by_id]
+    storage = {table.storage_name for table in gone} - {one.storage_name for one in remaining.tables_by_id.values()}
+    views = [f"DROP VIEW vol.main.{table.physical_name}" for table in gone if table.stored is not None]
+    # After a crash, another statement may drop a table before the new writer has dropped its drafts.
+    return views + [f"DROP TABLE IF EXISTS vol.main.{name}" for name in sorted(storage)]
 
 
 def stored_names(table: Table) -> dict[str, str]:

@@ -14,6 +14,7 @@ from functools import cached_property
 from typing import Any
 
 from aurora_mysql.catalog.partitions import Partitioning
+from aurora_mysql.catalog.postgresql import PostgresqlColumn, PostgresqlObject, PostgresqlTrigger
 
 #: Name of the hidden auto-numbered key column of a table that has no usable primary or unique key.
 HIDDEN_KEY = "__rowid"
@@ -32,7 +33,9 @@ REBUILD_PREFIX = "rebuild_"
 MULTI_VALUED, UNIQUE_MULTI_VALUED = "MULTI_VALUED", "UNIQUE_MULTI_VALUED"
 
 #: The parts of a catalog that a delta changes by key.
-DELTA_KINDS = ("databases", "tables", "views", "users", "grants", "globals", "routines", "triggers", "events")
+DELTA_KINDS = (
+    "databases", "tables", "views", "users", "grants", "globals", "routines", "triggers", "events", "objects", "drafts",
+)  # fmt: skip
 
 #: Prefix of hidden DuckDB columns that hold the collation key of a case-insensitive indexed column.
 COLLATION_KEY_PREFIX = "__k_"
@@ -80,6 +83,7 @@ class Column:
     generated: str | None = None
     generated_stored: bool = False
     invisible: bool = False
+    postgresql: PostgresqlColumn | None = None
 
     @property
     def default_dropped(self) -> bool:
@@ -120,6 +124,8 @@ class Index:
     generated: bool = False
     #: The parser of a FULLTEXT index: "ngram", or '' for the one that splits text into words.
     parser: str = ""
+    #: What follows the table's name in PostgreSQL's CREATE INDEX, if this definition can't express it.
+    postgresql: str = ""
 
     @property
     def columns(self) -> tuple[str, ...]:
@@ -154,6 +160,8 @@ class ForeignKey:
     ref_columns: tuple[str, ...]
     on_delete: str = "NO ACTION"
     on_update: str = "NO ACTION"
+    #: When PostgreSQL's clients have a deferrable key checked by default: IMMEDIATE or DEFERRED. Otherwise ''.
+    deferral: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,6 +206,9 @@ class Table:
     temporary: bool = False
     #: None if the DuckDB table with this id holds the rows under the same column names.
     stored: StoredIn | None = None
+    #: The indexes that only PostgreSQL's catalogs show. They have no parts.
+    postgresql_indexes: tuple[Index, ...] = ()
+    postgresql_triggers: tuple[PostgresqlTrigger, ...] = ()
 
     def with_new_storage(self, table_id: int) -> Table:
         """Return this definition with a new id and its own, still empty, DuckDB table."""
@@ -457,6 +468,9 @@ class Catalog:
     routines: Mapping[tuple[str, str, str], Routine] = field(default_factory=dict)
     triggers: Mapping[tuple[str, str], Trigger] = field(default_factory=dict)
     events: Mapping[tuple[str, str], Event] = field(default_factory=dict)
+    objects: Mapping[tuple[str, str, str], PostgresqlObject] = field(default_factory=dict)
+    #: The tables that open transactions have created or altered, by id (see `engine/schema_draft.py`).
+    drafts: Mapping[int, Table] = field(default_factory=dict)
 
     def routine(self, database: str, kind: str, name: str) -> Routine | None:
         return self.routines.get((database, kind, name.lower()))
@@ -474,7 +488,12 @@ class Catalog:
 
     @cached_property
     def tables_by_id(self) -> dict[int, Table]:
-        return {t.id: t for t in self.tables.values()}
+        return {**self.drafts, **{t.id: t for t in self.tables.values()}}
+
+    def list_replaced(self, delta: CatalogDelta) -> list[Table]:
+        """Return the tables and drafts that `delta` drops or defines anew."""
+        tables = [self.tables[key] for key in delta.tables if key in self.tables]
+        return tables + [self.drafts[key] for key in delta.drafts if key in self.drafts]
 
     @cached_property
     def referencing(self) -> dict[tuple[str, str], list[tuple[Table, ForeignKey]]]:
@@ -504,11 +523,10 @@ class Catalog:
         old_cache, new_cache = vars(before), vars(self)
         if not delta.triggers and "triggers_of" in old_cache:
             new_cache["triggers_of"] = old_cache["triggers_of"]
-        removed = [table for key in delta.tables if (table := before.tables.get(key)) is not None]
-        new = [table for table in delta.tables.values() if table is not None]
+        removed, new = before.list_replaced(delta), delta.defined_tables
         if "tables_by_id" in old_cache:
             by_id = old_cache["tables_by_id"]
-            if delta.tables:
+            if removed or new:
                 by_id = by_id.copy()
                 for table in removed:
                     by_id.pop(table.id, None)
@@ -547,3 +565,10 @@ class CatalogDelta:
     routines: Mapping[tuple[str, str, str], Routine | None] = field(default_factory=dict)
     triggers: Mapping[tuple[str, str], Trigger | None] = field(default_factory=dict)
     events: Mapping[tuple[str, str], Event | None] = field(default_factory=dict)
+    objects: Mapping[tuple[str, str, str], PostgresqlObject | None] = field(default_factory=dict)
+    drafts: Mapping[int, Table | None] = field(default_factory=dict)
+
+    @property
+    def defined_tables(self) -> list[Table]:
+        """The new definitions of tables and drafts."""
+        return [table for table in (*self.tables.values(), *self.drafts.values()) if table is not None]

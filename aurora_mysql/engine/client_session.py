@@ -6,11 +6,18 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.model import Catalog, User
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.locks.manager import LockingSession, next_session_id
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
 from aurora_mysql.redo.record import TableChange
+
+
+class Draft(Protocol):
+    """The uncommitted schema changes of a transaction. `SchemaDraft` implements it."""
+
+    @property
+    def catalog(self) -> Catalog: ...
 
 
 class ClientSession(LockingSession, Protocol):
@@ -25,6 +32,9 @@ class ClientSession(LockingSession, Protocol):
     busy_tables: list[tuple[str, str]]
     temporary: TemporaryTables
     schema_changes: Sequence[TableChange]
+
+    @property
+    def draft(self) -> Draft | None: ...
 
 
 @dataclass(eq=False)
@@ -47,6 +57,7 @@ class NoSession:
     busy_tables: list[tuple[str, str]] = field(default_factory=list)
     temporary: TemporaryTables = field(default_factory=TemporaryTables)
     schema_changes: Sequence[TableChange] = ()
+    draft: Draft | None = None
 
 
 def note_duckdb_reason(session: ClientSession, reason: DuckDbReason) -> None:

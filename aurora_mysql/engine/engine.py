@@ -11,7 +11,7 @@ import contextlib
 import logging
 import subprocess
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
 from pathlib import Path
 
@@ -256,6 +256,7 @@ class Engine(EngineState):
         *,
         lock: Sequence[Table] = (),
         changes: Sequence[TableChange] = (),
+        counters: Mapping[int, int] | None = None,
     ) -> int:
         """Log and apply a schema change, update the catalog, and return the LSN once it is durable and visible.
 
@@ -269,7 +270,7 @@ class Engine(EngineState):
         """
         async with self.with_table_exclusive(ctx, lock):
             for key, table in delta.tables.items():
-                if table is None:
+                if table is None or table.id in delta.drafts:
                     continue
                 current = self.catalog.tables.get(key)
                 same_id = self.catalog.tables_by_id.get(table.id)
@@ -281,6 +282,7 @@ class Engine(EngineState):
             commit = Commit(
                 commit_time_us=time.time_ns() // 1000,
                 changes=[*changes, *ctx.schema_changes],
+                counters=dict(counters or {}),
                 schema=SchemaChange(delta, list(statements), self.catalog.inverse(delta)),
             )
             self.commit_log.annotate(commit, ctx)
@@ -322,8 +324,9 @@ class Engine(EngineState):
             self.native.take_back_unless_waiting()
         before = self.catalog
         self.catalog = before.apply(delta)
-        named = [table for key in delta.tables if (table := before.tables.get(key)) is not None]
-        replaced = [table for table in named if self.catalog.tables_by_id.get(table.id) is not table]
+        replaced = [
+            table for table in before.list_replaced(delta) if self.catalog.tables_by_id.get(table.id) is not table
+        ]
         for table in replaced:
             self._keys.pop(table.id, None)
             self._layouts.pop(table.id, None)

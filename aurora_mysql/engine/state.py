@@ -206,6 +206,10 @@ class EngineState:
     def _publish_table(self, table_id: int, table: NativeTable | None) -> None:
         self.native.core.publish_table(table_id, None if table_id in self.crashed else table)
 
+    def catalog_of(self, ctx: ClientSession) -> Catalog:
+        """Return the catalog with the schema changes of the session's open transaction."""
+        return self.catalog if ctx.draft is None else ctx.draft.catalog
+
     def keys_of(self, table: Table) -> TableKeys:
         keys = self._keys.get(table.id)
         if keys is None or keys.table is not table:
@@ -259,7 +263,7 @@ class EngineState:
         commit = dict(self._schema_changes).get(lsn)
         if commit is None or commit.lsn != base_lsn or commit.schema is None:
             return self.row_store.changes.changed_since(lsn)
-        defined = [table.id for table in commit.schema.delta.tables.values() if table is not None]
+        defined = [table.id for table in commit.schema.delta.defined_tables]
         return frozenset([*defined, *(change.table_id for change in commit.changes)])
 
     def _handle_applied(self, batch: list[Commit]) -> None:

@@ -7,11 +7,14 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple, Protocol
 
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.postgresql.lexer import Token, tokenize
 from aurora_mysql.postgresql.messages import Field
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.sequences import SessionSequences
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.executor import Executor
@@ -25,6 +28,7 @@ class Statement:
         keyword: the first token, in upper case.
         tree: the QUERY node, or None for a utility statement, of which only the syntax has been checked.
         fields: the result columns, or None if the statement returns no rows.
+        view_text: the queries of its views, which have taken their places in `tree`.
         schema: the cache replaces it with a later one in which the statement's relations are the same.
     """
 
@@ -34,6 +38,12 @@ class Statement:
     param_types: tuple[int, ...]
     fields: tuple[Field, ...] | None
     schema: MirrorSchema
+    view_text: str = ""
+
+    @cached_property
+    def source(self) -> bytes:
+        """The text that the locations in `tree` refer to."""
+        return (self.sql + self.view_text).encode()
 
     @cached_property
     def tokens(self) -> list[Token]:
@@ -66,6 +76,9 @@ class Client(Protocol):
     async def receive(self) -> tuple[bytes, bytes]:
         """Return the type and body of the next message."""
 
+    def peek(self) -> bytes:
+        """Return the type of the next message, or nothing if it has not arrived."""
+
 
 class Session(Protocol):
     """The part of a session that planners and plans use."""
@@ -75,6 +88,21 @@ class Session(Protocol):
     client: Client
     mirror: MirrorConnection
     database: MirrorDatabase
+    sequences: SessionSequences
+
+    @property
+    def catalog(self) -> Catalog:
+        """The catalog with the transaction's own schema changes."""
+
+    @property
+    def is_only_statement(self) -> bool:
+        """True if the running statement is a transaction by itself."""
+
+    async def enter_draft(self, command: str) -> SchemaDraft:
+        """Make the transaction's schema changes private until it commits."""
+
+    async def follow_draft(self) -> None:
+        """Switch `mirror` and `database` to those that show `catalog`."""
 
     @property
     def settings(self) -> Mapping[str, str]:

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 import msgpack
 
-from aurora_mysql.catalog import model, partitions
+from aurora_mysql.catalog import model, partitions, postgresql
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.redo.values import VALUE_EXTENSIONS, pack_value, unpack_value
 
@@ -45,6 +45,10 @@ _CLASSES: tuple[type[Any], ...] = (
     partitions.Partition,
     partitions.Partitioning,
     model.StoredIn,
+    postgresql.PostgresqlColumn,
+    postgresql.PostgresqlTrigger,
+    postgresql.SequenceState,
+    postgresql.PostgresqlObject,
 )
 _NUMBER = {cls: i + 1 for i, cls in enumerate(_CLASSES)}
 _BY_NUMBER = {i + 1: cls for i, cls in enumerate(_CLASSES)}

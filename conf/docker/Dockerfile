@@ -9,7 +9,7 @@ RUN python3 -m venv /opt/aurora-mysql && /opt/aurora-mysql/bin/pip install --no-
 
 FROM debian:bookworm-slim
 RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-    ca-certificates curl etcd-server mariadb-client-core python3 tini tzdata \
+    ca-certificates curl etcd-server mariadb-client-core postgresql python3 tini tzdata \
     && rm -rf /var/lib/apt/lists/*
 RUN useradd --uid 3306 --user-group --home-dir /var/lib/aurora-mysql aurora-mysql \
     && install -d -o aurora-mysql /var/lib/aurora-mysql /var/lib/aurora-mysql/conf \

@@ -86,8 +86,9 @@ def test_names_and_sizes_are_the_clusters(pg, mysql, database):
 def test_functions_that_would_answer_for_the_mirror_are_refused(pg):
     pg.execute("CREATE TABLE t (id serial)")
     for call in (
-        "query_to_xml('TABLE t', true, true, '')", "table_to_xml('t', true, true, '')", "nextval('t_id_seq')",
-        "setval('t_id_seq', 9)", "lo_create(0)", "pg_advisory_lock(1)", "pg_notify('a', 'b')", "txid_current()",
+        "query_to_xml('TABLE t', true, true, '')", "table_to_xml('t', true, true, '')",
+        "mirror_nextval('t_id_seq')", "mirror_pg_advisory_lock(1)", "mirror_try('[]')", "lo_create(0)",
+        "txid_current()",
         "pg_cancel_backend(pg_backend_pid())", "* FROM pg_locks", "* FROM pg_stat_database", "10::regrole",
     ):  # fmt: skip
         with pytest.raises(psycopg.errors.FeatureNotSupported):

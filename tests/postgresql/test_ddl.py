@@ -64,15 +64,15 @@ SCRIPTS = {
 }
 
 REFUSED = """
-    CREATE TABLE x (a uuid); CREATE TABLE x (a int[]); CREATE TABLE x (a numeric); CREATE TABLE x (a text UNIQUE);
+    CREATE TABLE x (a money); CREATE TABLE x (a t); CREATE TABLE x (a numeric UNIQUE); CREATE TYPE x AS (a int);
     CREATE TABLE x (a int, "A" int); CREATE TABLE x (); CREATE TEMP TABLE x (a int); CREATE TABLE pg_temp.x (a int);
-    CREATE TABLE x AS SELECT * FROM t; CREATE TABLE x () INHERITS (t); CREATE TABLE x (a float8 DEFAULT random());
-    CREATE TABLE x (a float8 DEFAULT 'NaN'); CREATE TABLE x (a jsonb DEFAULT '2.50'); CREATE VIEW x AS SELECT 1;
-    CREATE TABLE x (a int REFERENCES t DEFERRABLE); CREATE SEQUENCE x; CREATE INDEX ON t (lower(v));
-    CREATE UNIQUE INDEX ON t (v) WHERE id > 0; ALTER TABLE t ADD CHECK (id / 2 = 0); DROP SCHEMA public CASCADE;
+    CREATE TABLE x () INHERITS (t); CREATE MATERIALIZED VIEW x AS SELECT 1; CREATE VIEW pg_temp.x AS SELECT 1;
+    CREATE TABLE x (a float8 DEFAULT 'NaN'); CREATE TABLE x (a jsonb DEFAULT '2.50'); CREATE EXTENSION hstore;
+    CREATE TABLE x (a int UNIQUE DEFERRABLE); CREATE UNIQUE INDEX ON t (md5(v)); CREATE SCHEMA x CREATE TABLE y (a int);
+    ALTER TABLE t ADD r float8 DEFAULT random(); ALTER TABLE t ADD CHECK (id / 2 = 0); DROP SCHEMA public CASCADE;
     ALTER TABLE t ENABLE ROW LEVEL SECURITY; ALTER TABLE t ALTER id TYPE int USING id + 1;
     ALTER TABLE t ALTER v TYPE int USING v::int; ALTER TABLE t ADD a int DEFAULT 1, ALTER a SET DEFAULT 2;
-    CREATE DATABASE x ENCODING 'LATIN1'"""
+    ALTER TABLE t ALTER v TYPE uuid USING v::uuid; CREATE DATABASE x ENCODING 'LATIN1'"""
 
 
 def run_script(connection, script):
@@ -105,11 +105,6 @@ def test_databases(pg, database):
     script = f"""CREATE DATABASE made ENCODING = 'UTF8'; CREATE DATABASE made; DROP DATABASE made; DROP DATABASE made;
         DROP DATABASE {database}"""
     assert [tag for _, tag in run_script(pg, script)] == ["CREATE DATABASE", "42P04", "DROP DATABASE", "3D000", "55006"]
-
-
-def test_added_foreign_key_warns_that_it_is_not_deferred(pg):
-    results = run_script(pg, "CREATE TABLE t (a int PRIMARY KEY); ALTER TABLE t ADD b int REFERENCES t DEFERRABLE")
-    assert 'foreign key "t_b_fkey" is created as NOT DEFERRABLE' in results
 
 
 def test_alter_keeps_what_only_mysql_shows(pg, mysql):

@@ -67,17 +67,14 @@ def test_results_of_many_batches_keep_their_order(servers):
 @pytest.mark.parametrize(
     "sql",
     [
-        "SELECT t FROM t",
         "SELECT ctid FROM t",
         "SELECT (SELECT id FROM u ORDER BY id LIMIT 1 OFFSET t.id) FROM t",
-        "SELECT random() FROM t",
-        "SELECT * FROM t FOR UPDATE",
+        "SELECT pg_advisory_lock(id) FROM t",
+        "SELECT * FROM (TABLE t) s FOR UPDATE",
         "SELECT * FROM t TABLESAMPLE SYSTEM (50)",
-        "SELECT generate_series(1, id) FROM t",
         "SELECT relname FROM t, pg_class",
         "SELECT v COLLATE ucs_basic FROM t",
         "SELECT id FROM t ORDER BY int4range(0, id)",
-        "WITH gone AS (DELETE FROM t RETURNING id) TABLE gone",
     ],
 )
 def test_refusals_have_a_hint(servers, sql):

@@ -160,23 +160,14 @@ def test_a_cancel_request_never_reaches_the_next_statement(pg, mysql):
 def test_refused_statements_have_a_hint(pg):
     pg.execute("CREATE TABLE t (id int PRIMARY KEY)")
     for sql in (
-        *("EXPLAIN TABLE t", "DO $$ BEGIN END $$", "LISTEN x", "GRANT SELECT ON t TO public", "SELECT 1 INTO u"),
-        *("DECLARE c CURSOR WITH HOLD FOR TABLE t", "WITH d AS (DELETE FROM t) SELECT 1", "SET DateStyle = German"),
-        *("SELECT set_config('bytea_output', 'escape', false)", "INSERT INTO t VALUES (1); DROP TABLE t"),
+        *("EXPLAIN TABLE t", "GRANT SELECT ON t TO public", "SELECT 1 INTO u", "SET DateStyle = German"),
+        *("SELECT set_config('bytea_output', 'escape', false)", "WITH d AS (INSERT INTO t VALUES (1)) TABLE t"),
         *("SET client_encoding = LATIN1", "SET ROLE x", "CHECKPOINT"),
     ):
         with pytest.raises(psycopg.errors.FeatureNotSupported) as caught:
             pg.execute(sql)
         assert caught.value.diag.message_hint
     assert pg.execute("SELECT count(*), 'é'::bytea::text FROM t").fetchall() == [(0, "\\xc3a9")]
-
-
-def test_rollback_reports_a_schema_change(pg):
-    notices = []
-    pg.add_notice_handler(lambda notice: notices.append(notice.message_primary))
-    pg.execute("BEGIN; CREATE TABLE t (id int); INSERT INTO t VALUES (1); ROLLBACK")
-    assert notices == ["the schema changes of this transaction were not rolled back"]
-    assert pg.execute("TABLE t").fetchall() == []
 
 
 def test_a_star_needs_the_hidden_columns_too(endpoint, pg, mysql, database):

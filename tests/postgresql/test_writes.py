@@ -130,7 +130,7 @@ def test_mysql_triggers_collations_and_generated_columns(pg, mysql):
         "UPDATE t SET n = 1 RETURNING (SELECT max(n) FROM t)": "0A000",
         "SELECT flag FROM t WHERE name = 'Ann'": "0A000",
         "DELETE FROM t": "P0001",
-        "BEGIN ISOLATION LEVEL REPEATABLE READ; DELETE FROM t": "0A000",
+        "BEGIN ISOLATION LEVEL SERIALIZABLE; DELETE FROM t": "0A000",
     }.items():
         assert observe(pg, sql)[0] == sqlstate, sql
 

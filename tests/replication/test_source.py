@@ -25,6 +25,8 @@ from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.encryption.local_key import create_key_file
 from tests.replication.partition_exchanges import EXCHANGES
 from tests.support.cluster import PASSWORD, ROOT, Cluster, wait_for
+from tests.support.postgresql import Endpoint
+from tests.support.skips import require_postgresql
 from tests.support.source_servers import find_mysql_program, run_source
 
 
@@ -36,7 +38,9 @@ def read_manual_statements():
 def cluster(tmp_path_factory):
     directory = tmp_path_factory.mktemp("source")
     create_key_file(directory / "key")
-    with closing(Cluster(directory, readers=1, config=f"[encryption]\nkey = 'local:{directory}/key'\n")) as cluster:
+    require_postgresql()
+    config = f"[encryption]\nkey = 'local:{directory}/key'\n[endpoints]\npostgresql_port = 0\n"
+    with closing(Cluster(directory, readers=1, config=config)) as cluster:
         cluster.start()
         cluster.query(f"CREATE USER native IDENTIFIED WITH mysql_native_password BY '{PASSWORD}'")
         cluster.query("GRANT REPLICATION SLAVE ON *.* TO native")
@@ -230,6 +234,20 @@ def test_schema_changes_have_the_same_effect_on_a_replica(cluster, mysql, run):
     routines = "SELECT routine_name, definer, security_type FROM information_schema.routines WHERE routine_schema = 'd'"
     assert_replicated(cluster, mysql, "SELECT d.f()", "SHOW CREATE TABLE d.made", "SHOW CREATE TABLE d.k", routines)
     assert list(mysql.query("SELECT status FROM information_schema.events")) == [("SLAVESIDE_DISABLED",)]
+
+
+def test_schema_changes_and_rows_of_a_postgresql_transaction_are_replicated_in_order(cluster, mysql, run):
+    run("CREATE TABLE p (id int PRIMARY KEY, v int)", "INSERT INTO p VALUES (1, 1), (2, 1)")
+    with Endpoint(cluster).connect("d") as pg:
+        pg.execute("BEGIN; DELETE FROM p; ALTER TABLE p DROP v; CREATE TABLE undone (a int); ROLLBACK")
+        pg.execute("""
+            UPDATE p SET v = 2 WHERE id = 2; CREATE UNIQUE INDEX ON p (v) WHERE v > 0; INSERT INTO p VALUES (3, 3);
+            CREATE TYPE e AS ENUM ('a'); CREATE SCHEMA s;
+            CREATE TABLE s.c (k text PRIMARY KEY, p int, u uuid DEFAULT gen_random_uuid(), e e, a int[] DEFAULT '{}');
+            INSERT INTO s.c (k, p, e) VALUES ('k', 3, 'a'); ALTER TABLE s.c ADD FOREIGN KEY (p) REFERENCES p;
+            ALTER TABLE p ADD z timestamptz DEFAULT now(), ADD w int DEFAULT 5; DELETE FROM p WHERE id = 1;
+            INSERT INTO s.c (k) VALUES ('K')""")
+    assert_replicated(cluster, mysql, "SELECT count(*) FROM d.`s.c`")
 
 
 def test_exchanged_partitions_are_replicated(cluster, mysql, run):

@@ -18,6 +18,7 @@ from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.placement import Placement
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.engine.commit_log import InFlight
+from aurora_mysql.engine.schema_draft import drop_drafts
 from aurora_mysql.errors import MySQLError, QuorumLostError
 from aurora_mysql.redo.stream import RedoStreamServer
 from aurora_mysql.sql.access.privileges import BUILT_IN_ROLES, INTERNAL_USER
@@ -136,6 +137,7 @@ class WriterTerm:
         """
         instance = self._instance
         interrupted = [table for table in instance.engine.catalog.tables.values() if table.is_rebuild]
+        drafts = list(instance.engine.catalog.drafts.values())
         await self.record_data_size(await instance.data_bytes())
         instance.engine.on_durable = self._publish
         self.stream_port = await self.stream.start()
@@ -144,6 +146,7 @@ class WriterTerm:
         await self._create_built_in_roles()
         if interrupted:
             await drop_hidden_tables(instance.engine, interrupted)
+        await drop_drafts(instance.engine, drafts)
         if instance.replication is not None:
             instance.replication.start(self.volume.read)
         self.chunk_scrubber.start()

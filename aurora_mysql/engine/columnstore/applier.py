@@ -367,9 +367,12 @@ class Applier:
                 self._column_store.root.execute(statement)
         after = catalog.apply(change.delta)
         self._column_store.add_catalog_change(change.delta, after.version)
-        dropped = [table for key in change.delta.tables if (table := catalog.tables.get(key)) is not None]
-        for table in change.delta.tables.values():
-            if table is not None and table.id not in catalog.tables_by_id:
+        dropped = catalog.list_replaced(change.delta)
+        for table in change.delta.defined_tables:
+            if table.id in change.delta.drafts:  # a draft replaces no table yet
+                sharing = [old for old in catalog.tables_by_id.values() if old.storage_name == table.storage_name]
+                self._init_value_stats(table, sorted(sharing, key=lambda old: -old.id), change.statements)
+            elif table.id not in catalog.tables_by_id:
                 self._init_value_stats(table, dropped, change.statements)
         for table in dropped:
             if table.id not in after.tables_by_id:

@@ -171,10 +171,10 @@ class CatchUp:
             await one.copy.wait_until_idle()
 
     def _pass_on(self, commit: Commit) -> None:
-        if commit.schema is not None and commit.schema.delta.tables:
-            defined = commit.schema.delta.tables
+        if commit.schema is not None:
+            delta = commit.schema.delta
             for table_id, one in list(self._tables.items()):
-                if commit.lsn >= one.next_lsn and _get_name(one.copy) in defined:
+                if commit.lsn >= one.next_lsn and (_get_name(one.copy) in delta.tables or table_id in delta.drafts):
                     self._redefine(self._tables.pop(table_id), commit)
         rows = 0
         for change in commit.changes:
@@ -189,7 +189,7 @@ class CatchUp:
 
     def _redefine(self, one: _Behind, commit: Commit) -> None:
         redefinition = None if one.copy.is_dropped else plan_redefinition(one.copy.last_layout, commit)
-        if redefinition is None:
+        if redefinition is None or redefinition.layout.table.id in self._tables:
             self.lost.append(_get_name(one.copy))
             one.copy.drop()
         else:

@@ -269,7 +269,9 @@ class RowStore:
         for old in old_tables:
             copy = old.copy
             redefinition = plan_redefinition(copy.last_layout, commit) if copy and copy.is_complete else None
-            if copy and redefinition and (stored := self.table(redefinition.layout.table.id)):
+            stored = None if redefinition is None else self.table(redefinition.layout.table.id)
+            # A table and its drafts may each have a copy.
+            if copy and redefinition and stored and stored.copy is None and stored.loading is None:
                 old.detach()
                 stored.policy, stored.hits = old.policy, old.hits
                 copy.add_redefinition(commit.lsn, redefinition)
@@ -296,7 +298,7 @@ class RowStore:
                 self._catch_up[0].add(commit)
             if commit.schema is not None:
                 self._installed_schema_lsn = lsn
-                for defined in filter(None, commit.schema.delta.tables.values()):
+                for defined in commit.schema.delta.defined_tables:
                     self.changes.record_definition(defined.id, lsn)
             for change in commit.changes:
                 stored = self.table(change.table_id)

@@ -10,7 +10,8 @@ from aurora_mysql.catalog.model import INTERNAL_DATABASE, Table
 from aurora_mysql.core import _native
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.keys import Key
-from aurora_mysql.engine.rows.own_rows import OwnRows
+from aurora_mysql.engine.locks.report import list_held
+from aurora_mysql.engine.rows.own_rows import SLICE_ROWS, OwnRows
 from aurora_mysql.engine.rows.temporary_tables import FIRST_ID
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import run_to_end
@@ -187,6 +188,19 @@ class Transaction:
         position, mark, _ = self._find_savepoint(name)
         await self.go_back_to(mark)
         self.handle.keep_savepoints(position + 1)
+
+    async def unlock_rows_since(self, name: str) -> None:
+        """Release the row locks that were taken after a savepoint, to which the transaction has rolled back."""
+        locks, (_, mark) = self.engine.locks, self._find_savepoint(name)[1]
+
+        def release() -> Iterator[None]:
+            for number, entry in enumerate(list_held(locks, self.id, mark), 1):
+                if entry.resource[0] in ("r", "u"):
+                    locks.release(self.owner, entry.resource, mark)
+                if not number % SLICE_ROWS:
+                    yield
+
+        await run_to_end(release())
 
     def savepoints_at_start(self, name: str) -> list[str]:
         """Return the savepoints up to `name` if neither a table nor a read view came before it. Raises 1305."""

@@ -80,6 +80,7 @@ class LoadPlan:
             return values
         converted, unusual = await asyncio.to_thread(_convert_usual, codec, values)
         type_oid, typmod = codec.attribute.type_oid, codec.attribute.typmod
+        type_oid, typmod = (codec.attribute.domain_oid, -1) if codec.attribute.domain_oid else (type_oid, typmod)
         if unusual:
             ((name,),) = (await session.mirror.query(f"SELECT format_type({type_oid}, {typmod})")).decode_rows()
         for start in range(0, len(unusual), _MIRROR_VALUES):
@@ -128,6 +129,8 @@ def _are_plain(codec: ColumnCodec, values: Sequence[Any]) -> bool:
 def _convert_usual(codec: ColumnCodec, values: Parameters) -> tuple[dict[Any, Any], Parameters]:
     """Return the engine's inputs for the distinct values, and the values that the mirror must read."""
     type_oid, typmod = codec.attribute.type_oid, codec.attribute.typmod
+    if codec.attribute.domain_oid:
+        return {}, list(dict.fromkeys(values))
     converted, unusual = {}, []
     for value in dict.fromkeys(values):
         try:

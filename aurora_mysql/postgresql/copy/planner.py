@@ -12,6 +12,7 @@ from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import quote_name
 from aurora_mysql.postgresql.messages import encode
 from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.privileges import check_privileges, collect_privileges
 from aurora_mysql.postgresql.rows.expressions import map_rows
 from aurora_mysql.postgresql.rows.results import open_batches, split_rows, split_values
 from aurora_mysql.postgresql.statement import Outcome, Plan, Session, Statement
@@ -55,6 +56,8 @@ async def _list_columns(session: Session, copy: Copy) -> list[str]:
         a.name: relation.source.columns[a.position].generated is not None if copy.is_from else a.is_generated
         for a in relation.attributes.values()
     }
+    if not copy.columns and not copy.is_from:
+        check_privileges(session, collect_privileges(await session.analyse(f"SELECT * FROM {copy.table}")))
     for at, name in enumerate(copy.columns):
         if name not in generated:
             raise PgError("42703", f'column "{name}" of relation "{relation.name}" does not exist')

@@ -1,64 +1,87 @@
 -- Describes the tables among the relations $1, and those of the indexes and sequences among them, for trial.py.
-SELECT c.oid::bigint, relname AS name, coalesce(obj_description(c.oid, 'pg_class'), '') AS comment,
-    CASE WHEN relkind = 'v' THEN 'changing a view'
-        WHEN relpersistence <> 'p' THEN 'a temporary table'
+SELECT c.oid::bigint, relname AS name, (SELECT nspname FROM pg_namespace WHERE oid = relnamespace) AS schema,
+    coalesce(obj_description(c.oid, 'pg_class'), '') AS comment,
+    CASE WHEN relpersistence = 't' THEN 'a temporary table'
         WHEN relkind <> 'r' OR c.oid IN (SELECT inhrelid FROM pg_inherits) THEN 'partitioning or inheritance'
     END AS refusal,
     ARRAY(SELECT to_json(item) FROM (
         SELECT attnum AS number, attname AS name, format_type(atttypid, atttypmod) AS type_name,
-            NOT attnotnull AS is_nullable, pg_get_expr(adbin, adrelid) AS expression, attgenerated <> '' AS is_generated,
+            CASE WHEN base.typtype = 'e' THEN 'enum' ELSE format_type(base.oid, found.typmod) END AS base_name,
+            NOT attnotnull AS is_nullable, attcollation = '"C"'::regcollation AND atttypid <> 'name'::regtype AS has_c_collation,
+            pg_get_expr(adbin, adrelid) AS expression, attgenerated <> '' AS is_generated,
             adbin::text !~ '\{(SQLVALUEFUNCTION|COERCEVIAIO|VAR) ' AND NOT EXISTS (
                 SELECT FROM regexp_matches(adbin::text, 'funcid (\d+)', 'g') called
-                WHERE (SELECT provolatile FROM pg_proc WHERE oid = called[1]::oid) <> 'i') AS has_constant_default,
+                WHERE (SELECT provolatile <> 'i' OR oid >= 16384 FROM pg_proc WHERE oid = called[1]::oid))
+                AS has_constant_default,
             CASE WHEN attidentity = 'a' THEN 'always' WHEN attidentity = 'd' THEN 'default'
-                WHEN pg_get_expr(adbin, adrelid) = format('nextval(%L::regclass)', seqrelid::regclass) THEN 'serial'
+                WHEN sequence IS NOT NULL THEN 'serial'
             END AS identity,
-            (SELECT relname FROM pg_class WHERE oid = seqrelid) AS sequence_name,
+            (SELECT relname FROM pg_class WHERE oid = sequence) AS sequence_name, sequence::bigint AS sequence_oid, start,
             coalesce(col_description(c.oid, attnum), '') AS comment,
             CASE WHEN attcollation NOT IN (0, '"default"'::regcollation, '"C"'::regcollation)
                     THEN 'a collation other than "C"'
                 WHEN attgenerated = 'v' THEN 'a virtual generated column'
+                WHEN attidentity <> '' AND sequence IS NULL THEN 'a second identity column'
                 WHEN seqincrement <> 1 OR seqcycle OR seqmin < 1 OR seqmax NOT IN (32767, 2147483647, 9223372036854775807)
-                    THEN 'a sequence with INCREMENT, CYCLE or its own limits'
+                    THEN 'an identity with INCREMENT, CYCLE or its own limits'
+                -- The text of these types depends on the mirror's object ids or on settings.
+                WHEN EXISTS (
+                    SELECT FROM pg_type WHERE oid IN (base.oid, base.typelem)
+                        AND (typtype IN ('c', 'p') OR (oid < 16384 AND typname ~ '^(reg|pg_|aclitem|money|refcursor)')))
+                    THEN 'a column of type ' || format_type(atttypid, NULL)
             END AS refusal
         FROM pg_attribute
+        CROSS JOIN mirror_find_base(atttypid, atttypmod) found
+        JOIN pg_type base ON base.oid = found.oid
         LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)
-        LEFT JOIN (pg_depend JOIN pg_sequence ON seqrelid = objid)
-            ON (refclassid, refobjid, refobjsubid) = (c.tableoid, c.oid, attnum)
+        LEFT JOIN (mirror_counters JOIN pg_sequence ON seqrelid = sequence) ON (relation, number) = (c.oid, attnum)
         WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum) item) AS columns,
     ARRAY(SELECT to_json(item) FROM (
         SELECT i.oid::bigint, i.relname AS name, indisprimary AS is_primary, indisunique AS is_unique,
-            EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND conindid = i.oid AND contype <> 'f')
-                AS is_constraint,
-            indkey::int2[] AS columns, ARRAY(SELECT unnest(indoption) <> 0) AS descending, operator_class,
+            k.oid IS NOT NULL AS is_constraint, (indkey::int2[])[:indnkeyatts - 1] AS columns,
+            ARRAY(SELECT unnest(indoption) & 1 <> 0) AS descending,
+            CASE WHEN is_plain THEN operator_class END AS operator_class,
             coalesce(obj_description(i.oid, 'pg_class'), '') AS comment,
+            CASE WHEN is_plain THEN '' WHEN k.oid IS NOT NULL THEN pg_get_constraintdef(k.oid)
+                ELSE substr(pg_get_indexdef(i.oid), 1 + length(format('CREATE %sINDEX %I ON %s ',
+                    CASE WHEN indisunique THEN 'UNIQUE ' END, i.relname, c.oid::regclass)))
+            END AS definition,
+            amname IN ('btree', 'hash') AS is_searchable, pg_get_expr(indpred, indrelid) AS predicate,
+            ARRAY(SELECT pg_get_indexdef(i.oid, n, false) FROM generate_series(1, indnkeyatts) n) AS keys,
+            ARRAY(SELECT read[1]::int FROM regexp_matches(indexprs::text, 'varattno (\d+)', 'g') read) AS expression_columns,
             CASE WHEN indisexclusion THEN 'an exclusion constraint'
-                WHEN amname <> 'btree' THEN 'the index method ' || amname
-                WHEN indexprs IS NOT NULL THEN 'an index on an expression'
-                WHEN indpred IS NOT NULL THEN 'a partial index'
-                WHEN indnatts <> indnkeyatts THEN 'an index with INCLUDE'
                 WHEN NOT indimmediate THEN 'a deferrable key'
                 WHEN indnullsnotdistinct THEN 'NULLS NOT DISTINCT'
-                WHEN NOT indoption::int2[] <@ '{0,3}' THEN 'an index with NULLS FIRST or NULLS LAST'
-                WHEN operator_class !~ '^(text|varchar)_pattern' OR (operator_class <> '' AND indnatts > 1)
-                    THEN 'this use of an operator class'
+                WHEN indisunique AND NOT indcollation::oid[] <@ ARRAY[0, '"default"'::regcollation, '"C"'::regcollation]::oid[]
+                    THEN 'a key with a collation other than "C"'
             END AS refusal
-        FROM pg_index JOIN pg_class i ON i.oid = indexrelid JOIN pg_am ON pg_am.oid = i.relam,
-            LATERAL (SELECT min(opcname) FROM pg_opclass WHERE oid = ANY (indclass) AND NOT opcdefault) o (operator_class)
+        FROM pg_index JOIN pg_class i ON i.oid = indexrelid JOIN pg_am ON pg_am.oid = i.relam
+        LEFT JOIN pg_constraint k ON conrelid = c.oid AND conindid = i.oid AND contype <> 'f',
+            LATERAL (SELECT min(opcname) FROM pg_opclass WHERE oid = ANY (indclass) AND NOT opcdefault) o (operator_class),
+            LATERAL (SELECT amname = 'btree' AND indexprs IS NULL AND indpred IS NULL AND indnatts = indnkeyatts
+                AND indoption::int2[] <@ '{0,3}'
+                AND (operator_class IS NULL OR (operator_class ~ '^(text|varchar)_pattern' AND indnatts = 1))) p (is_plain)
         WHERE indrelid = c.oid ORDER BY i.oid) item) AS indexes,
     ARRAY(SELECT to_json(item) FROM (
         SELECT oid::bigint, conname AS name, pg_get_expr(conbin, conrelid) AS condition, conkey AS columns,
             confrelid::bigint AS parent_oid, confkey AS parent_columns, confdeltype AS on_delete,
-            confupdtype AS on_update, condeferrable AS is_deferrable,
+            confupdtype AS on_update,
+            CASE WHEN condeferred THEN 'DEFERRED' WHEN condeferrable THEN 'IMMEDIATE' ELSE '' END AS deferral,
             CASE WHEN NOT convalidated THEN 'a constraint that is NOT VALID or NOT ENFORCED'
                 WHEN confmatchtype = 'f' AND cardinality(conkey) > 1 THEN 'MATCH FULL'
                 WHEN 'd' IN (confdeltype, confupdtype) THEN 'a foreign key with SET DEFAULT'
                 WHEN confdelsetcols IS NOT NULL THEN 'SET NULL with a column list'
             END AS refusal
         FROM pg_constraint WHERE conrelid = c.oid AND (contype IN ('c', 'f') OR NOT convalidated)
-        ORDER BY conname) item) AS constraints
+        ORDER BY conname) item) AS constraints,
+    ARRAY(SELECT to_json(item) FROM (
+        SELECT tgname AS name, pg_get_triggerdef(oid) AS definition,
+            CASE WHEN tgtype & 1 = 0 THEN 'a trigger FOR EACH STATEMENT'
+                WHEN coalesce(tgoldtable, tgnewtable) IS NOT NULL THEN 'a trigger with REFERENCING'
+            END AS refusal
+        FROM pg_trigger WHERE tgrelid = c.oid AND NOT tgisinternal ORDER BY tgname) item) AS triggers
 FROM pg_class c
-WHERE relkind IN ('r', 'p', 'v') AND relnamespace IN ('public'::regnamespace, pg_my_temp_schema())
+WHERE relkind IN ('r', 'p') AND (mirror_is_user_schema(relnamespace) OR relnamespace = pg_my_temp_schema())
     AND c.oid = ANY ($1::oid[]
         || ARRAY(SELECT indrelid FROM pg_index WHERE indexrelid = ANY ($1))
         || ARRAY(SELECT refobjid FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = ANY ($1)))

@@ -1,4 +1,4 @@
-"""Accept only those statements on tables and indexes whose whole effect the mirror's catalog shows."""
+"""Accept only those schema statements whose whole effect the mirror's catalog shows."""
 
 from __future__ import annotations
 
@@ -17,14 +17,22 @@ _ADD_COLUMN = re.compile(r"ADD (COLUMN )?(IF NOT EXISTS )?\S+ ")
 _COLUMN_ACTION = re.compile(
     r"(SET|DROP) (DEFAULT|NOT NULL) |(SET DATA )?TYPE |(ADD|SET) GENERATED |DROP IDENTITY |RESTART "
 )
+_OBJECT = "(?:SCHEMA|EXTENSION|TYPE|DOMAIN|SEQUENCE|FUNCTION|VIEW)"
 _OTHER_STATEMENT = re.compile(
-    rf"CREATE (TABLE|(UNIQUE )?INDEX) |DROP (TABLE|INDEX) |COMMENT ON (TABLE|COLUMN|INDEX) "
-    rf"|ALTER INDEX (IF EXISTS )?{_NAME}RENAME |ALTER SEQUENCE (IF EXISTS )?{_NAME}(RENAME|RESTART|AS) "
+    rf"CREATE ((UNLOGGED )?TABLE|(UNIQUE )?INDEX|(UNLOGGED )?SEQUENCE|EXTENSION|DOMAIN) "
+    rf"|CREATE (OR REPLACE )?((RECURSIVE )?VIEW|FUNCTION|TRIGGER) |CREATE TYPE {_NAME}AS ENUM "
+    rf"|CREATE SCHEMA (IF NOT EXISTS )?\S+ (AUTHORIZATION \S+ )?$"
+    rf"|DROP (TABLE|INDEX|TRIGGER|{_OBJECT}) |COMMENT ON (TABLE|COLUMN|INDEX|{_OBJECT}) "
+    rf"|ALTER (INDEX|TRIGGER) (IF EXISTS )?{_NAME}(ON {_NAME})?RENAME "
+    rf"|ALTER SEQUENCE |ALTER TYPE {_NAME}(ADD|RENAME) VALUE "
+    rf"|ALTER {_OBJECT} .*(RENAME TO|SET SCHEMA|OWNER TO) \S+ $"
 )
+_CREATE_TABLE = re.compile("CREATE (UNLOGGED )?TABLE ")
+_WITH_DATA = re.compile("WITH (NO )?DATA $")
 _HINTS = {
-    "SEQUENCE": "Use a serial or identity column.",
-    "SCHEMA": "Every database has only the schema public. Create another database.",
-    **dict.fromkeys(("VIEW", "USER", "ROLE", "TRIGGER"), "Use the MySQL endpoint; the result applies here too."),
+    "MATERIALIZED": "Use CREATE TABLE AS.",
+    "TYPE": "Only enums are available.",
+    **dict.fromkeys(("USER", "ROLE"), "Use the MySQL endpoint; the result applies here too."),
 }
 
 
@@ -35,14 +43,21 @@ class Form:
     sql: str
     restarts_sequence: bool = False
     cast_columns: set[str] = field(default_factory=set)
+    text_cast_columns: set[str] = field(default_factory=set)
     #: The table of ALTER TABLE, and the columns whose defaults it sets or drops. The mirror may not show the old ones.
     table_name: str = ""
     default_columns: set[str] = field(default_factory=set)
+    #: The query whose rows CREATE TABLE AS inserts.
+    query: str = ""
+    may_rename: bool = False
 
 
 def check_form(sql: str, tokens: Sequence[Token], role: str) -> Form:
     """Raise 0A000 for an unsupported form of statement."""
     outline, form = _outline(tokens), Form(sql)
+    # The mirror's error would show who has recently connected.
+    if match := re.match(r"(ALTER .* OWNER TO|CREATE SCHEMA .*AUTHORIZATION) \S+ ", outline):
+        _check_owner(tokens[match[0].count(" ") - 1], role)
     if match := _ALTER_TABLE.match(outline):
         table, *actions = tokens[match[0].count(" ") - 1 :]
         form.table_name = table.name
@@ -51,13 +66,23 @@ def check_form(sql: str, tokens: Sequence[Token], role: str) -> Form:
         words = outline.replace("OR REPLACE ", "").split()
         size = 3 if words[1] in ("ON", "TEMP", "TEMPORARY", "UNLOGGED", "MATERIALIZED", "FOREIGN") else 2
         raise unsupported(" ".join(words[:size]), _HINTS.get(words[1], "docs/postgresql.md lists the supported DDL."))
-    elif outline.startswith("CREATE TABLE ") and len(_split(tokens, "AS")) > 1:
-        raise unsupported("CREATE TABLE AS", "Create the table, then use INSERT ... SELECT.")
-    elif outline.startswith("ALTER SEQUENCE "):
-        form.restarts_sequence = " RESTART " in outline and " RENAME " not in outline
+    elif _CREATE_TABLE.match(outline) and len(parts := _split(tokens, "AS")) > 1:
+        option = _WITH_DATA.search(outline)
+        end = tokens[-1 - (option[0].count(" ") if option else 0)].end
+        form.sql = f"{sql[:end]} WITH NO DATA"
+        form.query = "" if option and option[1] else sql[tokens[len(parts[0]) + 1].start : end]
+    elif outline.startswith("ALTER "):
+        form.may_rename = bool(re.search(" (RENAME TO|SET SCHEMA) ", outline)) and not outline.startswith("ALTER INDEX")
+        form.restarts_sequence = bool(re.match(rf"ALTER SEQUENCE (IF EXISTS )?{_NAME}.*RESTART ", outline))
+        form.restarts_sequence &= not form.may_rename
     elif word := next((token for token in tokens[:4] if token.keyword == "CONCURRENTLY"), None):
         form.sql = sql[: word.start] + " " * len(word.text) + sql[word.end :]  # the trial is a transaction
     return form
+
+
+def _check_owner(name: Token, role: str) -> None:
+    if name.name not in (role, "current_user", "session_user", "current_role"):
+        raise unsupported("changing the owner of an object", "Objects have no owners. Use pg_dump --no-owner.")
 
 
 def _outline(tokens: Sequence[Token]) -> str:
@@ -88,9 +113,8 @@ def _check_actions(form: Form, actions: Sequence[Sequence[Token]], role: str) ->
             altered.add(column.name)
             _check_column_action(form, column.name, rest)
         elif outline.startswith("OWNER TO "):
-            if action[2].name not in (role, "current_user", "session_user", "current_role"):
-                raise unsupported("changing the owner of a table", "Tables have no owners. Use pg_dump --no-owner.")
-        elif not outline.startswith(("DROP ", "RENAME ", "VALIDATE ")):
+            _check_owner(action[2], role)
+        elif not outline.startswith(("DROP ", "RENAME ", "VALIDATE ", "SET SCHEMA ", "ALTER CONSTRAINT ")):
             raise unsupported(f"ALTER TABLE ... {form.sql[action[0].start : action[-1].end]}")
     if form.restarts_sequence and len(actions) > 1:
         raise unsupported("RESTART together with other changes", "Use two statements.")
@@ -103,8 +127,13 @@ def _check_column_action(form: Form, column: str, action: Sequence[Token]) -> No
     if _outline(action[1:2]) == "DEFAULT ":
         form.default_columns.add(column)
     declaration, *using = ([token.name for token in part] for part in _split(action, "USING"))
+    while using and using[0][0] == "(" and using[0][-1] == ")":
+        using[0] = using[0][1:-1]
     if using and using[0] != [column]:
         type_name = declaration[declaration.index("type") + 1 :]
-        if using[0] not in ([column, ":", ":", *type_name], ["cast", "(", column, "as", *type_name, ")"]):
+        casts = [[column, *via, ":", ":", *type_name] for via in ((), (":", ":", "text"))]
+        if using[0] not in (*casts, ["cast", "(", column, "as", *type_name, ")"]):
             raise unsupported("USING with more than a cast to the new type", "Add a column and fill it with UPDATE.")
+        if using[0] == casts[1]:
+            form.text_cast_columns.add(column)
         form.cast_columns.add(column)

@@ -3,21 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import duckdb
 
+from aurora_mysql.catalog.model import CatalogDelta, Table
+from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.postgresql.ddl.changes import TableChange
 from aurora_mysql.postgresql.ddl.databases import CreateDatabase, DropDatabase
-from aurora_mysql.postgresql.ddl.execution import run_mysql, send_notice
+from aurora_mysql.postgresql.ddl.execution import run_mysql
 from aurora_mysql.postgresql.ddl.forms import Form, check_form
+from aurora_mysql.postgresql.ddl.objects import ObjectChanges
 from aurora_mysql.postgresql.ddl.trial import Trial, try_statement
 from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.lexer import quote_name
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.sequences import get_counters
 from aurora_mysql.postgresql.statement import Outcome, Plan, Session, Statement
+from aurora_mysql.postgresql.write.postponed import refuse_postponed
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.ddl.plan import DdlRun
@@ -42,51 +48,119 @@ class _ChangeTables:
         if not session.ctx.database:
             raise unsupported("a table in the maintenance database", "Create a database and connect to it.")
         while not session.ctx.kill_query:
+            await session.follow_draft()
             async with session.database.hold(session.ctx) as schema:
-                trial = await try_statement(session, self.form.sql)
+                trial = await try_statement(session, schema, self.form.sql, may_rename=self.form.may_rename)
             try:
-                await self._apply(session, schema, trial)
+                await _Application(session, self.form, schema, trial).run()
             except StalePlanError:
-                continue  # another session has altered one of the tables since the trial
-            _send_notices(session, trial)
-            return Outcome(trial.response.tag)
+                continue  # one of the tables has changed since the trial
+            for notice in trial.response.notices:
+                session.client.send(encode_notice(b"N", notice))
+            return await self._fill_table(session, trial) or Outcome(trial.response.tag)
         raise mysql_error(1317)
 
-    async def _apply(self, session: Session, schema: MirrorSchema, trial: Trial) -> None:
-        ctx, before = session.ctx, trial.before
+    async def _fill_table(self, session: Session, trial: Trial) -> Outcome | None:
+        created = [table for oid, table in trial.after.items() if oid not in trial.before]
+        if not self.form.query or not created:
+            return None
+        name = f"{quote_name(created[0].schema)}.{quote_name(created[0].name)}"
+        outcome = await session.execute(await session.analyse(f"INSERT INTO {name} {self.form.query}"), (), ())
+        return Outcome(f"SELECT {outcome.tag.rpartition(' ')[2]}")
+
+
+class _Application:
+    """Makes the changes of one trial in the engine. Several commits, or those of a transaction, go to a draft."""
+
+    def __init__(self, session: Session, form: Form, schema: MirrorSchema, trial: Trial) -> None:
+        self._session, self._ctx, self._engine = session, session.ctx, session.executor.engine
+        self._form, self._trial, before = form, trial, trial.before
         changed = [
             new
             for new in trial.after.values()
-            if new != before.get(new.oid) or self.form.restarts_sequence or new.name == self.form.table_name
-        ]
+            if new != before.get(new.oid) or new.name == form.table_name
+            or (form.restarts_sequence and any(column.sequence_oid in trial.locked for column in new.columns))
+        ]  # fmt: skip
         # CASCADE drops the foreign keys of other tables, and that must happen before their parent changes.
         changed.sort(key=lambda new: new.oid in before and new.indexes != before[new.oid].indexes)
-        changes = [TableChange(session, schema, self.form, before.get(new.oid), new) for new in changed]
-        dropped = [schema.relations[oid].source.name for oid in before if oid not in trial.after]
+        self._changes = [TableChange(session, schema, form, before.get(new.oid), new) for new in changed]
+        sources = [schema.relations[oid].source for oid in before if oid not in trial.after]
+        self._dropped = [source for source in sources if isinstance(source, Table)]
+        self._altered = [change.table for change in self._changes if not change.is_new]
+        counters = get_counters(self._engine)
+        self._objects = ObjectChanges(self._ctx.database, schema, trial, counters, restarts=form.restarts_sequence)
+
+    async def run(self) -> None:
+        session, ctx = self._session, self._ctx
         # Nothing may be locked or changed before all privileges are known to be there.
-        needs = [(_choose_privilege(session, trial, change), ctx.database, change.table.name) for change in changes]
-        engine = session.executor.services.engine
-        privileges.check(engine.catalog, ctx, [*needs, *(("DROP", ctx.database, name) for name in dropped)])
-        locked = [*(change.table.name for change in changes if not change.is_new), *dropped]
-        async with engine.with_table_exclusive(ctx, [schema.catalog.tables[ctx.database, name] for name in locked]):
-            for change, (privilege, _, _) in zip(changes, needs, strict=True):
+        steps = [(change, *self._choose_statements(change)) for change in self._changes]
+        needs = [(privilege, ctx.database, change.table.name) for change, privilege, _ in steps]
+        needs += [("DROP", ctx.database, table.name) for table in self._dropped]
+        needs += [(privilege, ctx.database, "") for privilege in self._objects.list_privileges()]
+        privileges.check(self._engine.catalog, ctx, needs)
+        commit_count = sum(len(statements) for _, _, statements in steps) + bool(self._dropped) + bool(self._objects)
+        if commit_count > 1 or self._form.query or (commit_count and not session.is_only_statement):
+            await self._prepare_draft(await session.enter_draft(self._trial.response.tag))
+        async with self._engine.with_table_exclusive(ctx, [*self._altered, *self._dropped]):
+            for change, privilege, statements in steps:
                 if change.forbidden_rows and not change.is_new:
                     await _check_rows(session, change)
-                for sql in change.write_index_statements() if privilege == "INDEX" else [change.write_statement()]:
-                    await run_mysql(session, sql)
-            if dropped:
-                await run_mysql(session, f"DROP TABLE {', '.join(map(backtick, dropped))}")
+                if privilege == "TRIGGER":
+                    await self._commit(
+                        CatalogDelta(tables={(ctx.database, change.table.name): change.amend(change.table)})
+                    )
+                for sql in filter(None, statements):
+                    await self._run_amended(sql, change)
+            if self._dropped:
+                await run_mysql(session, f"DROP TABLE {', '.join(backtick(table.name) for table in self._dropped)}")
+            if self._objects:
+                await self._commit(self._objects.add_to(CatalogDelta(), self._engine.catalog_of(ctx)))
 
+    def _choose_statements(self, change: TableChange) -> tuple[str, list[str]]:
+        """Return the privilege and MySQL's statements for a change. That of a trigger has an empty one."""
+        trial, table = self._trial, change.table
+        if change.is_new:
+            return "CREATE", [change.write_statement()]
+        if trial.response.tag.endswith(" TRIGGER"):
+            return "TRIGGER", [""]
+        # MySQL lets an account change indexes with either ALTER or INDEX.
+        may_alter = "ALTER" in Visibility(self._engine.catalog, self._ctx).privileges_on(table.database, table.name)
+        if trial.response.tag in ("CREATE INDEX", "DROP INDEX") and not may_alter:
+            keeps_constraints = all(
+                new.constraints == trial.before[oid].constraints for oid, new in trial.after.items()
+            )
+            if keeps_constraints and (statements := change.write_index_statements()):
+                return "INDEX", statements
+        return "ALTER", [change.write_statement()]
 
-def _choose_privilege(session: Session, trial: Trial, change: TableChange) -> str:
-    """Return the privilege for a change. MySQL lets an account change indexes with either ALTER or INDEX."""
-    if change.is_new:
-        return "CREATE"
-    visibility = Visibility(session.executor.services.engine.catalog, session.ctx)
-    may_alter = "ALTER" in visibility.privileges_on(change.table.database, change.table.name)
-    keeps_constraints = all(new.constraints == trial.before[oid].constraints for oid, new in trial.after.items())
-    is_index_statement = trial.response.tag in ("CREATE INDEX", "DROP INDEX")
-    return "INDEX" if is_index_statement and keeps_constraints and not may_alter else "ALTER"
+    async def _prepare_draft(self, draft: SchemaDraft) -> None:
+        """Have the tables that the change reads or redefines store the transaction's rows."""
+        tables = list(self._altered)
+        for change in [change for change in self._changes if not change.is_new]:
+            tables += change.new_parents
+            if change.renames:
+                tables += [
+                    child for child, _ in draft.catalog.referencing.get((self._ctx.database, change.table.name), ())
+                ]
+        refuse_postponed(self._ctx, [*self._altered, *self._dropped], self._trial.response.tag)
+        if await draft.copy_written(tables):
+            raise StalePlanError
+
+    async def _run_amended(self, sql: str, change: TableChange) -> None:
+        def amend(delta: CatalogDelta) -> CatalogDelta:
+            table = delta.tables[key := (self._ctx.database, change.new_name)]
+            assert table is not None
+            return replace(delta, tables={**delta.tables, key: change.amend(table)})
+
+        self._ctx.amend_delta = amend
+        try:
+            await run_mysql(self._session, sql)
+        finally:
+            self._ctx.amend_delta = None
+
+    async def _commit(self, delta: CatalogDelta) -> None:
+        """Commit a change that MySQL's clients and replicas don't see."""
+        await DdlRun(self._ctx, self._engine, self._session.executor.services, self._ctx.database).commit(delta)
 
 
 async def _check_rows(session: Session, change: TableChange) -> None:
@@ -98,13 +172,3 @@ async def _check_rows(session: Session, change: TableChange) -> None:
     services = session.executor.services
     await services.engine.apply_queue.wait(services.engine.visible_lsn)
     await run_on_column_store(DdlRun(session.ctx, services.engine, services, session.ctx.database), check)
-
-
-def _send_notices(session: Session, trial: Trial) -> None:
-    for notice in trial.response.notices:
-        session.client.send(encode_notice(b"N", notice))
-    # Django adds all its foreign keys as deferrable ones. An earlier check can reject more, but never accepts more.
-    for table in trial.after.values():
-        for key in table.constraints:
-            if key.is_deferrable:
-                send_notice(session, f'foreign key "{key.name}" is created as NOT DEFERRABLE', "WARNING", "01000")

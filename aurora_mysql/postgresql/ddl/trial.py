@@ -2,22 +2,34 @@
 
 from __future__ import annotations
 
-from contextlib import closing
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from importlib.resources import files
 from typing import Any
 
+from aurora_mysql.catalog.model import View
 from aurora_mysql.postgresql.errors import unsupported
-from aurora_mysql.postgresql.lexer import quote_name
+from aurora_mysql.postgresql.lexer import quote_literal, quote_name
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Response
+from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.mirror.template import fetch_objects
-from aurora_mysql.postgresql.mirror.updates import LOCK_TIMEOUT
 from aurora_mysql.postgresql.statement import Session
 
 _DESCRIBE = files(__package__).joinpath("describe.sql").read_text()
-_CLIENT_SETTINGS = ("TimeZone", "DateStyle", "search_path", "client_min_messages")
+_DESCRIBE_OBJECTS = files(__package__).joinpath("describe_objects.sql").read_text()
+#: Definitions are stored with qualified names, and their constants must mean the same in every session.
+_CANONICAL_SETTINGS = "SET LOCAL search_path = ''; SET LOCAL IntervalStyle = postgres"
+_CLIENT_SETTINGS = (
+    "TimeZone",
+    "DateStyle",
+    "IntervalStyle",
+    "search_path",
+    "check_function_bodies",
+    "client_min_messages",
+)
 #: The account's other sessions may be waiting for the trial to end.
-_LIMITS = {"lock_timeout": LOCK_TIMEOUT, "statement_timeout": "30s", "jit": "off"}
+_LIMITS = {"statement_timeout": "30s"}
 
 
 @dataclass
@@ -27,19 +39,28 @@ class PgColumn:
     number: int
     name: str
     type_name: str
+    base_name: str
     is_nullable: bool
+    has_c_collation: bool
     expression: str | None
     is_generated: bool
     has_constant_default: bool | None
     identity: str | None
     sequence_name: str | None
+    sequence_oid: int | None
+    start: int | None
     comment: str
     value: str | None = field(default=None, compare=False)
 
 
 @dataclass
 class PgIndex:
-    """An index. A change of a column's type gives its indexes and constraints new ids, so ids are not compared."""
+    """An index. A change of a column's type gives its indexes and constraints new ids, so ids are not compared.
+
+    Attributes:
+        columns: 0 stands for an expression. `keys` has the text of each column or expression.
+        definition: the text for `Index.postgresql`.
+    """
 
     oid: int = field(compare=False)
     name: str
@@ -50,6 +71,11 @@ class PgIndex:
     descending: list[bool]
     operator_class: str | None
     comment: str
+    definition: str
+    is_searchable: bool
+    predicate: str | None
+    keys: list[str] = field(compare=False)
+    expression_columns: list[int]
 
 
 @dataclass
@@ -64,53 +90,122 @@ class PgConstraint:
     parent_columns: list[int]
     on_delete: str
     on_update: str
-    is_deferrable: bool
+    deferral: str
+
+
+@dataclass
+class PgTrigger:
+    name: str
+    definition: str
+
+
+@dataclass
+class PgObject:
+    """Has the fields of `PostgresqlObject`. `sequence` is the increment, minimum, maximum, cycle and start."""
+
+    oid: int
+    kind: str
+    identity: str
+    schema: str
+    name: str
+    labels: list[str]
+    sequence: list[int] | None
+    statements: list[str]
 
 
 @dataclass
 class PgTable:
     oid: int
     name: str
+    schema: str
     comment: str = ""
     columns: list[PgColumn] = field(default_factory=list)
     indexes: list[PgIndex] = field(default_factory=list)
     constraints: list[PgConstraint] = field(default_factory=list)
+    triggers: list[PgTrigger] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
 class Trial:
+    """What a statement has done. `positions` has the value of each sequence among the `locked` relations."""
+
     response: Response
+    locked: list[int]
     before: dict[int, PgTable]
     after: dict[int, PgTable]
+    objects_before: dict[int, PgObject]
+    objects_after: dict[int, PgObject]
+    positions: dict[int, int]
 
 
-async def try_statement(session: Session, sql: str) -> Trial:
-    """Raise PostgreSQL's error for an invalid statement, and 0A000 if the result has a feature that MySQL lacks."""
-    settings = {name: session.settings[name] for name in _CLIENT_SETTINGS if name in session.settings}
+@asynccontextmanager
+async def open_trial(session: Session) -> AsyncIterator[MirrorConnection]:
+    """Return a connection in a transaction that is never committed. The caller holds the session's database."""
+    settings = {name: session.settings[name] for name in _CLIENT_SETTINGS} | _LIMITS
+    calls = (f"pg_catalog.set_config('{name}', {quote_literal(value)}, true)" for name, value in settings.items())
     # The session's own connection may be in a transaction with an old snapshot of the catalog.
-    with closing(await session.database.connect(settings | _LIMITS)) as connection:
+    async with session.database.owner.use() as connection:
         session.ctx.on_kill.append(connection.cancel)
         try:
-            await connection.run_script("BEGIN")
-            response = await connection.query(sql)
-            ((locked,),) = (await connection.query("SELECT mirror_locked_relations()")).decode_rows()
-            after = await _describe_tables(connection, str(locked))
-            for table in after.values():
-                await _compute_values(connection, table.columns)
-            await connection.run_script("ROLLBACK; BEGIN")
-            return Trial(response, await _describe_tables(connection, str(locked)), after)
+            await connection.run_script(f"BEGIN; SELECT {', '.join(calls)}")
+            yield connection
+            await connection.run_script("ROLLBACK")
         finally:
             session.ctx.on_kill.remove(connection.cancel)
 
 
+async def try_statement(session: Session, schema: MirrorSchema, sql: str, *, may_rename: bool) -> Trial:
+    """Raise PostgreSQL's error for an invalid statement, and 0A000 if the result has a feature that MySQL lacks.
+
+    A statement that `may_rename` an object changes the definitions of tables that it doesn't lock.
+    """
+    mysql_views = _format_oids(oid for oid, one in schema.relations.items() if isinstance(one.source, View))
+    async with open_trial(session) as connection:
+        response = await connection.query(sql)
+        await connection.run_script(_CANONICAL_SETTINGS)
+        rows = (await connection.query("SELECT unnest(mirror_locked_relations())")).decode_rows()
+        locked = [int(str(oid)) for (oid,) in rows]
+        oids = _format_oids([*locked, *(schema.relations if may_rename else ())])
+        after, objects = await _describe_tables(connection, oids), await _describe_objects(connection, mysql_views)
+        for table in after.values():
+            await _compute_values(connection, table)
+        sequences = [one for one in objects.values() if one.sequence and one.oid in locked]
+        positions = {
+            one.oid: int(await _select(connection, f"last_value FROM {one.identity}") or 0) for one in sequences
+        }
+        views = await _describe_mysql_views(connection, mysql_views, oids)
+        await connection.run_script(f"ROLLBACK; BEGIN; {_CANONICAL_SETTINGS}")
+        if await _describe_mysql_views(connection, mysql_views, oids) != views:
+            raise unsupported("changing a view of the MySQL endpoint")
+        before = await _describe_tables(connection, oids)
+        return Trial(
+            response, locked, before, after, await _describe_objects(connection, mysql_views), objects, positions
+        )
+
+
+def _format_oids(oids: Iterable[int]) -> str:
+    return f"{{{','.join(map(str, oids))}}}"
+
+
 async def _describe_tables(connection: MirrorConnection, oids: str) -> dict[int, PgTable]:
-    await connection.run_script("SET LOCAL search_path = public")
-    tables = {}
+    tables, parts = {}, {"columns": PgColumn, "indexes": PgIndex, "constraints": PgConstraint, "triggers": PgTrigger}
     for row in map(_check_supported, await fetch_objects(connection, _DESCRIBE, oids)):
-        for part, build in (("columns", PgColumn), ("indexes", PgIndex), ("constraints", PgConstraint)):
+        for part, build in parts.items():
             row[part] = [build(**_check_supported(item)) for item in row[part]]
         tables[row["oid"]] = PgTable(**row)
     return tables
+
+
+async def _describe_objects(connection: MirrorConnection, mysql_views: str) -> dict[int, PgObject]:
+    rows = await fetch_objects(connection, _DESCRIBE_OBJECTS, mysql_views)
+    return {row["oid"]: PgObject(**_check_supported(row)) for row in rows}
+
+
+async def _describe_mysql_views(connection: MirrorConnection, views: str, oids: str) -> object:
+    """Return a value that changes whenever one of the `views` among `oids` does."""
+    sql = """SELECT oid::regclass, pg_get_viewdef(oid), relhastriggers, obj_description(oid, 'pg_class') FROM pg_class
+        WHERE oid = ANY ($1::oid[]) AND oid = ANY ($2::oid[]) ORDER BY oid"""
+    return None if views == "{}" else (await connection.query(sql, [views, oids])).data_rows
 
 
 def _check_supported(description: dict[str, Any]) -> dict[str, Any]:
@@ -119,14 +214,18 @@ def _check_supported(description: dict[str, Any]) -> dict[str, Any]:
     return description
 
 
-async def _compute_values(connection: MirrorConnection, columns: list[PgColumn]) -> None:
-    for column in columns:
+async def _compute_values(connection: MirrorConnection, table: PgTable) -> None:
+    for column in table.columns:
         if column.identity:
-            sql = f"last_value FROM {quote_name(str(column.sequence_name))}"
+            sequence = f"{quote_name(table.schema)}.{quote_name(str(column.sequence_name))}"
+            column.value = await _select(connection, f"last_value FROM {sequence}")
         elif column.has_constant_default:
             # An explicit cast would truncate a string that is too long.
-            sql = f"({column.expression})::{'text' if column.type_name.startswith('char') else column.type_name}"
-            sql += " AT TIME ZONE 'UTC'" if column.type_name.endswith("with time zone") else ""
-        else:
-            continue
-        ((column.value,),) = (await connection.query(f"SELECT {sql}")).decode_rows()
+            is_string = column.base_name.startswith("char") and not column.base_name.endswith("]")
+            sql = f"({column.expression})::{'text' if is_string else column.type_name}"
+            has_zone = column.base_name.startswith("timestamp") and column.base_name.endswith("with time zone")
+            column.value = await _select(connection, sql + (" AT TIME ZONE 'UTC'" if has_zone else ""))
+
+
+async def _select(connection: MirrorConnection, sql: str) -> str | None:
+    return (await connection.query(f"SELECT {sql}")).decode_rows()[0][0]

@@ -1,43 +1,63 @@
-"""The built-in types, functions and operators that query trees refer to by object id."""
+"""The types, functions and operators that query trees refer to by object id."""
 
 from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Mapping
-from typing import NamedTuple
+from collections import ChainMap
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple, cast
 
 from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.lexer import quote_name
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 
 _QUERY = """
-SELECT (SELECT json_agg(json_build_array(oid::int8, format('%s."%s"', typnamespace::regnamespace, typname),
+WITH RECURSIVE bases (oid, base) AS (
+    SELECT oid, typbasetype FROM pg_catalog.pg_type WHERE typtype = 'd'
+    UNION ALL SELECT b.oid, typbasetype FROM bases b JOIN pg_catalog.pg_type t ON t.oid = base AND typtype = 'd')
+SELECT (SELECT json_agg(json_build_array(
+            oid::int8, format('%s."%s"', typnamespace::regnamespace, replace(typname, '"', '""')),
             format_type(oid, NULL), CASE WHEN typlen < 0 THEN typelem::int8 ELSE 0 END,
-            typarray::int8, typcollation <> 0))
-        FROM pg_catalog.pg_type WHERE oid < 16384),
-       (SELECT json_agg(json_build_array(oid::int8, proname, provolatile = 'v'))
-        FROM pg_catalog.pg_proc WHERE pronamespace = 'pg_catalog'::regnamespace),
-       (SELECT json_agg(json_build_array(oid::int8, oprname)) FROM pg_catalog.pg_operator)
+            typarray::int8, typcollation <> 0,
+            coalesce((SELECT base FROM bases WHERE oid = t.oid AND base NOT IN (SELECT oid FROM bases)), oid)::int8,
+            CASE typtype WHEN 'e'
+                THEN ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = t.oid ORDER BY enumsortorder) END))
+        FROM pg_catalog.pg_type t WHERE {types}),
+       (SELECT json_agg(json_build_array(oid::int8, {prefix}, proname, provolatile = 'v'))
+        FROM pg_catalog.pg_proc, LATERAL (SELECT pronamespace) n (schema) WHERE {others}),
+       (SELECT json_agg(json_build_array(oid::int8, {prefix} || oprname))
+        FROM pg_catalog.pg_operator, LATERAL (SELECT oprnamespace) n (schema) WHERE {others})
 """
+_BUILTIN_QUERY = _QUERY.format(types="oid < 16384", prefix="''", others="schema = 'pg_catalog'::regnamespace")
+_USER_QUERY = _QUERY.format(
+    types="mirror_is_user_schema(typnamespace) AND typrelid = 0",
+    prefix="schema::regnamespace || '.'",
+    others="mirror_is_user_schema(schema)",
+)
 
 
 class Type(NamedTuple):
-    """A type. A cast to `sql` implies no modifier; `name` is for messages. `element_oid` is 0 except for arrays."""
+    """A type. A cast to `sql` implies no modifier; `name` is for messages. `element_oid` is 0 except for arrays.
+
+    `base_oid` is the type's own id unless it is a domain, and `labels` is None unless it is an enum.
+    """
 
     sql: str
     name: str
     element_oid: int
     array_oid: int
     is_collatable: bool
+    base_oid: int
+    labels: Sequence[str] | None
 
 
 class Function(NamedTuple):
-    name: str
-    is_volatile: bool
+    """A function. Unless it is built in, its `name` begins with its schema, as that of an operator does."""
 
-    @property
-    def sql(self) -> str:
-        return f'pg_catalog."{self.name}"'
+    name: str
+    sql: str
+    is_volatile: bool
 
 
 class Builtins(NamedTuple):
@@ -47,7 +67,7 @@ class Builtins(NamedTuple):
 
     def get_type(self, oid: int) -> Type:
         if oid not in self.types:
-            raise unsupported("a whole-row value", "List the columns that you need.")
+            raise unsupported("a value with the row type of a table", "List the columns that you need.")
         return self.types[oid]
 
     def get_function(self, oid: int) -> Function:
@@ -59,19 +79,35 @@ class Builtins(NamedTuple):
 _BY_VERSION: dict[str, Builtins] = {}
 
 
-async def load_builtins(mirror: MirrorConnection) -> Builtins:
-    """Return the built-in objects, which are read once for each version of PostgreSQL."""
+async def load_builtins(mirror: MirrorConnection, added: Builtins | None) -> Builtins:
+    """Return the built-in objects, which are read once for each version of PostgreSQL, and those in `added`."""
     version = mirror.parameters["server_version"]
     if version not in _BY_VERSION:
-        (row,) = (await mirror.query(_QUERY)).decode_rows()
+        (row,) = (await mirror.query(_BUILTIN_QUERY)).decode_rows()
         _BY_VERSION[version] = await asyncio.to_thread(_decode, row)
-    return _BY_VERSION[version]
+    if added is None:
+        return _BY_VERSION[version]
+    parts: list[Any] = [ChainMap(*pair) for pair in cast(Any, zip(_BY_VERSION[version], added, strict=True))]
+    return Builtins(*parts)
+
+
+async def load_user_objects(mirror: MirrorConnection) -> Builtins:
+    """Return the objects of a database that its users and their extensions have defined."""
+    return _decode((await mirror.query(_USER_QUERY)).decode_rows()[0])
 
 
 def _decode(row: list[str | None]) -> Builtins:
-    types, functions, operators = (json.loads(str(text)) for text in row)
+    types, functions, operators = (json.loads(text or "[]") for text in row)
     return Builtins(
         {oid: Type(*fields) for oid, *fields in types},
-        {oid: Function(*fields) for oid, *fields in functions},
+        {
+            oid: Function(prefix + name, (prefix or "pg_catalog.") + quote_name(name), is_volatile)
+            for oid, prefix, name, is_volatile in functions
+        },
         dict(operators),
     )
+
+
+def qualify_operator(name: str) -> str:
+    """Return the SQL for one of `Builtins.operators`."""
+    return f" OPERATOR({name if '.' in name else f'pg_catalog.{name}'}) "

@@ -17,6 +17,7 @@ from pathlib import Path
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.messages import HEADER, Field, Reader
+from aurora_mysql.postgresql.mirror.callbacks import REQUEST_SQLSTATE, Handler, ReplyFile, refuse_call
 
 log = logging.getLogger(__name__)
 
@@ -31,6 +32,7 @@ _MAX_UNANSWERED = 32
 _MAX_CANCELLERS = 8
 _BEGIN = messages.encode_query("BEGIN")
 _SAVEPOINT = messages.encode_query("SAVEPOINT request")
+_REFUSE_TABLES = messages.encode_query("SELECT pg_catalog.mirror_refuse_tables()")
 _RELEASE = messages.encode_query("RELEASE request")
 _UNDO = messages.encode_query("ROLLBACK TO request; RELEASE request")
 _PRINT_TREES = messages.encode_query(
@@ -59,8 +61,8 @@ class Response:
         return [[None if value is None else value.decode() for value in row] for row in self.decode_values()]
 
 
-#: An exchange yields the socket that it has to wait for.
-_Exchange = Generator[socket.socket, None, Response]
+#: An exchange yields the socket that it has to wait for, or a request of the mirror that must be answered.
+_Exchange = Generator[socket.socket | str, None, Response]
 
 
 class MirrorConnection:
@@ -82,6 +84,11 @@ class MirrorConnection:
         #: The connections of cancel requests. The mirror closes each one after it has signalled the backend.
         self._cancellers: list[socket.socket] = []
         self.is_guarded = self.in_transaction = self._may_hold_locks = False
+        #: Set while guarded requests may call users' functions, which must not use tables.
+        self.checks_functions = False
+        self.on_call: Handler = refuse_call
+        self._loop = asyncio.get_running_loop()
+        self._replies: ReplyFile | None = None
         #: The settings that PostgreSQL reports by itself, such as TimeZone and server_version.
         self.parameters: dict[str, str] = {}
 
@@ -101,6 +108,8 @@ class MirrorConnection:
     def close(self) -> None:
         for own in (self._socket, *self._cancellers):
             own.close()
+        if self._replies is not None:
+            self._replies.close()
 
     def cancel(self) -> None:
         """Interrupt the running request, if there is one. No later request is affected."""
@@ -134,6 +143,9 @@ class MirrorConnection:
                     awaited = next(exchange)
                 except StopIteration as done:
                     return _check(done.value)
+                if isinstance(awaited, str):
+                    asyncio.run_coroutine_threadsafe(self._answer(awaited), self._loop).result()
+                    continue
                 poller = select.poll()
                 poller.register(awaited, select.POLLIN | (select.POLLOUT if self._has_output_for(awaited) else 0))
                 poller.poll(1000)
@@ -176,12 +188,21 @@ class MirrorConnection:
                     awaited = next(exchange)
                 except StopIteration as done:
                     return _check(done.value)
-                await self._wait_for_socket(awaited)
+                await (self._answer(awaited) if isinstance(awaited, str) else self._wait_for_socket(awaited))
         except asyncio.CancelledError:
             self.close()  # the rest of the response would be taken for the next one
             raise
         finally:
             self._lock.release()
+
+    async def _answer(self, request: str) -> None:
+        path = self._path.with_name(f"reply.{int.from_bytes(self._cancel_key[:4])}")
+        self._replies = self._replies or ReplyFile(path)
+        try:
+            await self._replies.answer(request, self.on_call)
+        except BaseException:
+            self.close()  # the backend would wait for the reply
+            raise
 
     def _has_output_for(self, awaited: socket.socket) -> bool:
         return awaited is self._socket and bool(self._output)
@@ -230,6 +251,8 @@ class MirrorConnection:
             self._queue(_BEGIN)
         self._queue(_PRINT_TREES if is_analysis else _SAVEPOINT)
         response = yield from self._exchange(request + messages.SYNC)
+        if self.checks_functions and not is_analysis and response.error is None:
+            response.error = (yield from self._exchange(_REFUSE_TABLES)).error
         if is_analysis or response.error is not None:
             yield from self._wait_for_cancels()
             self._queue(_UNDO)
@@ -273,6 +296,8 @@ class MirrorConnection:
                 return response
             else:
                 self._handle_message(response, kind, message[HEADER.size :])
+                if kind == b"N" and response.notices[-1]["C"] == REQUEST_SQLSTATE:
+                    yield response.notices.pop()["M"]
 
     def _handle_message(self, response: Response, kind: bytes, body: bytes) -> None:
         if kind == b"C":

@@ -11,18 +11,22 @@ import itertools
 import re
 import zlib
 from collections import Counter
-from collections.abc import AsyncIterator, Hashable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Hashable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, closing
+from functools import partial
 
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Column, Table, View
+from aurora_mysql.catalog.postgresql import PostgresqlObject
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name, tokenize
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.postgresql.mirror.definitions import define_relations
-from aurora_mysql.postgresql.mirror.names import hash_name, truncate_name
+from aurora_mysql.postgresql.mirror.names import PUBLIC, hash_name, truncate_name
 from aurora_mysql.postgresql.mirror.process import SUPERUSER, MirrorProcess
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.mirror.spare_connection import SpareConnection
 from aurora_mysql.postgresql.mirror.template import TEMPLATE, Template, prepare_template
-from aurora_mysql.postgresql.mirror.updates import LOCK_TIMEOUT, Contents
+from aurora_mysql.postgresql.mirror.updates import LOCK_TIMEOUT, Connections, Contents, select_objects
+from aurora_mysql.postgresql.sequences import get_counters
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices
@@ -34,26 +38,42 @@ from aurora_mysql.sql.show.view_columns import view_columns
 
 MAINTENANCE_DATABASE = "postgres"
 MAX_UNUSED_DATABASES = 8
-_SCHEMAS = ("public", "pg_catalog", "information_schema")
-_MAY_NAME_DATABASE = re.compile(rf'current_catalog|\."?(?:{"|".join(_SCHEMAS)})"?\.', re.IGNORECASE)
+_DDL_PRIVILEGES = frozenset(("CREATE", "ALTER", "INDEX", "CREATE VIEW", "CREATE ROUTINE"))
+_SCHEMAS = (PUBLIC, "pg_catalog", "information_schema")
+_MAY_NAME_DATABASE = re.compile(r'current_catalog|[\w"]\.(?:"[^"]+"|\w+)\.', re.IGNORECASE)
 _ADMIN_SETTINGS = {"lock_timeout": LOCK_TIMEOUT, "client_min_messages": "error", "search_path": "", "jit": "off"}
+_OWNER_SETTINGS = {**_ADMIN_SETTINGS, "check_function_bodies": "off", "statement_timeout": "60s"}
 
 
 class MirrorDatabase:
-    """One database of the mirror, which the sessions of one account share."""
+    """One database of the mirror, which the sessions of one account share.
+
+    A private one belongs to one transaction at a time, and shows its uncommitted schema changes.
+    """
 
     def __init__(
-        self, process: MirrorProcess, services: InstanceServices, template: Template, name: str, ctx: SessionContext
+        self,
+        process: MirrorProcess,
+        services: InstanceServices,
+        template: Template,
+        name: str,
+        ctx: SessionContext,
+        *,
+        is_private: bool,
     ) -> None:
         self._process, self._services, self._template = process, services, template
         self._database = ctx.database
         self._shown_name = ctx.database or MAINTENANCE_DATABASE
-        self._contents = Contents()
+        self._is_private, self._contents = is_private, Contents()
+        self._schemas: Collection[str] = _SCHEMAS
         self._schema: MirrorSchema | None = None
         self._access_script = ""
         self._loaded_facts: set[str] = set()
         self.name, self.role = name, _name_role(ctx.user.user)
         self._lock = asyncio.Lock()
+        self._superuser = SpareConnection(partial(process.connect, name, SUPERUSER, _ADMIN_SETTINGS))
+        #: A connection with the account's role, for the session that holds this database.
+        self.owner = SpareConnection(partial(process.connect, name, self.role, _OWNER_SETTINGS))
         self.session_count = 0
 
     def release(self) -> None:
@@ -64,7 +84,7 @@ class MirrorDatabase:
 
     async def refresh(self, ctx: SessionContext) -> MirrorSchema:
         """Update the database if the catalog has changed."""
-        if self._schema is not None and self._schema.catalog is self._services.engine.catalog:
+        if self._schema is not None and self._schema.catalog is self._get_catalog(ctx):
             return self._schema
         async with self.hold(ctx) as schema:
             return schema
@@ -73,10 +93,17 @@ class MirrorDatabase:
     async def hold(self, ctx: SessionContext) -> AsyncIterator[MirrorSchema]:
         """Refresh the database, and keep other sessions from changing it during the block."""
         async with self._lock:
-            catalog = self._services.engine.catalog
+            catalog = self._get_catalog(ctx)
             if self._schema is None or self._schema.catalog is not catalog:
                 self._schema = await self._update(catalog, ctx)
             yield self._schema
+
+    def _get_catalog(self, ctx: SessionContext) -> Catalog:
+        return self._services.engine.catalog_of(ctx) if self._is_private else self._services.engine.catalog
+
+    @property
+    def sequences(self) -> Mapping[int, Table | PostgresqlObject]:
+        return {} if self._schema is None else self._schema.sequences
 
     def rewrite(self, sql: str) -> str:
         """Replace CURRENT_CATALOG and remove the database from qualified names: both would mean the mirror's name."""
@@ -90,9 +117,12 @@ class MirrorDatabase:
             if token.keyword == "CURRENT_CATALOG":
                 parts += [sql[offset : token.start], '"current_catalog"()']
                 offset = token.end
-            elif token.name == self._shown_name and following[::2] == [".", "."] and following[1] in _SCHEMAS:
+            elif token.name == self._shown_name and following[::2] == [".", "."] and following[1] in self._schemas:
                 parts += [sql[offset : token.start], " " * (tokens[position + 1].end - token.start)]
                 offset = tokens[position + 1].end
+            elif token.text.startswith("'") and following == [":", ":", "regclass"] and token.text.count(".") > 1:
+                parts += [sql[offset : token.end], "::text"]  # the mirror replaces only this cast
+                offset = token.end
         return "".join([*parts, sql[offset:]])
 
     def check_query(self, tree: Node, schema: MirrorSchema) -> bool:
@@ -106,12 +136,9 @@ class MirrorDatabase:
             facts = set(self._describe_facts(schema, Visibility(schema.catalog, ctx)))
             if changed := facts - self._loaded_facts:
                 self._loaded_facts = set()
-                with await self._connect_as_superuser() as connection:
+                async with self._superuser.use() as connection:
                     await connection.run_script(";".join(changed))
             self._loaded_facts = facts
-
-    async def _connect_as_superuser(self) -> closing[MirrorConnection]:
-        return closing(await self._process.connect(self.name, SUPERUSER, _ADMIN_SETTINGS))
 
     async def _update(self, catalog: Catalog, ctx: SessionContext) -> MirrorSchema:
         visibility = Visibility(catalog, ctx)
@@ -123,17 +150,21 @@ class MirrorDatabase:
             if key[0] == self._database and visibility.can_see_table(*key):
                 sources.append((view, view_columns(view, ctx, self._services)))
                 await asyncio.sleep(0)  # planning a view takes milliseconds
+        schemas = {one.name for key, one in catalog.objects.items() if key[:2] == (self._database, "SCHEMA")}
         definitions = await asyncio.to_thread(
-            define_relations, sources, visibility, self.role, self._contents.definitions
+            define_relations, sources, visibility, self.role, self._contents.definitions, schemas
         )
+        objects, self._schemas = select_objects(catalog, self._database, definitions), {*_SCHEMAS, *schemas}
         script = ";".join(self._describe_access(catalog, visibility))
-        if script != self._access_script or not self._contents.matches(definitions):
+        if script != self._access_script or not self._contents.matches(definitions, objects):
             self._access_script, self._loaded_facts = "", set()
-            with await self._connect_as_superuser() as connection:
-                await connection.run_script(script)
-                await self._contents.update(connection, definitions)
+            async with self._superuser.use() as superuser, self.owner.use() as owner:
+                await superuser.run_script(f"ALTER DATABASE {self.name} OWNER TO {quote_name(self.role)}")
+                await self._contents.update(Connections(owner, superuser), definitions, objects)
+                await superuser.run_script(script)
             self._access_script = script
-        return await asyncio.to_thread(self._contents.build_schema, catalog, definitions, self._template.last_oid)
+        build = self._contents.build_schema
+        return await asyncio.to_thread(build, catalog, definitions, objects.values(), self._template.last_oid)
 
     def _describe_access(self, catalog: Catalog, visibility: Visibility) -> Iterator[str]:
         """Yield the statements that list the visible databases, and allow DDL if the account may run any."""
@@ -146,7 +177,7 @@ class MirrorDatabase:
             can_connect = name not in catalog.databases or visibility.can_use(name)
             yield f"INSERT INTO mirror_databases VALUES ({oid}, {quote_literal(name)}, {is_current}, {can_connect})"
         levels = {"", *(table for _, _, database, table in catalog.grants if database == self._database)}
-        has_ddl = any(visibility.privileges_on(self._database, t) & {"CREATE", "ALTER", "INDEX"} for t in levels)
+        has_ddl = any(visibility.privileges_on(self._database, t) & _DDL_PRIVILEGES for t in levels)
         yield f"ALTER DATABASE {self.name} OWNER TO {quote_name(self.role if has_ddl else SUPERUSER)}"
 
     def _describe_facts(self, schema: MirrorSchema, visibility: Visibility) -> Iterator[str]:
@@ -164,10 +195,12 @@ class MirrorDatabase:
                 f"INSERT INTO mirror_facts VALUES ({quote_literal(subject)}, '{measure}', {value}) "
                 "ON CONFLICT (subject, measure) DO UPDATE SET value = excluded.value"
             )
-        for oid, table in schema.sequences.items():
-            last = engine.auto_increment.peek(table) - 1
+            if measure == "rows":
+                yield f"UPDATE pg_class SET reltuples = {value} WHERE oid = {subject}"
+        for oid, sequence in schema.sequences.items():
+            last, is_called = get_counters(engine).read_position(sequence)
             yield (
-                f"SELECT mirror_setval(seqrelid, least({max(last, 1)}, seqmax)::bigint, {last > 0}) "
+                f"SELECT mirror_setval(seqrelid, greatest(least({last}, seqmax), seqmin)::bigint, {is_called}) "
                 f"FROM pg_sequence WHERE seqrelid = {oid}"
             )
 
@@ -182,11 +215,11 @@ class MirrorDatabases:
         self._numbers = itertools.count(1)
         self._lock = asyncio.Lock()
 
-    async def acquire(self, ctx: SessionContext) -> MirrorDatabase:
+    async def acquire(self, ctx: SessionContext, *, is_private: bool = False) -> MirrorDatabase:
         """Return the session's database. The caller releases it."""
-        key = (ctx.user.user, ctx.user.host, frozenset(ctx.roles), ctx.database)
-        while key not in self._databases:
-            await asyncio.shield(self._create(key, ctx))  # a client that gives up must not leave half a database
+        while (key := self._choose_key(ctx, is_private)) not in self._databases:
+            # A client that gives up must not leave half a database.
+            await asyncio.shield(self._create(key, ctx, is_private))
         database = self._databases[key] = self._databases.pop(key)
         database.session_count += 1
         return database
@@ -194,13 +227,18 @@ class MirrorDatabases:
     def close(self) -> None:
         self._databases.clear()
 
-    async def _create(self, key: Hashable, ctx: SessionContext) -> None:
+    def _choose_key(self, ctx: SessionContext, is_private: bool) -> Hashable:
+        account = ctx.user.user, ctx.user.host, frozenset(ctx.roles), ctx.database
+        keys = ((account, number) for number in itertools.count(is_private))
+        return next(k for k in keys if not (is_private and k in self._databases and self._databases[k].session_count))
+
+    async def _create(self, key: Hashable, ctx: SessionContext, is_private: bool) -> None:
         async with self._lock:
             if key in self._databases:
                 return
             self._template = self._template or await prepare_template(self._process)
             name = f"mirror_{next(self._numbers)}"
-            database = MirrorDatabase(self._process, self._services, self._template, name, ctx)
+            database = MirrorDatabase(self._process, self._services, self._template, name, ctx, is_private=is_private)
             with closing(await self._process.connect(MAINTENANCE_DATABASE)) as connection:
                 await self._drop_unused(connection)
                 if not (await connection.query("SELECT FROM pg_roles WHERE rolname = $1", [database.role])).data_rows:

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
 
 import numpy as np
 
 from aurora_mysql.catalog.model import Column, Index, Table, View
+from aurora_mysql.catalog.postgresql import PostgresqlTrigger
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name
 from aurora_mysql.postgresql.mirror import names
-from aurora_mysql.postgresql.mirror.column_types import COLLATION, map_type
+from aurora_mysql.postgresql.mirror.column_types import COLLATION, get_type_name, map_type
 from aurora_mysql.postgresql.mirror.expressions import NUMBER, convert_to_postgresql
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
@@ -22,6 +23,7 @@ _NOW = r"now\(\)|CURRENT_TIMESTAMP"
 #: The ways to write the transaction's start time as a default.
 CURRENT_TIME = re.compile(r"now\(\)|transaction_timestamp\(\)|(CURRENT_TIMESTAMP|LOCALTIMESTAMP)(\(6\))?")
 UTC_TIME = re.compile(rf"timezone\('(utc|UTC)'::text, ({_NOW})\)|\(({_NOW}) AT TIME ZONE '(utc|UTC)'::text\)")
+RANDOM_UUID = re.compile(r"gen_random_uuid\(\)|uuidv4\(\)|\w+\.uuid_generate_v4\(\)")
 _MYSQL_CURRENT_TIME = re.compile(r"(?i)(CURRENT_TIMESTAMP|now)(\(\d?\))?")
 #: A MySQL expression that compares nothing, so that collations don't affect it.
 _CONCATENATION = re.compile(r"concat\((`[^`]*`|'[^']*'|_utf8mb4|[, ])*\)")
@@ -41,10 +43,11 @@ class Definition:
     Attributes:
         columns: the visible columns, by their PostgreSQL names. `positions` has their places in the source.
         statements: each is tried separately, so that one which PostgreSQL rejects omits only its own detail.
-        foreign_keys: the parent's name and the statement of each; they run when all tables exist.
+        foreign_keys: the parent's qualified name and the statement of each; they run when all tables exist.
     """
 
     source: Table | View = field(compare=False)
+    schema: str
     name: str
     columns: dict[str, Column] = field(default_factory=dict)
     positions: list[int] = field(default_factory=list)
@@ -60,7 +63,11 @@ class Definition:
 
     @property
     def qualified_name(self) -> str:
-        return f"public.{quote_name(self.name)}"
+        return self.qualify(self.name)
+
+    def qualify(self, name: str) -> str:
+        """Return the SQL for a relation in the same schema."""
+        return f"{quote_name(self.schema)}.{quote_name(name)}"
 
     def quote_columns(self, mysql_names: Sequence[str]) -> list[str]:
         """Return the PostgreSQL names of columns, or nothing if one of them is not visible."""
@@ -73,18 +80,23 @@ def define_relations(
     visibility: Visibility,
     role: str,
     previous: Mapping[str, Definition],
+    schemas: Collection[str],
 ) -> dict[str, Definition]:
-    """Return the definitions of visible tables and views, which come with all their columns, by PostgreSQL name."""
-    taken: set[str] = set()
+    """Return the definitions of visible tables and views, which come with all their columns, by qualified name."""
+    taken: dict[str, set[str]] = defaultdict(set)
     definitions = {}
     # Names that need no truncation come first, so that they are never renumbered.
     for source, columns in sorted(sources, key=lambda pair: (len(pair[0].name.encode()), pair[0].name)):
-        definitions[source.name] = definition = Definition(source, names.claim_name(source.name, taken))
+        schema, name = names.split_name(source) if isinstance(source, Table) else ("", "")
+        if schema not in schemas:
+            schema, name = names.PUBLIC, source.name
+        definitions[source.name] = definition = Definition(source, schema, names.claim_name(name, taken[schema]))
         _name_columns(definition, columns, visibility)
-    _name_indexes_and_sequences(list(definitions.values()), taken)
+    for schema, in_schema in taken.items():
+        _name_indexes_and_sequences([one for one in definitions.values() if one.schema == schema], in_schema)
     for definition in definitions.values():
         if isinstance(definition.source, Table):
-            old = previous.get(definition.name)
+            old = previous.get(definition.qualified_name)
             if old is not None and _shows_same_table(old, definition):
                 definition.statements = old.statements
             else:
@@ -93,7 +105,7 @@ def define_relations(
         else:
             definition.statements.append(_define_view(definition, definition.source, visibility))
         definition.grants += _define_privileges(definition, visibility, quote_name(role))
-    return {definition.name: definition for definition in definitions.values()}
+    return {definition.qualified_name: definition for definition in definitions.values()}
 
 
 def _shows_same_table(old: Definition, new: Definition) -> bool:
@@ -120,8 +132,9 @@ def _name_indexes_and_sequences(definitions: Sequence[Definition], taken: set[st
     indexes = [
         (definition, index, names.name_index(table, index))
         for definition, table in tables
-        for index in table.indexes
-        if index.kind == "BTREE" and not names.is_support_index(index) and definition.quote_columns(index.columns)
+        for index in (*table.indexes, *table.postgresql_indexes)
+        if index.kind == "BTREE" and not names.is_support_index(index)
+        if index.postgresql or definition.quote_columns(index.columns)
     ]
     uses = Counter([*taken, *(name for _, _, name in indexes)])
     for definition, index, name in sorted(indexes, key=lambda entry: uses[entry[2]]):
@@ -142,23 +155,31 @@ def _define_view(definition: Definition, view: View, visibility: Visibility) -> 
 
 def _define_table(definition: Definition, table: Table) -> Iterator[str]:
     target, annotations = definition.qualified_name, names.read_annotations(table)
-    plain, complete = [], []
+    # A generated column's expression may not fit, and the type may be gone if its creator couldn't see this table.
+    variants: tuple[list[str], ...] = [], [], []
     for name, column in definition.columns.items():
-        plain.append(f"{quote_name(name)} {_spell_type(column, annotations)}{'' if column.nullable else ' NOT NULL'}")
-        complete.append(plain[-1] + _define_generation(definition, column))
-    yield f"CREATE TABLE {target} ({', '.join(complete)})"
-    if complete != plain:
-        yield f"CREATE TABLE IF NOT EXISTS {target} ({', '.join(plain)})"
+        start, end, type_name = (
+            quote_name(name),
+            "" if column.nullable else " NOT NULL",
+            _spell_type(column, annotations),
+        )
+        variants[0].append(f"{start} {type_name}{end}{_define_generation(definition, column)}")
+        variants[1].append(f"{start} {type_name}{end}")
+        variants[2].append(f"{start} {map_type(column.type)}{end}")
+    for columns in dict.fromkeys(map(", ".join, variants)):
+        yield f"CREATE TABLE IF NOT EXISTS {target} ({columns})"
     if table.comment:
         yield f"COMMENT ON TABLE {target} IS {quote_literal(table.comment)}"
     for name, column in definition.columns.items():
         if column.auto_increment:
-            yield _define_sequence(definition, name, annotations.get("identity", "default"))
+            yield _define_sequence(definition, name, annotations.get("identity", "default"), names.read_start(table))
         elif default := _convert_default(column, annotations.get(f"default:{column.name}", "")):
             yield f"ALTER TABLE {target} ALTER {quote_name(name)} SET DEFAULT {default}"
         if column.comment:
             yield f"COMMENT ON COLUMN {target}.{quote_name(name)} IS {quote_literal(column.comment)}"
-    for index in table.indexes:
+    for trigger in table.postgresql_triggers:
+        yield define_trigger(trigger, trigger.events, target)
+    for index in (*table.indexes, *table.postgresql_indexes):
         if index.name in definition.index_names:
             yield from _define_index(definition, index, annotations)
     for check in table.checks:
@@ -167,10 +188,16 @@ def _define_table(definition: Definition, table: Table) -> Iterator[str]:
             yield f"ALTER TABLE {target} ADD CONSTRAINT {name} CHECK ({condition})"
 
 
+def define_trigger(trigger: PostgresqlTrigger, events: Sequence[str], target: str) -> str:
+    return (
+        f"CREATE TRIGGER {quote_name(trigger.name)} {trigger.timing} {' OR '.join(events)} ON {target} {trigger.action}"
+    )
+
+
 def _spell_type(column: Column, annotations: Mapping[str, str]) -> str:
-    usual = map_type(column.type)
+    usual, collation = get_type_name(column), ' COLLATE "C"' if f"collation:{column.name}" in annotations else ""
     synonym = "character varying" if usual == "text" else usual.replace("timestamp ", "timestamp(6) ")
-    return synonym if annotations.get(f"type:{column.name}") == synonym else usual
+    return (synonym if annotations.get(f"type:{column.name}") == synonym else usual) + collation
 
 
 def _define_generation(definition: Definition, column: Column) -> str:
@@ -184,20 +211,22 @@ def _define_generation(definition: Definition, column: Column) -> str:
     return f" GENERATED ALWAYS AS ({expression}) STORED" if expression else ""
 
 
-def _define_sequence(definition: Definition, column_name: str, identity: str) -> str:
-    sequence, column = f"public.{quote_name(definition.sequence_name)}", quote_name(column_name)
+def _define_sequence(definition: Definition, column_name: str, identity: str, start: int) -> str:
+    sequence, column = definition.qualify(definition.sequence_name), quote_name(column_name)
     alter = f"ALTER TABLE {definition.qualified_name} ALTER {column}"
     type_name = map_type(definition.columns[column_name].type)
     if identity != "serial" and type_name in _INTEGERS:
         when = "ALWAYS" if identity == "always" else "BY DEFAULT"
-        return f"{alter} ADD GENERATED {when} AS IDENTITY (SEQUENCE NAME {sequence})"
+        return f"{alter} ADD GENERATED {when} AS IDENTITY (SEQUENCE NAME {sequence} START {start})"
     return (
-        f"CREATE SEQUENCE {sequence} AS {type_name if type_name in _INTEGERS else 'bigint'} "
+        f"CREATE SEQUENCE {sequence} AS {type_name if type_name in _INTEGERS else 'bigint'} START {start} "
         f"OWNED BY {definition.qualified_name}.{column}; {alter} SET DEFAULT nextval({quote_literal(sequence)})"
     )
 
 
 def _convert_default(column: Column, spelling: str) -> str | None:
+    if column.postgresql is not None and column.postgresql.default:
+        return column.postgresql.default
     default, type_name = column.default, map_type(column.type)
     if default is None:
         return None
@@ -222,7 +251,11 @@ def _convert_default(column: Column, spelling: str) -> str | None:
 def _define_index(definition: Definition, index: Index, annotations: Mapping[str, str]) -> Iterator[str]:
     target, name = definition.qualified_name, quote_name(definition.index_names[index.name])
     columns = definition.quote_columns(index.columns)
-    if index.unique and f"index:{index.name}" not in annotations:
+    if index.postgresql.startswith("USING "):
+        yield f"CREATE {'UNIQUE ' if index.unique else ''}INDEX {name} ON {target} {index.postgresql}"
+    elif index.postgresql:
+        yield f"ALTER TABLE {target} ADD CONSTRAINT {name} {index.postgresql}"
+    elif index.unique and f"index:{index.name}" not in annotations:
         kind = "PRIMARY KEY" if index.name == "PRIMARY" else "UNIQUE"
         yield f"ALTER TABLE {target} ADD CONSTRAINT {name} {kind} ({', '.join(columns)})"
     else:
@@ -233,7 +266,7 @@ def _define_index(definition: Definition, index: Index, annotations: Mapping[str
         ]
         yield f"CREATE {'UNIQUE ' if index.unique else ''}INDEX {name} ON {target} ({', '.join(parts)})"
     if index.comment:
-        yield f"COMMENT ON INDEX public.{name} IS {quote_literal(index.comment)}"
+        yield f"COMMENT ON INDEX {quote_name(definition.schema)}.{name} IS {quote_literal(index.comment)}"
 
 
 def _define_foreign_keys(
@@ -248,14 +281,14 @@ def _define_foreign_keys(
                 f"ALTER TABLE {definition.qualified_name} ADD CONSTRAINT {name} FOREIGN KEY ({', '.join(columns)}) "
                 f"REFERENCES {parent.qualified_name} ({', '.join(referenced)}) "
                 f"ON DELETE {key.on_delete} ON UPDATE {key.on_update}"
+                + (f" DEFERRABLE INITIALLY {key.deferral}" if key.deferral else "")
             )
-            yield parent.name, statement
+            yield parent.qualified_name, statement
 
 
 def _define_privileges(definition: Definition, visibility: Visibility, role: str) -> Iterator[str]:
-    """Make the role the owner, so that it can try DDL, but leave it only the account's privileges."""
+    """Leave the role only the account's privileges. It is the owner, so that it can try DDL."""
     source, target = definition.source, definition.qualified_name
-    yield f"ALTER TABLE {target} OWNER TO {role}"
     held = visibility.privileges_on(source.database, source.name)
     missing = [privilege for mysql_name, privilege in _PRIVILEGES.items() if mysql_name not in held]
     if not missing:

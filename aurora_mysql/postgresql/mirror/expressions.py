@@ -13,7 +13,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name
-from aurora_mysql.postgresql.mirror.column_types import CHARSET, COLLATION, map_type, strip_modifiers
+from aurora_mysql.postgresql.mirror.column_types import CHARSET, COLLATION, get_base_name, strip_modifiers
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.parser import parse_one_mysql
@@ -28,6 +28,8 @@ _KINDS = {
 #: Each of these converts implicitly to the later ones.
 _NUMBERS = ("integer", "numeric", "double precision")
 _STRINGS = ("text", "character")
+#: The kinds of the types whose text is stored. Labels can be tested for equality, and the others only for NULL.
+_LABEL, _OPAQUE, _LABEL_TYPES = "label", "opaque", ("enum", "uuid")
 _COMPARISONS = {"eq": "=", "neq": "<>", "lt": "<", "lte": "<=", "gt": ">", "gte": ">="}
 _ARITHMETIC = {"add": "+", "sub": "-", "mul": "*"}
 
@@ -41,27 +43,36 @@ class _Term(NamedTuple):
     kind: str
 
 
-def convert_to_mysql(expression: str, columns: Mapping[str, Column], type_name: str) -> str | None:
-    """Convert the output of pg_get_expr(), or return None. `columns` are keyed by their PostgreSQL names."""
+def convert_to_mysql(expression: str, columns: Mapping[str, Column], type_name: str | None) -> str | None:
+    """Convert the output of pg_get_expr(), or return None. `columns` are keyed by their PostgreSQL names.
+
+    `type_name` is the type to which the result is assigned, or None for a key of an index.
+    """
     terms = {}
     for name, column in columns.items():
         sql = backtick(column.name)
+        if expression in (name, quote_name(name)) and get_base_name(column) == type_name:
+            return sql
         if column.type.collation not in (None, COLLATION) or column.type.values:
             sql = f"(CONVERT({sql} USING {CHARSET}) COLLATE {COLLATION})"
-        terms[name] = _Term(sql, _classify(map_type(column.type)))
+        kind = _classify(get_base_name(column))
+        is_text_of_value = column.type.charset is not None and kind not in _STRINGS
+        terms[name] = _Term(sql, (_LABEL if kind in _LABEL_TYPES else _OPAQUE) if is_text_of_value else kind)
     # MySQL has two names for the function too, so the client's spelling can be kept.
     converter = _Converter(terms, True, "char_length" if "char_length(" in expression else "character_length")
     try:
         sql, kind = converter.convert(sqlglot.parse_one(expression, read="postgres"))
     except (_InexactError, sqlglot.errors.SqlglotError, RecursionError):
         return None
+    if type_name is None:
+        return None if kind in (_OPAQUE, "jsonb") else sql
     kinds = {kind, _classify(type_name)}  # the text omits the cast to the result's type
     return sql if len(kinds) == 1 or kinds == {"integer", "numeric"} else None
 
 
 def convert_to_postgresql(expression: str, columns: Mapping[str, Column]) -> str | None:
     """Convert an expression from the catalog, or return None. Collations are ignored."""
-    terms = {column.name: _Term(quote_name(name), _classify(map_type(column.type))) for name, column in columns.items()}
+    terms = {column.name: _Term(quote_name(name), _classify(get_base_name(column))) for name, column in columns.items()}
     converter = _Converter(terms, False, "char_length" if "char_length(" in expression else "length")
     try:
         return converter.convert(parse_one_mysql(f"SELECT {expression}", []).expressions[0]).sql
@@ -122,6 +133,8 @@ class _Converter:
         if node.to.this == exp.DataType.Type.CHARACTER_SET:
             return self.convert(node.this)
         _require(not node.to.expressions)
+        if node.this.is_string and node.to.this in (exp.DataType.Type.USERDEFINED, exp.DataType.Type.UUID):
+            return _Term(self._convert_literal(node.this.name, "text").sql, _LABEL)
         kind = _classify(node.to.sql("postgres").lower())
         if node.this.is_string:
             return self._convert_literal(node.this.name, kind if self.is_to_mysql else kind.removesuffix("tz"))
@@ -135,11 +148,14 @@ class _Converter:
         _require(self.is_to_mysql or kind == "double precision")
         return _Term(sql if self.is_to_mysql else f"({sql})::{kind}", kind)
 
-    def _convert_operands(self, nodes: list[Any], allowed: tuple[str, ...] = ()) -> tuple[list[str], str]:
+    def _convert_operands(
+        self, nodes: list[Any], allowed: tuple[str, ...] = (), *, is_equality: bool = False
+    ) -> tuple[list[str], str]:
         """Return the SQL of operands and their common kind, which must be among `allowed` if that is given."""
         terms = [self.convert(node) for node in nodes]
         kinds = {term.kind for term in terms} - {"null"}
-        _require(kinds and "jsonb" not in kinds and (not allowed or kinds <= set(allowed)))
+        _require(kinds and kinds.isdisjoint(("jsonb", _OPAQUE)) and (not allowed or kinds <= set(allowed)))
+        _require(is_equality or _LABEL not in kinds)
         if self.is_to_mysql:
             _require(len(kinds) == 1 or kinds == {"real", "double precision"})
             # Without a column among the operands, MySQL would compare in the connection's collation.
@@ -170,11 +186,12 @@ class _Converter:
             case exp.NEQ(expression=exp.Anonymous(name="ALL")):
                 return self._convert_list(left, "NOT ", _list_elements(right.expressions[0]))
         _require(node.key in _COMPARISONS)
-        return f" {_COMPARISONS[node.key]} ".join(self._convert_operands([left, right])[0])
+        is_equality = node.key in ("eq", "neq")
+        return f" {_COMPARISONS[node.key]} ".join(self._convert_operands([left, right], is_equality=is_equality)[0])
 
     def _convert_list(self, operand: Any, negation: str, elements: list[Any]) -> str:
         _require(elements)
-        (first, *rest), _ = self._convert_operands([operand, *elements])
+        (first, *rest), _ = self._convert_operands([operand, *elements], is_equality=True)
         return f"{first} {negation}IN ({', '.join(rest)})"
 
     def _convert_computation(self, node: Any) -> _Term:
@@ -193,6 +210,8 @@ class _Converter:
         texts, _ = self._convert_operands(operands, _STRINGS)
         if name in (("length",) if self.is_to_mysql else ("char_length", "character_length")):
             return _Term(f"{self.length_function}({texts[0]})", "integer")
+        if name in ("lower", "upper"):
+            return _Term(f"{name}({texts[0]})", "text")
         if name == "trim" and len(texts) == 1 and node.args.get("position") in (None, "BOTH"):
             return _Term(f"trim({texts[0]})", "text")
         _require(name == ("dpipe" if self.is_to_mysql else "concat"))

@@ -7,6 +7,10 @@ a value never becomes SQL unless it is quoted or validated. These keys exist; NA
 - ``identity`` and ``sequence``: how the AUTO_INCREMENT column was declared, and the name of its sequence.
 - ``index:NAME``: set if a unique index is not a constraint. ``pattern:NAME``: set for pattern operator classes.
 - ``type:NAME`` and ``default:NAME``: the spelling of a column's type and default.
+- ``collation:NAME``: set if a column has the collation "C".
+- ``start``: the first value of the AUTO_INCREMENT column's sequence. ``schema``: the table's schema, unless public.
+
+What must not come from a MySQL client is in the fields that `catalog/postgresql.py` describes.
 """
 
 from __future__ import annotations
@@ -19,6 +23,7 @@ from aurora_mysql.postgresql.lexer import MAX_NAME_BYTES
 
 #: MySQL requires an index for each foreign key and AUTO_INCREMENT column. Those that we add for this are not shown.
 SUPPORT_INDEX_PREFIX = "pg_support_"
+PUBLIC = "public"
 
 
 def read_annotations(table: Table) -> dict[str, str]:
@@ -28,6 +33,23 @@ def read_annotations(table: Table) -> dict[str, str]:
         return {}  # a MySQL client has used the option for something else
     items = stored.items() if isinstance(stored, dict) else ()
     return {key: value for key, value in items if isinstance(value, str) and value and value.isprintable()}
+
+
+def split_name(table: Table) -> tuple[str, str]:
+    """Return a table's schema and its name there. Outside the schema public, MySQL's name is ``schema.table``."""
+    schema = read_annotations(table).get("schema", "") if "." in table.name else ""
+    if schema and table.name.startswith(f"{schema}."):
+        return schema, table.name[len(schema) + 1 :]
+    return PUBLIC, table.name
+
+
+def join_name(schema: str, name: str) -> str:
+    return name if schema == PUBLIC else f"{schema}.{name}"
+
+
+def read_start(table: Table) -> int:
+    text = read_annotations(table).get("start", "")
+    return int(text) if text.isascii() and text.isdigit() and len(text) < 20 else 1
 
 
 def truncate_name(name: str, suffix: str = "") -> str:

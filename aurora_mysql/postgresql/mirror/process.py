@@ -33,7 +33,7 @@ _LAUNCHER = Path(__file__).with_name("launch.sh").read_text()
 _SETTINGS = {
     "listen_addresses": "",
     "port": 5432,
-    "max_connections": MAX_SESSIONS + 20,
+    "max_connections": MAX_SESSIONS + 60,
     "superuser_reserved_connections": 20,
     "max_locks_per_transaction": 256,
     "shared_buffers": "16MB",

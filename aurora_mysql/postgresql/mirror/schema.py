@@ -6,13 +6,18 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.model import Catalog, Index, Table, View
+from aurora_mysql.catalog.postgresql import PostgresqlObject
 from aurora_mysql.errors import StalePlanError
+from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.tree import Node, walk
 
 
 @dataclass(frozen=True, slots=True)
 class Attribute:
-    """A column in the mirror. `position` is its index in `Table.columns`, or in the result of a view."""
+    """A column in the mirror. `position` is its index in `Table.columns`, or in the result of a view.
+
+    `type_oid` and `typmod` are those of the base type if the column has a domain.
+    """
 
     name: str
     position: int
@@ -21,6 +26,10 @@ class Attribute:
     is_always_identity: bool = False
     #: False for a generated column whose expression PostgreSQL lacks. A dump then includes its values.
     is_generated: bool = False
+    type_name: str = ""
+    domain_oid: int = 0
+    #: The expression of the domain's default.
+    domain_default: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,11 +52,19 @@ class Relation:
 
 @dataclass(frozen=True, eq=False)
 class MirrorSchema:
-    """The contents of a mirror database at one version of the catalog. `sequences` has each sequence's table."""
+    """The contents of a mirror database at one version of the catalog.
+
+    Attributes:
+        sequences: the definition of each sequence, or the table whose AUTO_INCREMENT counter it stands for.
+        views: the query of each view that was created through this endpoint. These are not among `relations`.
+        added: the types, functions and operators that are not built in, if there may be any.
+    """
 
     catalog: Catalog
     relations: Mapping[int, Relation]
-    sequences: Mapping[int, Table]
+    sequences: Mapping[int, Table | PostgresqlObject]
+    views: Mapping[int, str]
+    added: Builtins | None
     last_system_oid: int
 
     def find_user_tables(self, tree: Node) -> frozenset[int]:

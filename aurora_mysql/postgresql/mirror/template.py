@@ -15,13 +15,15 @@ from aurora_mysql.postgresql.mirror.process import MirrorProcess
 from aurora_mysql.postgresql.tree import Node, walk
 
 TEMPLATE = "template1"
-_SCRIPT = files(__package__).joinpath("template.sql").read_text()
+_SCRIPT = "".join(
+    files(__package__).joinpath(f"{name}.sql").read_text() for name in ("template", "objects", "callbacks", "refusals")
+)
 _REFERENCE_FIELDS = ("funcid", "relid", "resulttype", "consttype", "funcresulttype", "paramtype")
 _SUMMARY = """
 WITH objects (oid, name) AS (SELECT oid, proname FROM pg_proc UNION ALL SELECT oid, relname FROM pg_class)
 SELECT (SELECT json_object_agg(oid, name) FROM mirror_refused) AS refused, max(oid::bigint) AS last_oid,
     array_agg(oid::bigint) FILTER (WHERE name ~ '^pg_.*(relation|table|database)_size$|^pg_stat_.*(tables|live_tuples)$'
-        OR name ~ '^(pg_is_in_recovery|pg_sequences|pg_sequence_last_value|pg_get_sequence_data|setval)$') AS measuring
+        OR name ~ '^(pg_is_in_recovery|pg_sequences|pg_sequence_last_value|pg_get_sequence_data)$') AS measuring
 FROM objects"""
 
 
@@ -44,8 +46,6 @@ class Template:
         oids = {node[name] for node in walk(tree) for name in _REFERENCE_FIELDS if name in node}
         if refused := oids & self.refused.keys():
             name = self.refused[min(refused)]
-            if name in ("nextval()", "currval()", "lastval()"):
-                raise unsupported(name, "Omit the column or write DEFAULT, and read its value with RETURNING.")
             raise unsupported(name, "Sessions, locks and storage are the cluster's; use the MySQL endpoint for them.")
         return oids
 

@@ -13,6 +13,8 @@ COMMIT;
 -- Views refer to objects by id, so they are defined again once the replacements exist.
 CREATE TEMPORARY TABLE saved_views AS
 SELECT oid::regclass::text AS name, rtrim(pg_get_viewdef(oid), ';') AS body FROM pg_class WHERE relkind = 'v';
+CREATE TEMPORARY TABLE saved_functions AS
+SELECT pg_get_functiondef(oid) AS definition FROM pg_proc WHERE pronamespace = 'information_schema'::regnamespace;
 
 CREATE TABLE mirror_databases (id oid, name name, is_current bool, can_connect bool);
 -- The subject is a table's id, "database:NAME" or "instance".
@@ -41,15 +43,16 @@ BEGIN
     RETURN result;
 END $$;
 
--- Runs each statement, and returns the SQLSTATE of those that PostgreSQL finds invalid.
-CREATE FUNCTION mirror_try(statements json) RETURNS SETOF text LANGUAGE plpgsql AS $$
-DECLARE statement text;
+-- Runs each statement, and returns those that PostgreSQL rejects. A user's function may raise any error.
+CREATE FUNCTION mirror_try(statements json) RETURNS TABLE (statement text, code text) LANGUAGE plpgsql AS $$
 BEGIN
     FOR statement IN SELECT json_array_elements_text(statements) LOOP
         BEGIN
             EXECUTE statement;
-        EXCEPTION WHEN syntax_error_or_access_rule_violation OR data_exception OR feature_not_supported
-            OR program_limit_exceeded THEN RETURN NEXT SQLSTATE;
+        EXCEPTION WHEN lock_not_available OR deadlock_detected OR insufficient_resources OR system_error THEN RAISE;
+        WHEN OTHERS THEN
+            code := SQLSTATE;
+            RETURN NEXT;
         END;
     END LOOP;
 END $$;
@@ -57,12 +60,12 @@ END $$;
 CREATE FUNCTION mirror_locked_relations() RETURNS oid[] STABLE SECURITY DEFINER LANGUAGE sql
 RETURN ARRAY(SELECT relation FROM pg_locks WHERE pid = pg_backend_pid() AND relation IS NOT NULL);
 
--- A dump ends with setval() calls. They succeed if inserting the rows has already moved the counter to that value.
-CREATE FUNCTION mirror_confirm_sequence(regclass, bigint, bool) RETURNS bigint STABLE LANGUAGE plpgsql AS $$
+-- Removes the database from a qualified name, because PostgreSQL would compare it with the mirror's.
+CREATE FUNCTION mirror_strip_database(name text) RETURNS text STABLE STRICT LANGUAGE plpgsql AS $$
+DECLARE parts text[] := CASE WHEN name LIKE '%.%.%' THEN parse_ident(name, false) END;
 BEGIN
-    IF coalesce(pg_sequence_last_value($1), 0) + 1 = $2 + $3::int THEN RETURN $2; END IF;
-    RAISE feature_not_supported USING MESSAGE = 'changing a sequence with setval() is not supported',
-        HINT = 'Use ALTER TABLE ... ALTER COLUMN ... RESTART WITH. Explicit ids also advance the counter.';
+    IF cardinality(parts) = 3 AND parts[1] = current_database() THEN RETURN format('%I.%I', parts[2], parts[3]); END IF;
+    RETURN name;
 END $$;
 
 -- Puts a view without columns in the place of a catalog. pg_dump reads only views whose ids are below 16384.
@@ -108,17 +111,21 @@ BEGIN
             ('pg_relation_size', 'pg_table_size($1)' || CASE pronargs WHEN 2 THEN $b$ * ($2 = 'main')::int$b$ ELSE '' END),
             ('pg_indexes_size', '0::bigint'),
             ('pg_database_size', $b$mirror_fact('database:' || name, 'bytes') FROM mirror_find_database($1)$b$),
-            ('setval', format('mirror_confirm_sequence($1, $2, %s)', CASE pronargs WHEN 3 THEN '$3' ELSE 'true' END)),
+            ('to_regclass', 'pg_catalog.mirror_to_regclass(pg_catalog.mirror_strip_database($1))'),
+            ('pg_get_serial_sequence', 'pg_catalog.mirror_pg_get_serial_sequence(pg_catalog.mirror_strip_database($1), $2)'),
             ('has_database_privilege', format(
                 $b$can_connect AND $%s ~* 'connect\s*(,|$)' FROM mirror_find_database($%s)$b$, pronargs, pronargs - 1))
         ) AS replacement (name, body) WHERE proname = name
     LOOP
         EXECUTE format('ALTER FUNCTION %s(%s) RENAME TO mirror_%1$s', original.proname, original.arguments);
         EXECUTE format(
-            'CREATE FUNCTION %s(%s) RETURNS %s STABLE STRICT %s LANGUAGE sql SET search_path = pg_catalog AS %L',
-            original.proname, original.arguments, original.result,
-            CASE WHEN original.is_filter THEN 'SECURITY DEFINER' END, 'SELECT ' || original.body);
+            'CREATE FUNCTION %s(%s) RETURNS %s STABLE STRICT %s LANGUAGE sql %s AS %L',
+            original.proname, original.arguments, original.result, CASE WHEN original.is_filter THEN 'SECURITY DEFINER' END,
+            CASE WHEN original.body !~ 'strip_database' THEN 'SET search_path = pg_catalog' END, 'SELECT ' || original.body);
     END LOOP;
+    CREATE FUNCTION mirror_cast_to_regclass(text) RETURNS regclass STABLE STRICT LANGUAGE sql
+    RETURN pg_catalog.regclass(mirror_strip_database($1));
+    UPDATE pg_cast SET castfunc = 'mirror_cast_to_regclass'::regproc WHERE castfunc = 'regclass(text)'::regprocedure;
     -- The privilege functions that take a role's name call their variants that take its id, which reveal nothing.
     FOR original IN
         SELECT proname, pg_get_function_arguments(oid) AS arguments, (
@@ -135,6 +142,9 @@ BEGIN
     ALTER FUNCTION pg_stat_get_activity CALLED ON NULL INPUT;
     CREATE FUNCTION "current_catalog"() RETURNS name STABLE LANGUAGE sql RETURN current_database();
 
+    FOR original IN SELECT * FROM saved_functions WHERE definition ~ 'pg_database' LOOP
+        EXECUTE original.definition;
+    END LOOP;
     FOR original IN
         SELECT * FROM saved_views
         WHERE body ~ 'pg_authid|pg_database|current_database|pg_get_userbyid|acldefault|pg_stat_get_(activity|live)'
@@ -144,34 +154,3 @@ BEGIN
 END $$;
 
 DISCARD TEMP;
-
--- These functions have effects, run SQL, or report on the mirror.
-CREATE TABLE mirror_refused AS
-SELECT oid, proname || '()' AS name FROM pg_proc
-WHERE (provolatile = 'v' AND prorettype <> 'trigger'::regtype AND 'internal'::regtype <> ALL (proargtypes)
-       AND proname !~ '^(random|setseed$|gen_random_uuid|uuidv|array_s|clock_timestamp|timeofday|pg_sleep|set_config)'
-       AND proname !~ '^(current_query|pg_partition_|pg_sequence_last|pg_get_sequence_data|pg_jit_|plpgsql_)'
-       AND proname !~ 'collation_actual_version$|^pg_advisory_unlock_all$')  -- pools call the latter to reset a session
-    OR proname ~ '_to_xml|^txid_current|^pg_current_(xact|snapshot)|^pg_(identify|describe)_object|^pg_get_object_add'
-    OR proname ~ '^pg_stat_get_(backend|db|progress|wal|io|slru|bgwriter|checkpoint|archiver)|^pg_relation_filepath'
-    OR proname ~ '^(makeaclitem|aclitemin|pg_get_acl|regrole(in|out)|to_regrole|inet_(client|server)_.*)$'
-    OR (proname ~ '^mirror_' AND oid < 16384 AND proname <> 'mirror_current_database');
-
--- DDL can evaluate expressions without a query tree, so privileges stop them too. Adding a serial column needs nextval.
-UPDATE pg_proc SET proacl = '{}' WHERE oid IN (SELECT oid FROM mirror_refused) AND proname <> 'nextval';
-UPDATE pg_type SET typoutput = 'oidout'::regproc WHERE typname = 'regrole';
--- Their input functions look up role names while a statement is parsed, before it can be refused.
-UPDATE pg_type SET typinput = 'shell_in'::regproc WHERE typname IN ('regrole', 'aclitem');
-
-INSERT INTO mirror_refused
-SELECT DISTINCT ev_class, ev_class::regclass::text
-FROM pg_rewrite, regexp_matches(ev_action::text, ':funcid (\d+)', 'g') AS called
-WHERE called[1]::oid IN (SELECT oid FROM mirror_refused)
-UNION SELECT oid, relname FROM pg_class WHERE relname IN ('pg_shdepend', 'pg_stat_replication', 'pg_stat_ssl')
-UNION SELECT oid, 'the type regrole' FROM pg_type WHERE typname IN ('regrole', '_regrole');
-
--- pg_dump prints the privileges that differ from the initial ones.
-DELETE FROM pg_init_privs WHERE classoid IN ('pg_proc'::regclass, 'pg_class'::regclass) AND objsubid = 0;
-INSERT INTO pg_init_privs
-SELECT oid, tableoid, 0, 'i'::"char", proacl FROM pg_proc WHERE proacl IS NOT NULL
-UNION ALL SELECT oid, tableoid, 0, 'i', relacl FROM pg_class WHERE relacl IS NOT NULL;

@@ -90,7 +90,10 @@ class Evaluator:
         with use_mirror(session):
             if is_for_client not in self._queries:
                 translation = Translation(
-                    session, self._statement, await load_builtins(session.mirror), Precision.EXACT
+                    session,
+                    self._statement,
+                    await load_builtins(session.mirror, self._statement.schema.added),
+                    Precision.EXACT,
                 )
                 self._queries[is_for_client] = await run_in_thread(partial(self._translate, translation, is_for_client))
             for sql, indexes in self._queries[is_for_client]:
@@ -152,6 +155,8 @@ def _find_columns(statement: Statement, item: Any) -> Iterator[tuple[tuple[int, 
     for node in find_outer_nodes(item):
         if node["node"] == "VAR":
             check_column(node)
+            if not node["varattno"]:
+                raise unsupported("a whole-row value in a write", "List the columns that you need.")
             yield (node["varno"], node["varattno"]), node["vartype"]
         else:
             yield from _find_columns(statement, find_assigned_subquery(statement, node)[0])

@@ -52,7 +52,7 @@ def collect_privileges(statement: Statement) -> Needs:
 
 def _find_starred(statement: Statement) -> Iterable[Table | View]:
     """Return the relations that are read with ``*``, which the mirror expands to the visible columns only."""
-    text, relations, starred = statement.sql.encode(), statement.schema.relations, set()
+    text, relations, starred = statement.source, statement.schema.relations, set()
     for query in (node for node in walk(statement.tree) if node["node"] == "QUERY"):
         for entry in (*(query["targetList"] or ()), *(query["returningList"] or ())):
             column = entry["expr"]
@@ -61,6 +61,8 @@ def _find_starred(statement: Statement) -> Iterable[Table | View]:
             is_table_command = column["location"] < 0 and len(query["rtable"]) == 1
             if is_table_command or _STAR.match(text, column["location"]):
                 starred.add(query["rtable"][column["varno"] - 1].get("relid"))
+    whole_row = _ATTRIBUTE_OFFSET
+    starred |= {one.oid for one, node in find_accesses(statement) if whole_row in (node["selectedCols"] or ())}
     return [relations[oid].source for oid in starred if oid in relations]
 
 

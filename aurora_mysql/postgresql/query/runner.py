@@ -89,7 +89,9 @@ class Query:
         views = await bind_views(session, self._statement, self._views)
         # An overflow ends the DuckDB transaction that holds a read view.
         precision = max(self._precision, Precision.WIDE) if tx.keeps_view else self._precision
-        translation = Translation(session, self._statement, await load_builtins(session.mirror), precision)
+        translation = Translation(
+            session, self._statement, await load_builtins(session.mirror, self._statement.schema.added), precision
+        )
         translation.views = views.selects
 
         def generate() -> tuple[str, list[Any]]:

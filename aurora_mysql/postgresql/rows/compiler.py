@@ -46,7 +46,7 @@ _ARITHMETIC = {
 #: Each function returns an object that compares as the value does in PostgreSQL.
 SORT_KEYS: dict[int, Callable[[str], Any]] = {
     **dict.fromkeys(types.INTEGERS, int),
-    **dict.fromkeys((types.TEXT, types.VARCHAR, types.BOOL, types.BYTEA, *types.DATETIMES), str),
+    **dict.fromkeys((types.TEXT, types.VARCHAR, types.BOOL, types.BYTEA, types.UUID, *types.DATETIMES), str),
     types.NUMERIC: Decimal,
     types.BPCHAR: lambda text: text.rstrip(" "),
 }

@@ -49,7 +49,7 @@ class Scope:
     def __init__(self, statement: Statement, builtins: Builtins, index: int) -> None:
         assert statement.tree is not None
         self.statement, self.tree, self.builtins, self.index = statement, statement.tree, builtins, index
-        self.source = statement.sql.encode()
+        self.source = statement.source
         relation = statement.schema.relations.get(self.tree["rtable"][index - 1]["relid"])
         if relation is None or not isinstance(relation.source, Table):
             raise unsupported("writing to a view or a system catalog", "Write to a table.")

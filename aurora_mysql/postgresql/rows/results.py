@@ -1,13 +1,18 @@
-"""Read the result of a query that runs as a part of another statement."""
+"""Read the result of a query that runs as a part of another statement, and pass such rows on to the client."""
 
 from __future__ import annotations
 
+import json
 import struct
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
 
-from aurora_mysql.postgresql.messages import HEADER
-from aurora_mysql.postgresql.statement import Outcome, RowBatch
+from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.messages import HEADER, TEXT, Field, encode_row
+from aurora_mysql.postgresql.mirror.builtins import load_builtins
+from aurora_mysql.postgresql.rows import wire
+from aurora_mysql.postgresql.rows.expressions import map_rows
+from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session
 from aurora_mysql.util.closing_stream import close
 
 _GROUP_ROWS = 2_000
@@ -26,6 +31,12 @@ async def open_batches(outcome: Outcome) -> AsyncIterator[AsyncIterator[RowBatch
         yield batches
     finally:
         await close(batches)
+
+
+async def read_all(outcome: Outcome) -> RowBatch:
+    async with open_batches(outcome) as batches:
+        parts = [batch async for batch in batches]
+    return RowBatch(b"".join(part.data for part in parts), sum(part.row_count for part in parts))
 
 
 def split_rows(data: bytes) -> Iterator[list[bytes]]:
@@ -50,3 +61,31 @@ def split_values(body: bytes) -> list[bytes | None]:
         end = start if size < 0 else start + size
         values.append(None if size < 0 else body[start:end])
     return values
+
+
+def decode_texts(batch: RowBatch) -> list[list[str | None]]:
+    rows = (split_values(body) for bodies in split_rows(batch.data) for body in bodies)
+    return [[None if value is None else value.decode() for value in row] for row in rows]
+
+
+async def encode_texts(
+    session: Session, fields: Sequence[Field], rows: Sequence[Sequence[str | None]], formats: Sequence[int]
+) -> RowBatch:
+    """Return the messages for rows of PostgreSQL's texts, in which a timestamptz may have any time zone."""
+    zone = session.settings["TimeZone"]
+
+    def encode_value(field: Field, format_code: int, text: str | None) -> bytes | None:
+        if text is None or (format_code == TEXT and field.type_oid not in (types.TIMESTAMPTZ, *types.FLOATS)):
+            return None if text is None else text.encode()
+        return wire.get_encoder(field.type_oid, format_code, zone)(str(wire.read_value(field.type_oid, text)))
+
+    try:
+        data = await map_rows(session, lambda row: encode_row(list(map(encode_value, fields, formats, row))), rows)
+    except wire.UnusualValueError:
+        builtins = await load_builtins(session.mirror, (await session.database.refresh(session.ctx)).added)
+        items = ", ".join(f"(r->>{at})::{builtins.get_type(field.type_oid).sql}" for at, field in enumerate(fields))
+        sql, data = f"SELECT {items} FROM pg_catalog.jsonb_array_elements($1) r", []
+        for start in range(0, len(rows), _GROUP_ROWS):
+            group = json.dumps(rows[start : start + _GROUP_ROWS])
+            data += (await session.mirror.query(sql, [group], [types.JSONB], formats)).data_rows
+    return RowBatch(b"".join(data), len(rows))

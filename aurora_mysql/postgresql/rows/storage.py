@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 
-from aurora_mysql.catalog.model import Column
+from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.values.converters import converter, to_text
 from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
 from aurora_mysql.postgresql import types
@@ -36,18 +36,25 @@ class ColumnCodec:
     def __init__(self, column: Column, attribute: Attribute) -> None:
         self.column, self.attribute = column, attribute
         self._format, self._parse = _CONVERSIONS.get(attribute.type_oid, (_format_string, str))
-        if column.type.name == "bit":
+        if column.type.charset is not None:
+            self._format, self._parse = _format_string, _check_number if attribute.type_oid == types.NUMERIC else str
+        elif column.type.name == "timestamp":
+            self._parse = _parse_unix_timestamp
+        elif column.type.name == "bit":
             self._parse = int
         elif column.type.name == "decimal":  # a wide one is stored with more decimals, and zero may have a sign
             self._format = f"{{:z.{column.type.scale or 0}f}}".format
         self._padded_length = (column.type.length or 0) if attribute.type_oid == types.BPCHAR else 0
+        is_shortened = column.postgresql is not None and column.type.name in ("varchar", "varbinary")
+        #: The limit that a key has given to a longer type.
+        self._max_length = column.type.length if is_shortened else None
         is_rounded = attribute.type_oid in types.FLOATS and column.type.scale is not None
         self._adjust = converter(column, strict=True) if is_rounded or column.type.name in _ADJUSTING_TYPES else None
 
     @property
     def accepts_text(self) -> bool:
         """True if the engine reads a string or a plain number for this column exactly as PostgreSQL does."""
-        return self._adjust is None
+        return self._adjust is None and self._max_length is None and not self.attribute.domain_oid
 
     def format(self, value: Any) -> str | None:
         try:
@@ -64,6 +71,8 @@ class ColumnCodec:
             value = self._parse(text)
         except (ValueError, OverflowError) as error:
             raise self._refuse(text) from error
+        if self._max_length is not None and len(value) > self._max_length:
+            raise describe_long_key(self.attribute.name, self.column.type)
         if self._adjust is not None and self._adjust(value, 1, lambda *_: None) != value:
             raise self._refuse(text)
         return value
@@ -71,6 +80,12 @@ class ColumnCodec:
     def _refuse(self, text: str) -> PgError:
         hint = f"The column is stored as MySQL's {self.column.type.name.upper()}, which cannot hold this value exactly."
         return unsupported(f'storing "{text[:64]}" in column "{self.attribute.name}"', hint)
+
+
+def describe_long_key(name: str, stored: ColumnType) -> PgError:
+    unit = "bytes" if stored.charset is None else "characters"
+    hint = "The string columns of a key share 768 characters."
+    return PgError("54000", f'a value of the key column "{name}" exceeds {stored.length} {unit}', hint=hint)
 
 
 def _format_string(value: str) -> str:
@@ -95,11 +110,14 @@ def _parse_timestamp(text: str) -> dt.datetime:
     if text.endswith("BC"):
         raise ValueError(text)
     value = dt.datetime.fromisoformat(text)
-    if value.tzinfo is None:
-        return value
-    if not 1 <= value.timestamp() < _MAX_TIMESTAMP_S:
+    return value if value.tzinfo is None else value.astimezone(dt.UTC).replace(tzinfo=None)
+
+
+def _parse_unix_timestamp(text: str) -> dt.datetime:
+    value = _parse_timestamp(text)
+    if not 1 <= value.replace(tzinfo=dt.UTC).timestamp() < _MAX_TIMESTAMP_S:
         raise ValueError(text)
-    return value.astimezone(dt.UTC).replace(tzinfo=None)
+    return value
 
 
 def _parse_time(text: str) -> dt.timedelta:
@@ -109,6 +127,12 @@ def _parse_time(text: str) -> dt.timedelta:
         raise ValueError(text)
     time = dt.timedelta(hours=int(match[2]), minutes=int(match[3]), seconds=float(match[4]))
     return -time if match[1] else time
+
+
+def _check_number(text: str) -> str:
+    if not text[-1].isdigit():
+        raise ValueError(text)
+    return text
 
 
 def _check_finite(text: str) -> str:

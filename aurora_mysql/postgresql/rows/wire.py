@@ -8,6 +8,7 @@ from __future__ import annotations
 import datetime as dt
 import re
 import struct
+import uuid
 from collections.abc import Callable
 from decimal import ROUND_HALF_UP, Context, Decimal
 from functools import partial
@@ -103,6 +104,7 @@ _TEXT_FORMS: dict[int, tuple[str, Callable[[str], str]]] = {
     types.FLOAT4: (r"-?[\d.]{1,8}", partial(format_float, types.FLOAT4)),
     types.FLOAT8: (r"-?[\d.]{1,30}", partial(format_float, types.FLOAT8)),
     types.BYTEA: (r"\\x[\da-f]*+", lambda text: "\\x" + bytes.fromhex(text[2:]).hex()),
+    types.UUID: (r"[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}|[\da-f]{32}", lambda text: str(uuid.UUID(text))),
     types.DATE: (r"\d{4}-\d\d-\d\d", lambda text: str(dt.date.fromisoformat(text))),
     types.TIMESTAMP: (_DATETIME, _read_timestamp),
     types.TIMESTAMPTZ: (_DATETIME + r"(Z|[-+](0\d|1[0-5])(:[0-5]\d)?)", _read_timestamp),
@@ -115,6 +117,7 @@ _BINARY_READERS: dict[int, Callable[[bytes], str]] = {
     types.INT8: lambda data: str(*struct.unpack("!q", data)),
     types.BOOL: lambda data: "t" if struct.unpack("?", data)[0] else "f",
     types.NUMERIC: _unpack_numeric,
+    types.UUID: lambda data: str(uuid.UUID(bytes=data)),
     types.FLOAT4: lambda data: format_float(types.FLOAT4, *struct.unpack("!f", data)),
     types.FLOAT8: lambda data: format_float(types.FLOAT8, *struct.unpack("!d", data)),
     types.BYTEA: lambda data: "\\x" + data.hex(),
@@ -129,6 +132,8 @@ _BINARY_ENCODERS: dict[int, Callable[[str], bytes]] = {
     types.INT8: lambda text: struct.pack("!q", int(text)),
     types.BOOL: lambda text: bytes([text == "t"]),
     types.NUMERIC: _pack_numeric,
+    types.UUID: lambda text: uuid.UUID(text).bytes,
+    types.JSON: str.encode,
     types.FLOAT4: lambda text: struct.pack("!f", float(text)),
     types.FLOAT8: lambda text: struct.pack("!d", float(text)),
     types.BYTEA: lambda text: bytes.fromhex(text[2:]),

@@ -108,6 +108,14 @@ class Channel(asyncio.Protocol):
             await self._fill(end)
         return kind, self._take(HEADER.size, end)
 
+    def peek(self) -> bytes:
+        return bytes(self._input[:1])
+
+    def send_now(self, message: bytes) -> None:
+        """Write a message to an idle client."""
+        self.send(message)
+        self._write()
+
     async def receive_startup(self) -> bytes:
         await self._fill(4)
         end = self._check_size(int.from_bytes(self._input[:4]))

@@ -7,7 +7,7 @@ import time
 
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.postgresql import messages
-from aurora_mysql.postgresql.errors import translate_error
+from aurora_mysql.postgresql.errors import PgError, translate_error
 from aurora_mysql.postgresql.server.channel import Channel
 from aurora_mysql.postgresql.session.protocol import MessageHandler
 from aurora_mysql.postgresql.session.session import ClientSession
@@ -30,6 +30,7 @@ class Connection:
         """Handle messages until the client ends the session."""
         server, channel, handler = self._server, self._channel, MessageHandler(session)
         self._session = session
+        session.transaction.notifications.on_arrival = self._deliver
         channel.max_message_bytes = server.executor.session_variable(self.ctx, "max_allowed_packet")
         channel.send(messages.encode(b"K", self.cancel_key))
         await handler.send_ready()
@@ -45,6 +46,18 @@ class Connection:
                 server.on_waking()
             await handler.handle(kind, body)
 
+    def _deliver(self, has_room: bool) -> None:
+        """Send the session's notifications if it is idle. Otherwise they follow the end of its transaction."""
+        assert self._session is not None
+        if not has_room:
+            self._end(PgError("54000", "too many notifications are waiting for this session"))
+        elif self.is_idle and self._channel.paused_since_s is None:
+            self._channel.send_now(self._session.transaction.notifications.take_messages())
+
+    def _end(self, error: PgError) -> None:
+        self._channel.send(messages.encode_notice(b"E", error.as_fatal().fields))
+        self._channel.close()
+
     def disconnect(self, error: MySQLError | None = None) -> None:
         if error is not None:
             self._channel.send(messages.encode_notice(b"E", translate_error(error).as_fatal().fields))
@@ -53,7 +66,15 @@ class Connection:
     def check_timeouts(self, now_s: float) -> None:
         if self.ctx.kill_query and self.ctx.running is not None:
             self._handle_kill()  # the mirror ignores a cancel request that overtakes its statement
-        channel = self._channel
+        channel, session = self._channel, self._session
+        if session is not None:
+            self._deliver(True)  # the client may have been slow to read
+        if session is not None and channel.read_since_s is not None and self.ctx.running is None:
+            idle_s, settings = now_s - channel.read_since_s, session.settings
+            if session.transaction.is_block and 0 < settings.idle_in_transaction_s < idle_s:
+                self._end(PgError("25P03", "terminating connection due to idle-in-transaction timeout"))
+            elif self.is_idle and 0 < settings.idle_s < idle_s:
+                self._end(PgError("57P05", "terminating connection due to idle-session timeout"))
         for since_s, name in ((channel.read_since_s, "wait_timeout"), (channel.paused_since_s, "net_write_timeout")):
             if since_s is not None and now_s - since_s > self._server.executor.session_variable(self.ctx, name):
                 self.disconnect(mysql_error(4031))

@@ -20,8 +20,12 @@ from aurora_mysql.postgresql.server.connection import Connection
 from aurora_mysql.postgresql.server.mirror_keeper import MirrorKeeper
 from aurora_mysql.postgresql.server.startup import CancelRequest, LoginRequest, read_request
 from aurora_mysql.postgresql.session.cache import StatementCache
+from aurora_mysql.postgresql.session.functions import answer_call
+from aurora_mysql.postgresql.session.notifications import NotificationHub
 from aurora_mysql.postgresql.session.recording import convert_exception
 from aurora_mysql.postgresql.session.session import ClientSession
+from aurora_mysql.postgresql.session.settings import prepare_startup
+from aurora_mysql.postgresql.session.state import Shared
 from aurora_mysql.session.mysql.connection import FIREWALL_REFUSALS
 from aurora_mysql.session.mysql.packet_channel import ProxiedClient
 from aurora_mysql.session.mysql.server import SqlServer
@@ -51,7 +55,7 @@ class PostgresqlServer:
         self._server, self._executor, self._services = server, executor, server.services
         self._forward_cancel = forward_cancel
         self._mirror = MirrorKeeper(executor, in_memory=is_encrypted)
-        self._cache = StatementCache()
+        self._cache, self._hub = StatementCache(), NotificationHub()
         self._tasks: set[asyncio.Task[None]] = set()
         #: The clients that have not logged in, oldest first.
         self._logins: dict[Channel, None] = {}
@@ -130,9 +134,7 @@ class PostgresqlServer:
                 user = await authenticate(self._server, channel, request.user, address)
                 self._logins.pop(channel, None)
                 self._check_limits(user, connection_id)
-                ctx = SessionContext(
-                    connection_id, user, request.user, host, found_rows_flag=True, sorts_foreign_keys=False
-                )
+                ctx = SessionContext(connection_id, user, request.user, host, found_rows_flag=True)
                 connection = self._register(channel, ctx, cleanup)
                 session = await self._open_session(channel, ctx, request, cleanup)
             except (PgError, MySQLError) as error:
@@ -166,13 +168,17 @@ class PostgresqlServer:
         self, channel: Channel, ctx: SessionContext, request: LoginRequest, cleanup: AsyncExitStack
     ) -> ClientSession:
         await self._select_database(ctx, request.database)
-        database = await (await self._mirror.get_databases()).acquire(ctx)
+        databases = await self._mirror.get_databases()
+        database = await databases.acquire(ctx)
         cleanup.callback(database.release)
         read_only = {} if self._executor.engine.is_writer else {"default_transaction_read_only": "on"}
-        mirror = await database.connect({**request.settings, **read_only})
+        mirror = await database.connect({**prepare_startup(request.settings), **read_only})
         cleanup.callback(mirror.close)
-        session = ClientSession(self._executor, ctx, channel, mirror, database, self._cache)
-        cleanup.push_async_callback(session.portals.close_all)
+        session = ClientSession(
+            self._executor, ctx, channel, mirror, database, Shared(databases, self._cache, self._hub)
+        )
+        mirror.on_call = partial(answer_call, session)
+        cleanup.push_async_callback(session.transaction.close)
         await session.settings.reload()
         return session
 

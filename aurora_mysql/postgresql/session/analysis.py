@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 from aurora_mysql.postgresql import types
@@ -28,6 +28,7 @@ _MAX_TEMPLATE_CHARS = 2048
 _MAX_CACHED_CHARS = 1 << 20
 _MAX_INT4_DIGITS = 9
 _SET_CONFIG_OID = 2078
+_SUBQUERY_KIND = 1
 #: regclass, regtype and regrole, and their arrays.
 _OBJECT_TYPE_OIDS = (2205, 2206, 4096, 2210, 2211, 4097)
 _SHORT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE")
@@ -51,42 +52,80 @@ async def analyse(
     sql = (
         await asyncio.to_thread(database.rewrite, sql) if len(sql) > _THREAD_THRESHOLD_CHARS else database.rewrite(sql)
     )
-    response = await mirror.analyse(sql, param_types)
-    text = next((notice["D"] for notice in response.notices if notice["M"] == "parse tree:"), "")
-    if len(text) > _THREAD_THRESHOLD_CHARS:
-        return await asyncio.to_thread(_build_entry, database, schema, sql, response, text)
-    return _build_entry(database, schema, sql, response, text)
+    keyword, response = read_keyword(sql), await mirror.analyse(sql, param_types)
+    statement = Statement(sql, keyword, None, response.param_types, response.fields, schema)
+    size_chars = len(sql)
+    if keyword in _QUERY_KEYWORDS:
+        statement.tree, tree_chars = await _read_tree(response)
+        _check_command(statement.tree, schema)
+        size_chars += tree_chars + (await _expand_views(mirror, statement) if schema.views else 0)
+    build = partial(_build_entry, database, statement, size_chars)
+    return await asyncio.to_thread(build) if size_chars > _THREAD_THRESHOLD_CHARS else build()
 
 
-def _build_entry(
-    database: MirrorDatabase, schema: MirrorSchema, sql: str, response: Response, tree_text: str
-) -> CachedStatement:
-    keyword = read_keyword(sql)
-    tree = _read_query(tree_text, schema) if keyword in _QUERY_KEYWORDS else None
+def _build_entry(database: MirrorDatabase, statement: Statement, size_chars: int) -> CachedStatement:
+    tree, schema, nodes = statement.tree, statement.schema, list(walk(statement.tree))
+    added = () if schema.added is None else schema.added.functions
     return CachedStatement(
-        Statement(sql, keyword, tree, response.param_types, response.fields, schema),
-        make_shape(keyword, response.param_types),
-        ENTRY_OVERHEAD_BYTES + _BYTES_PER_CHAR * (len(sql) + len(tree_text)),
+        statement,
+        make_shape(statement.keyword, statement.param_types),
+        ENTRY_OVERHEAD_BYTES + _BYTES_PER_CHAR * size_chars,
         table_oids=frozenset() if tree is None else schema.find_user_tables(tree),
-        has_object_constants=any(node.get("consttype") in _OBJECT_TYPE_OIDS for node in walk(tree)),
-        needs_facts=tree is not None and database.check_query(tree, schema),
-        changes_settings=any(node.get("funcid") == _SET_CONFIG_OID for node in walk(tree)),
+        has_object_constants=any(node.get("consttype") in _OBJECT_TYPE_OIDS for node in nodes),
+        needs_facts=tree is not None and (database.check_query(tree, schema) or "reltuples" in statement.sql),
+        changes_settings=any(node.get("funcid") == _SET_CONFIG_OID for node in nodes),
+        calls_functions=any(node.get("funcid") in added or node["node"] == "COERCETODOMAIN" for node in nodes),
     )
 
 
-def _read_query(text: str, schema: MirrorSchema) -> Node:
+async def _read_tree(response: Response) -> tuple[Node, int]:
+    """Return the tree in the mirror's response, and the size of its text."""
+    text = next((notice["D"] for notice in response.notices if notice["M"] == "parse tree:"), "")
     if not text:
         raise PgError("XX000", "the mirror returned no query tree")
-    if len(text) > MAX_TREE_CHARS:
+    _check_size(len(text))
+    is_long = len(text) > _THREAD_THRESHOLD_CHARS
+    return await asyncio.to_thread(parse_tree, text) if is_long else parse_tree(text), len(text)
+
+
+def _check_size(tree_chars: int) -> None:
+    if tree_chars > MAX_TREE_CHARS:
         raise PgError("54001", "the statement is too large", hint="Pass large values as parameters, or use COPY.")
-    tree = parse_tree(text)
+
+
+def _check_command(tree: Node, schema: MirrorSchema) -> None:
     if tree["commandType"] not in (SELECT, INSERT, UPDATE, DELETE):
-        raise unsupported("SELECT INTO or MERGE", "Use CREATE TABLE, INSERT ... SELECT and ON CONFLICT.")
-    if tree["hasModifyingCTE"]:
-        raise unsupported("a write inside WITH", "Run the write as a statement of its own.")
-    if tree["commandType"] != SELECT and not schema.find_user_tables(tree["rtable"][tree["resultRelation"] - 1]):
-        raise PgError("42501", "permission denied: the system catalogs are read-only")
-    return tree
+        raise unsupported("SELECT INTO or MERGE", "Use CREATE TABLE AS, and ON CONFLICT.")
+    for query in [tree, *(cte["ctequery"] for cte in tree["cteList"] or ())]:
+        target = query["rtable"][query["resultRelation"] - 1] if query["commandType"] != SELECT else None
+        if target is not None and target["relid"] in schema.views:
+            raise unsupported("writing to a view", "Write to a table.")
+        if target is not None and not schema.find_user_tables(target):
+            raise PgError("42501", "permission denied: the system catalogs are read-only")
+
+
+async def _expand_views(mirror: MirrorConnection, statement: Statement) -> int:
+    """Replace each view by its query, which thus runs with the account's own privileges. Return the added size."""
+    views, size_chars = statement.schema.views, 0
+    pending = [(statement.tree, frozenset[int]())]
+    while pending:
+        tree, enclosing = pending.pop()
+        for node in [node for node in walk(tree) if node.get("relid") in views]:
+            oid, node["requiredPerms"] = node.pop("relid"), 0
+            if "rtekind" not in node:
+                continue
+            if oid in enclosing:
+                raise PgError("42P17", "infinite recursion detected in rules for a view")
+            query, tree_chars = await _read_tree(await mirror.analyse(views[oid], ()))
+            _check_size(size_chars := size_chars + tree_chars)
+            offset = len(statement.sql.encode()) + len(statement.view_text.encode()) + 1
+            for part in walk(query):
+                if part.get("location", -1) >= 0:
+                    part["location"] += offset
+            statement.view_text += f";{views[oid]}"
+            node.update(rtekind=_SUBQUERY_KIND, subquery=query)
+            pending.append((query, enclosing | {oid}))
+    return size_chars
 
 
 def is_cacheable(sql: str) -> bool:

@@ -26,6 +26,7 @@ class CachedStatement:
     Attributes:
         table_oids: the engine's tables and views that it reads or writes.
         has_object_constants: the analysis has looked up a name in a string, as in 'name'::regclass.
+        calls_functions: it may call a function that is not built in.
     """
 
     statement: Statement
@@ -35,6 +36,7 @@ class CachedStatement:
     has_object_constants: bool
     needs_facts: bool
     changes_settings: bool
+    calls_functions: bool
     plan: Plan | None = None
     #: None until the planner of short statements has been asked.
     is_short: bool | None = None

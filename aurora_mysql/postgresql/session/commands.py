@@ -3,24 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.types import LockMode
+from aurora_mysql.engine.transaction.locking import acquire_lock, check_writer
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import Token, tokenize
 from aurora_mysql.postgresql.messages import HEADER, TEXT, Reader
 from aurora_mysql.postgresql.session.relay import relay
+from aurora_mysql.postgresql.session.settings import rename_idle_timeouts
 from aurora_mysql.postgresql.session.state import SessionState
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Statement
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.util.closing_stream import close
 
 _MAX_CHARS = 256_000
+#: The privilege and the engine's lock for the modes of LOCK. The others exclude all other writers.
+_LOCK_MODES: dict[str, tuple[str, LockMode | None]] = {
+    "ACCESS SHARE": ("SELECT", None),
+    "ROW SHARE": ("UPDATE", "IS"),
+    "ROW EXCLUSIVE": ("UPDATE", "IX"),
+    "SHARE UPDATE EXCLUSIVE": ("UPDATE", "IX"),
+    "SHARE": ("UPDATE", "S"),
+}
 _USE_MYSQL = "Use the MySQL endpoint for this."
 _HINTS = {
-    "DECLARE": "Large results are streamed. Use your driver's fetch size or streaming mode.",
     "MERGE": "Use INSERT ... ON CONFLICT.",
-    **dict.fromkeys(("GRANT", "REVOKE", "EXPLAIN", "CALL", "DO"), _USE_MYSQL),
+    **dict.fromkeys(("GRANT", "REVOKE", "EXPLAIN", "CALL"), _USE_MYSQL),
 }
 
 
@@ -103,12 +113,32 @@ async def _set(command: _Command) -> Outcome:
         raise unsupported("changing the role", "The account's default roles are active.")
     if words[:2] == ["TRANSACTION", "SNAPSHOT"]:
         raise unsupported("importing a snapshot", "Run pg_dump without --jobs.")
-    await transaction.change_settings(command.statement.sql)
-    return Outcome("SET CONSTRAINTS" if words[0] == "CONSTRAINTS" else command.words[0])
+    if words[0] == "CONSTRAINTS":
+        return await _set_constraints(command)
+    await transaction.change_settings(rename_idle_timeouts(command.statement.sql))
+    return Outcome(command.words[0])
+
+
+async def _set_constraints(command: _Command) -> Outcome:
+    session, transaction, is_deferred = command.session, command.session.transaction, command.words[-1] == "DEFERRED"
+    if command.words[2] == "ALL":
+        transaction.deferrals = {None: is_deferred}
+    else:
+        await session.mirror.query(command.statement.sql)  # the mirror checks the names
+        names = [[*tokenize(item)][-1].name for item in command.split_list(2, -1)]
+        transaction.deferrals = {**transaction.deferrals, **dict.fromkeys(names, is_deferred)}
+    if session.is_only_statement:
+        transaction.warn("25P01", "SET CONSTRAINTS can only be used in transaction blocks")
+    if transaction.postponed_keys:
+        later = await session.check_keys(0, lambda *key: not transaction.is_deferred(*key))
+        if not transaction.savepoints:  # otherwise ROLLBACK TO may bring a violation back
+            transaction.postponed_keys[:] = later
+    return Outcome("SET CONSTRAINTS")
 
 
 async def _show(command: _Command) -> Outcome:
-    return await relay(command.session, command.statement, (), command.formats)
+    statement = replace(command.statement, sql=rename_idle_timeouts(command.statement.sql))
+    return await relay(command.session, command.session.own_mirror, statement, (), command.formats)
 
 
 async def _prepare(command: _Command) -> Outcome:
@@ -155,39 +185,56 @@ async def _discard(command: _Command) -> Outcome:
         command.session.transaction.refuse_block("DISCARD ALL")
         command.session.prepared.clear()
         await command.session.transaction.change_settings("RESET ALL")
+        await command.session.portals.close_all(-1)
+        command.session.transaction.notifications.stop_listening()
+        command.session.transaction.advisory_locks.release_session_locks()
+    if command.words[1] in ("ALL", "SEQUENCES"):
+        command.session.sequences.forget()
     return Outcome(f"DISCARD {command.words[1].replace('TEMPORARY', 'TEMP')}")
 
 
 async def _close(command: _Command) -> Outcome:
     portals, name = command.session.portals, command.tokens[1].name
     if command.words[1] == "ALL":
-        await portals.close_all()
+        await portals.close_all(-1)
         return Outcome("CLOSE CURSOR ALL")
-    portals.get(name)
+    portals.get(name, "cursor")
     await portals.close(name)
     return Outcome("CLOSE CURSOR")
 
 
-async def _unlisten(command: _Command) -> Outcome:
-    """Succeed, because no session listens. Connection pools send this statement."""
-    return Outcome("UNLISTEN")
+async def _listen(command: _Command) -> Outcome:
+    """Run LISTEN, UNLISTEN or NOTIFY."""
+    session, keyword, payload = command.session, command.words[0], ""
+    if keyword != "UNLISTEN":
+        session.transaction.require_writer(keyword)
+    if len(command.tokens) > 3:
+        response = await session.mirror.query(f"SELECT {command.split_list(3)[0]}")
+        payload = str(response.decode_rows()[0][0])
+    session.transaction.notifications.add(keyword, "" if command.words[1] == "*" else command.tokens[1].name, payload)
+    return Outcome(keyword)
 
 
 async def _lock(command: _Command) -> Outcome:
-    """Keep the definitions of tables from changing, as pg_dump requests."""
+    """Keep the definitions of tables from changing, and lock their rows in the nearest mode that the engine has."""
     session, words = command.session, command.words
     session.transaction.require_block("LOCK TABLE")
-    if words[-4:] != ["IN", "ACCESS", "SHARE", "MODE"]:
-        raise unsupported("this form of LOCK", "Only ACCESS SHARE mode without NOWAIT is available.")
+    is_nowait = words[-1] == "NOWAIT" and len(words) > 2
+    end = words.index("IN") if "IN" in words else len(words) - is_nowait
+    privilege, mode = _LOCK_MODES.get(" ".join(words[end + 1 : len(words) - 1 - is_nowait]), ("UPDATE", "X"))
     transaction = await session.transaction.enter_engine()
-    for name in command.split_list(2 if words[1] == "TABLE" else 1, -4):
+    for name in command.split_list(2 if words[1] == "TABLE" else 1, end):
         query = await session.analyse(f"TABLE {name}")
         assert query.tree is not None
-        if (relation := query.schema.relations.get(query.tree["rtable"][0]["relid"])) is not None:
-            source = relation.source
-            privileges.check(session.executor.engine.catalog, session.ctx, [("SELECT", source.database, source.name)])
-            if isinstance(source, Table):
-                await transaction.use_table(source)
+        if (relation := query.schema.relations.get(query.tree["rtable"][0].get("relid"))) is None:
+            continue
+        source = relation.source
+        privileges.check(session.catalog, session.ctx, [(privilege, source.database, source.name)])
+        if isinstance(source, Table):
+            await transaction.use_table(source)
+            if mode is not None:
+                check_writer(transaction, source, mode)
+                await acquire_lock(transaction, ("t", source.id), mode, nowait=is_nowait)
     return Outcome("LOCK TABLE")
 
 
@@ -218,6 +265,6 @@ _HANDLERS: dict[str, Callable[[_Command], Awaitable[Outcome]]] = {
     "DEALLOCATE": _deallocate,
     "DISCARD": _discard,
     "CLOSE": _close,
-    "UNLISTEN": _unlisten,
+    **dict.fromkeys(("LISTEN", "UNLISTEN", "NOTIFY"), _listen),
     "LOCK": _lock,
 }

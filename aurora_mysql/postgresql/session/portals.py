@@ -32,12 +32,16 @@ class PreparedStatement:
 
 @dataclass(eq=False, slots=True)
 class Portal:
-    """`tag` is None until the statement has run. `depth` is the number of savepoints when the portal was created."""
+    """`tag` is None until the statement has run. `depth` is the number of savepoints when the portal was created.
+
+    A cursor that `is_held` outlasts its transaction's commit, and then has the depth -1.
+    """
 
     prepared: PreparedStatement
     params: Parameters
     formats: Sequence[int]
     depth: int = 0
+    is_held: bool = False
     tag: str | None = None
     stream: AsyncIterator[RowBatch] | None = None
     batches: deque[RowBatch] = field(default_factory=deque)
@@ -85,14 +89,14 @@ class Portal:
 
 
 class Portals:
-    """The portals of one session, which all end with its transaction."""
+    """The portals of one session, which end with its transaction unless they are held."""
 
     def __init__(self) -> None:
         self._by_name: dict[str, Portal] = {}
 
-    def get(self, name: str) -> Portal:
+    def get(self, name: str, kind: str = "portal") -> Portal:
         if name not in self._by_name:
-            raise PgError("34000", f'portal "{name}" does not exist')
+            raise PgError("34000", f'{kind} "{name}" does not exist')
         return self._by_name[name]
 
     async def add(self, name: str, portal: Portal) -> None:
@@ -113,6 +117,15 @@ class Portals:
     async def close_all(self, min_depth: int = 0) -> None:
         for name in [name for name, portal in self._by_name.items() if portal.depth >= min_depth]:
             await self.close(name)
+
+    async def prepare_commit(self) -> None:
+        """Close the portals that are not held, and read the rest of the others."""
+        for name in [name for name, portal in self._by_name.items() if not portal.is_held]:
+            await self.close(name)
+        await self.buffer_streams()
+
+    def find_fields(self, name: str) -> tuple[Field, ...] | None:
+        return self._by_name[name].prepared.fields if name in self._by_name else None
 
     def release_savepoints(self, depth: int) -> None:
         """Pass the portals of released savepoints to the enclosing level."""

@@ -52,13 +52,15 @@ class MessageHandler:
 
     async def send_ready(self) -> None:
         is_standby = not self._session.executor.engine.is_writer
-        parameters = self._session.mirror.parameters
+        parameters = self._session.own_mirror.parameters
         parameters["in_hot_standby"] = "on" if is_standby else "off"
         if parameters != self._reported:
             for name, value in sorted(parameters.items() - self._reported.items()):
                 self._client.send(encode(b"S", messages.encode_string(name) + messages.encode_string(value)))
             self._reported = parameters.copy()
-        self.is_ready = True
+        if not self._transaction.is_block:
+            self._client.send(self._transaction.notifications.take_messages())
+        self.is_ready, self._session.is_in_batch = True, False
         self._client.send(encode(b"Z", self._transaction.status))
         await self._client.flush()
 
@@ -76,6 +78,7 @@ class MessageHandler:
     async def _query(self, reader: Reader) -> None:
         statements = await self._split(reader.read_string())
         self._session.prepared.pop("", None)
+        self._session.is_in_batch |= len(statements) > 1
         for offset, sql in statements:
             try:
                 await self._run_text(sql, is_last=offset == statements[-1][0])
@@ -102,7 +105,10 @@ class MessageHandler:
         with self._record(sql) as recording:
             entry, params = await session.look_up_text(sql)
             prepared, recording.shape = session.describe(entry.statement), entry.shape
-            portal = Portal(prepared, params, [TEXT] * len(prepared.fields or ()), len(self._transaction.savepoints))
+            formats = [TEXT] * len(prepared.fields or ())
+            if entry.statement.keyword == "FETCH":  # a BINARY cursor decides the format
+                formats = list(session.portals.get(entry.statement.tokens[-1].name, "cursor").formats)
+            portal = Portal(prepared, params, formats, len(self._transaction.savepoints))
             await session.portals.add("", portal)
             portal.start(await session.run(entry, params, portal.formats))
             if prepared.fields is not None:
@@ -155,6 +161,7 @@ class MessageHandler:
         with self._record(portal.prepared.sql, portal.params) as recording:
             session.check_usable(portal.prepared.sql)
             if portal.tag is None:
+                session.is_in_batch |= self._client.peek() != b"S"
                 entry = await session.revalidate(portal.prepared)
                 recording.shape = entry.shape
                 portal.start(await session.run(entry, portal.params, portal.formats))

@@ -6,7 +6,7 @@ import itertools
 from collections.abc import AsyncIterator, Sequence
 
 from aurora_mysql.postgresql import messages
-from aurora_mysql.postgresql.mirror.connection import Parameters, Response, encode_portal
+from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters, Response, encode_portal
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session, Statement
 from aurora_mysql.util.closing_stream import ClosingStream
 
@@ -14,8 +14,10 @@ _FIRST_BATCH_ROWS, _MAX_BATCH_ROWS, _BATCH_BYTES = 200, 10_000, 1 << 20
 _portal_numbers = itertools.count()
 
 
-async def relay(session: Session, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
-    mirror, name = session.mirror, f"relay{next(_portal_numbers)}"
+async def relay(
+    session: Session, mirror: MirrorConnection, statement: Statement, params: Parameters, formats: Sequence[int]
+) -> Outcome:
+    name = f"relay{next(_portal_numbers)}"
 
     async def fetch(request: bytes, max_rows: int) -> Response:
         response = await mirror.request(request + messages.encode_execute(name, max_rows))

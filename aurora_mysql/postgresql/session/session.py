@@ -6,11 +6,14 @@ from collections.abc import Sequence
 
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.postgresql.copy.planner import plan_copy
+from aurora_mysql.postgresql.ddl.block import run_block
 from aurora_mysql.postgresql.ddl.planner import plan_ddl
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import tokenize
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.planner import plan_query
+from aurora_mysql.postgresql.rows.results import read_all
+from aurora_mysql.postgresql.session import cursors
 from aurora_mysql.postgresql.session.analysis import make_template
 from aurora_mysql.postgresql.session.cache import CachedStatement
 from aurora_mysql.postgresql.session.commands import run_command
@@ -19,16 +22,22 @@ from aurora_mysql.postgresql.session.state import ENDING_KEYWORDS, SessionState
 from aurora_mysql.postgresql.short.planner import plan_short
 from aurora_mysql.postgresql.statement import Outcome, Plan, RowBatch, Statement
 from aurora_mysql.postgresql.tree import SELECT
+from aurora_mysql.postgresql.write.locking_query import plan_locking_query
 from aurora_mysql.postgresql.write.planner import plan_write
-from aurora_mysql.postgresql.write.truncate import TruncatePlan, plan_truncate
+from aurora_mysql.postgresql.write.substatements import plan_substatement
+from aurora_mysql.postgresql.write.truncate import plan_truncate
 from aurora_mysql.sql.executor.planning import MAX_REPLANS
 from aurora_mysql.util.closing_stream import close
 
 _DDL_KEYWORDS = ("CREATE", "ALTER", "DROP", "COMMENT")
+_CURSOR_COMMANDS = {"DECLARE": cursors.declare, "FETCH": cursors.fetch, "MOVE": cursors.fetch}
 _UTILITY_PLANNERS = {"COPY": plan_copy, "TRUNCATE": plan_truncate}
 
 
 class ClientSession(SessionState):
+    #: The number of statements that are running, each as a part of the one before.
+    _depth = 0
+
     async def look_up_text(self, sql: str) -> tuple[CachedStatement, Parameters]:
         """Return the statement of a simple query. Short statements that differ only in their literals share one."""
         if (template := make_template(sql)) is not None:
@@ -50,9 +59,23 @@ class ClientSession(SessionState):
         return await self.run(await self.revalidate(self.describe(statement, statement.param_types)), params, formats)
 
     async def run(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
-        if entry.statement.keyword not in ENDING_KEYWORDS:
+        keyword, postponed = entry.statement.keyword, self.transaction.postponed_keys
+        if keyword not in ENDING_KEYWORDS:
             self.check_cancelled()
-            await self.portals.buffer_streams()
+            if keyword not in ("FETCH", "MOVE", "CLOSE"):
+                await self.portals.buffer_streams()
+        start, self._depth = len(postponed), self._depth + 1
+        try:
+            outcome = await self._run_with_replans(entry, params, formats)
+        finally:
+            self._depth -= 1
+        if not self._depth and len(postponed) > start:
+            if not isinstance(outcome.rows, RowBatch | None):
+                outcome.rows = await read_all(outcome)
+            postponed[start:] = await self.check_keys(start, lambda *key: not self.transaction.is_deferred(*key))
+        return outcome
+
+    async def _run_with_replans(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         for _ in range(MAX_REPLANS):
             try:
                 return await self._dispatch(entry, params, formats)
@@ -64,33 +87,39 @@ class ClientSession(SessionState):
         statement = entry.statement
         if entry.needs_facts:
             await self.database.load_facts(self.ctx)
+        if statement.keyword in _CURSOR_COMMANDS:
+            return await _CURSOR_COMMANDS[statement.keyword](self, statement, params, formats)
+        # A write may reach functions through defaults, domains and triggers.
+        is_write = statement.keyword == "COPY" or (
+            statement.tree is not None and statement.tree["commandType"] != SELECT
+        )
+        added = statement.schema.added
+        self.mirror.checks_functions = bool(added and added.functions and (entry.calls_functions or is_write))
         if entry.reads_tables or statement.keyword in _UTILITY_PLANNERS:
             await self.transaction.enter_engine()
             entry.plan = entry.plan or await self._plan(entry)
-            if isinstance(entry.plan, TruncatePlan) and entry.plan.is_ddl:
-                return await self._change_schema(statement, entry.plan)
             return await entry.plan.run(self, params, formats)
         if statement.tree is not None:
             return await self._run_in_mirror(entry, params, formats)
         if statement.keyword in _DDL_KEYWORDS:
             command = " ".join(token.keyword for token in statement.tokens[:2])
-            if command in ("CREATE DATABASE", "DROP DATABASE"):
-                self.transaction.refuse_block(command)
-            return await self._change_schema(statement, await plan_ddl(self, statement))
+            self.transaction.refuse_read_only(statement.keyword)
+            if command in ("CREATE DATABASE", "DROP DATABASE") and not self.is_only_statement:
+                self.transaction.refuse_batch(command)
+            return await (await plan_ddl(self, statement)).run(self, (), ())
+        if statement.keyword == "DO":
+            return await run_block(self, statement)
         return await run_command(self, statement, formats)
-
-    async def _change_schema(self, statement: Statement, plan: Plan) -> Outcome:
-        await self.transaction.leave_engine(statement.keyword)
-        outcome = await plan.run(self, (), ())
-        self.transaction.note_schema_change()
-        return outcome
 
     async def _plan(self, entry: CachedStatement) -> Plan:
         statement = entry.statement
         if statement.tree is None:
             return await _UTILITY_PLANNERS[statement.keyword](self, statement)
-        planner = plan_query if statement.tree["commandType"] == SELECT else plan_write
-        return await self._try_plan_short(entry) or await planner(self, statement)
+        if (plan := await self._try_plan_short(entry) or plan_substatement(statement)) is not None:
+            return plan
+        if statement.tree["commandType"] != SELECT:
+            return await plan_write(self, statement)
+        return await (plan_locking_query if statement.tree["rowMarks"] else plan_query)(self, statement)
 
     async def _try_plan_short(self, entry: CachedStatement) -> Plan | None:
         if entry.is_short is None:
@@ -101,7 +130,8 @@ class ClientSession(SessionState):
     async def _run_in_mirror(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         if self.transaction.keeps_snapshot:
             await self.transaction.enter_engine()  # the first query fixes the snapshot, whatever it reads
-        outcome = await relay(self, entry.statement, params, formats)
+        mirror = self.own_mirror if entry.changes_settings else self.mirror
+        outcome = await relay(self, mirror, entry.statement, params, formats)
         if entry.changes_settings:
             if not isinstance(outcome.rows, RowBatch):
                 await close(outcome.rows)

@@ -4,12 +4,20 @@ from __future__ import annotations
 
 import math
 import re
+from collections.abc import Mapping
 
-from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.lexer import quote_literal
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
 
+#: The mirror would apply these to its own connection, which is idle while the engine works. It stores them under
+#: other names.
+IDLE_TIMEOUTS = ("idle_in_transaction_session_timeout", "idle_session_timeout")
+_IDLE_TIMEOUT = re.compile(rf"(?i)(?<![\w.'])({'|'.join(IDLE_TIMEOUTS)})\b")
+_STORED_TIMEOUTS = tuple(f"endpoint.{name}" for name in IDLE_TIMEOUTS)
+_DURATION = re.compile(r"\s*([0-9]{1,10}(?:\.[0-9]+)?)\s*(ms|s|min|h|d|)\s*")
 #: The settings of which only some values work, each with a pattern for those values and a hint.
 _RESTRICTED = {
     "client_encoding": ("UTF8|UNICODE|SQL_ASCII", "Use UTF8."),
@@ -18,9 +26,7 @@ _RESTRICTED = {
     "bytea_output": ("hex", "Use hex, or call encode()."),
     "standard_conforming_strings": ("on", "Write E'...' for a string with escapes."),
     "array_nulls": ("on", "Put the string NULL in double quotes."),
-    # The mirror would apply these to its own connection, which is idle while the engine works.
-    "idle_in_transaction_session_timeout": ("0", "The cluster's wait_timeout ends idle sessions."),
-    "idle_session_timeout": ("0", "The cluster's wait_timeout ends idle sessions."),
+    **dict.fromkeys(IDLE_TIMEOUTS, ("0", "Set it with SET, or when connecting.")),
 }
 #: The settings that change how a statement is analysed.
 _ANALYSIS = (
@@ -30,6 +36,8 @@ _ANALYSIS = (
 _NAMES = (
     *_RESTRICTED,
     *_ANALYSIS,
+    *_STORED_TIMEOUTS,
+    *("check_function_bodies", "client_min_messages"),
     *("statement_timeout", "lock_timeout", "application_name", "transaction_isolation", "transaction_read_only"),
 )
 #: Unlike a SELECT, SHOW takes no snapshot, so SET TRANSACTION may follow.
@@ -52,7 +60,7 @@ class Settings(dict[str, str]):
         self._ctx, self._mirror = ctx, mirror
         self._lock_timeouts = {name: ctx.get_variable(name) for name in _LOCK_TIMEOUTS}
         self.cache_key = ""
-        self.statement_timeout_s = 0.0
+        self.statement_timeout_s = self.lock_timeout_s = self.idle_in_transaction_s = self.idle_s = 0.0
         #: True if a value may change again when the current transaction ends.
         self.is_provisional = False
         ctx.autocommit = True
@@ -67,14 +75,35 @@ class Settings(dict[str, str]):
         for name, (pattern, hint) in _RESTRICTED.items():
             if not re.fullmatch(pattern, values[name]):
                 raise unsupported(f"{name} = '{values[name]}'", hint)
+        self.idle_in_transaction_s, self.idle_s = (_parse_duration_s(values[name]) for name in _STORED_TIMEOUTS)
         self.update(values)
         self.cache_key = "\0".join(values[name] for name in _ANALYSIS)
         self.statement_timeout_s = _parse_duration_s(values["statement_timeout"])
-        lock_timeout_s = math.ceil(_parse_duration_s(values["lock_timeout"]))
+        self.lock_timeout_s = _parse_duration_s(values["lock_timeout"])
+        lock_timeout_s = math.ceil(self.lock_timeout_s)
         self._ctx.set_variables({name: lock_timeout_s or usual for name, usual in self._lock_timeouts.items()})
         self._ctx.program_name = values["application_name"]
 
+    def write_copy(self) -> str:
+        """Return the statement that gives another connection the settings that affect analysis and results."""
+        names = (*_ANALYSIS, "application_name", "client_min_messages")
+        calls = (f"pg_catalog.set_config('{name}', {quote_literal(self[name])}, false)" for name in names)
+        return f"SELECT {', '.join(calls)}"
+
+
+def rename_idle_timeouts(sql: str) -> str:
+    """Return a SET, RESET or SHOW statement with the names under which the mirror stores these timeouts."""
+    return _IDLE_TIMEOUT.sub(r"endpoint.\1", sql, count=1)
+
+
+def prepare_startup(settings: Mapping[str, str]) -> dict[str, str]:
+    """Return a client's startup parameters for the mirror."""
+    renamed = {rename_idle_timeouts(name): value for name, value in settings.items()}
+    defaults = "".join(f"-c {name}=0 " for name in _STORED_TIMEOUTS)
+    return {**renamed, "options": defaults + _IDLE_TIMEOUT.sub(r"endpoint.\1", settings.get("options", ""))}
+
 
 def _parse_duration_s(text: str) -> float:
-    unit = text.lstrip("0123456789")
-    return int(text.removesuffix(unit)) * _UNITS_S[unit]
+    if (match := _DURATION.fullmatch(text)) is None:
+        raise PgError("22023", f'invalid value for a timeout: "{text}"')
+    return float(match[1]) * _UNITS_S[match[2]]

@@ -3,20 +3,27 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import islice
+from typing import NamedTuple
 
+from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
+from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.lexer import read_keyword, tokenize
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
-from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
+from aurora_mysql.postgresql.mirror.databases import MirrorDatabase, MirrorDatabases
+from aurora_mysql.postgresql.sequences import SessionSequences
 from aurora_mysql.postgresql.session import analysis
 from aurora_mysql.postgresql.session.cache import CachedStatement, StatementCache
+from aurora_mysql.postgresql.session.notifications import NotificationHub
 from aurora_mysql.postgresql.session.portals import Portals, PreparedStatement
 from aurora_mysql.postgresql.session.settings import Settings
 from aurora_mysql.postgresql.session.transaction import SessionTransaction
 from aurora_mysql.postgresql.statement import Client, Outcome, Statement
+from aurora_mysql.postgresql.write.postponed import check_postponed
+from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.executor.planning import MAX_REPLANS
@@ -26,8 +33,20 @@ MAX_PREPARED_STATEMENTS, MAX_PREPARED_CHARS = 10_000, 128 << 20
 ENDING_KEYWORDS = ("COMMIT", "END", "ROLLBACK", "ABORT", "")
 
 
+class Shared(NamedTuple):
+    """What the sessions of one instance share."""
+
+    databases: MirrorDatabases
+    cache: StatementCache
+    hub: NotificationHub
+
+
 class SessionState(ABC):
-    """Implements the planners' `Session`, except for running statements."""
+    """Implements the planners' `Session`, except for running statements.
+
+    While its transaction has changed the schema, `mirror` and `database` are private ones. `own_mirror` always has the
+    session's settings and savepoints.
+    """
 
     def __init__(
         self,
@@ -36,14 +55,63 @@ class SessionState(ABC):
         client: Client,
         mirror: MirrorConnection,
         database: MirrorDatabase,
-        cache: StatementCache,
+        shared: Shared,
     ) -> None:
         self.executor, self.ctx, self.client, self.mirror, self.database = executor, ctx, client, mirror, database
-        self._cache = cache
+        self.own_mirror, self._own_database = mirror, database
+        self._databases, self._cache = shared.databases, shared.cache
+        self._copied_settings = ""
+        #: Set by the protocol if further statements may belong to the same implicit transaction.
+        self.is_in_batch = False
+        self.sequences = SessionSequences(executor.engine, ctx)
         mirror.is_guarded = True
         self.settings, self.portals = Settings(ctx, mirror), Portals()
-        self.transaction = SessionTransaction(executor.services, ctx, client, mirror, self.settings, self.portals)
+        self.transaction = SessionTransaction(
+            executor.services, ctx, client, mirror, self.settings, self.portals, shared.hub
+        )
+        self.transaction.on_draft_end, self.transaction.check_deferred = self._leave_private, self._check_deferred
         self.prepared: dict[str, PreparedStatement] = {}
+
+    @property
+    def catalog(self) -> Catalog:
+        return self.executor.engine.catalog_of(self.ctx)
+
+    @property
+    def is_only_statement(self) -> bool:
+        return not (self.transaction.is_block or self.is_in_batch or self.ctx.draft is not None)
+
+    async def enter_draft(self, command: str) -> SchemaDraft:
+        self.transaction.refuse_read_only(command)
+        return await self.transaction.enter_draft()
+
+    async def follow_draft(self) -> None:
+        if self.ctx.draft is None or (self.mirror is self.own_mirror and not self.ctx.draft.mark()):
+            return
+        if self.mirror is self.own_mirror:
+            database = await self._databases.acquire(self.ctx, is_private=True)
+            try:
+                self.mirror, self.database = await database.connect({}), database
+            except BaseException:
+                database.release()
+                raise
+            self.mirror.is_guarded, self.mirror.on_call, self._copied_settings = True, self.own_mirror.on_call, ""
+        if (sql := self.settings.write_copy()) != self._copied_settings:
+            await self.mirror.query(sql)
+            self._copied_settings = sql
+
+    def _leave_private(self) -> None:
+        if self.mirror is not self.own_mirror:
+            self.mirror.close()
+            self.database.release()
+            self.mirror, self.database = self.own_mirror, self._own_database
+
+    async def check_keys(self, start: int, is_due: Callable[[Table, ForeignKey], bool]) -> list[PostponedKey]:
+        """Check the postponed foreign keys from `start` on, and return those that are not due."""
+        await self.follow_draft()
+        return await check_postponed(self.ctx, await self.database.refresh(self.ctx), start, is_due)
+
+    async def _check_deferred(self) -> None:
+        await self.check_keys(0, lambda *_: True)
 
     @abstractmethod
     async def execute(self, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome: ...
@@ -54,6 +122,7 @@ class SessionState(ABC):
     async def look_up(self, sql: str, param_types: tuple[int, ...]) -> CachedStatement:
         """Return the analysis of a statement for the current schema and settings."""
         self.check_usable(sql)
+        await self.follow_draft()
         for _ in range(MAX_REPLANS):
             schema = await self.database.refresh(self.ctx)
             key = self.database, self.settings.cache_key, sql, param_types
@@ -63,7 +132,7 @@ class SessionState(ABC):
                 entry = await analysis.analyse(self.mirror, self.database, schema, sql, param_types)
             except StalePlanError:
                 continue
-            if schema.catalog is self.executor.engine.catalog and analysis.is_cacheable(sql):
+            if schema.catalog is self.catalog and analysis.is_cacheable(sql):
                 self._cache.add(key, entry)
             return entry
         raise mysql_error(1412)
@@ -90,6 +159,8 @@ class SessionState(ABC):
         if statement.keyword == "EXECUTE":
             _, name = islice(tokenize(statement.sql), 2)
             fields = self.get_prepared(name.name).fields
+        elif statement.keyword == "FETCH":
+            fields = self.portals.find_fields(statement.tokens[-1].name)
         return PreparedStatement(statement.sql, declared_types, statement.param_types, fields)
 
     async def prepare(self, name: str, sql: str, declared_types: tuple[int, ...]) -> None:

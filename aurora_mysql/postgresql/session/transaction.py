@@ -6,19 +6,39 @@ that needs it. Outside a block, both end at Sync or at the end of a simple query
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable, Mapping
+from typing import NamedTuple
+
+from aurora_mysql.catalog.model import ForeignKey, Table
+from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql import messages
-from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
+from aurora_mysql.postgresql.mirror.names import name_constraint
+from aurora_mysql.postgresql.session.advisory_locks import AdvisoryLocks
+from aurora_mysql.postgresql.session.notifications import NotificationHub, Notifications
 from aurora_mysql.postgresql.session.portals import Portals
 from aurora_mysql.postgresql.session.settings import Settings
 from aurora_mysql.postgresql.statement import Client
+from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.transactions import statements as engine_control
 
 MAX_SAVEPOINTS = 10_000
+
+
+class _Savepoint(NamedTuple):
+    """The client's name, which may repeat, and the state that the engine's and the mirror's savepoints lack."""
+
+    name: str
+    schema_changes: int
+    notifications: int
+    advisory_locks: int
+    postponed_keys: int
+    deferrals: Mapping[object, bool]
 
 
 class SessionTransaction:
@@ -30,14 +50,22 @@ class SessionTransaction:
         mirror: MirrorConnection,
         settings: Settings,
         portals: Portals,
+        hub: NotificationHub,
     ) -> None:
         self._services, self._ctx, self._client, self._mirror = services, ctx, client, mirror
         self._settings, self._portals = settings, portals
         self.is_block = self.is_failed = self._uses_engine = False
-        #: The client's names, which may repeat. The engine and the mirror know a savepoint by its index.
-        self.savepoints: list[str] = []
-        #: The number of savepoints that precede the last schema change, or None if there was no such change.
-        self._ddl_depth: int | None = None
+        #: The engine and the mirror know a savepoint by its index.
+        self.savepoints: list[_Savepoint] = []
+        self.notifications = Notifications(hub, ctx.database, ctx.connection_id)
+        self.advisory_locks = AdvisoryLocks(services.engine, ctx)
+        self.postponed_keys = ctx.postponed_keys = list[PostponedKey]()
+        #: The choices of SET CONSTRAINTS, by the name of a foreign key or None for all. It is replaced, never changed.
+        self.deferrals: Mapping[object, bool] = {}
+        #: Raises an error if a deferred foreign key is violated.
+        self.check_deferred: Callable[[], Awaitable[None]] | None = None
+        #: Called after the end of a transaction that has had a draft.
+        self.on_draft_end: Callable[[], None] = lambda: None
 
     @property
     def status(self) -> bytes:
@@ -64,18 +92,22 @@ class SessionTransaction:
         ctx.transaction.read_only = self._is_read_only
         return ctx.transaction
 
-    async def leave_engine(self, keyword: str) -> None:
-        """End the engine's transaction before a schema change, which commits by itself."""
-        if self._is_read_only:
-            raise PgError("25006", f"cannot execute {keyword} in a read-only transaction")
-        if self._ctx.transaction is not None and self._ctx.transaction.has_writes:
-            hint = "Schema changes can't be rolled back. Commit the rows first."
-            raise unsupported("a schema change after a write in the same transaction", hint)
-        await engine_control.commit(self._ctx)
-        self._uses_engine = False
+    async def enter_draft(self) -> SchemaDraft:
+        if self._ctx.draft is None:
+            self._ctx.draft = SchemaDraft(self._services.engine, await self.enter_engine())
+        return self._ctx.draft
 
-    def note_schema_change(self) -> None:
-        self._ddl_depth = len(self.savepoints)
+    def refuse_read_only(self, command: str) -> None:
+        if self._is_read_only or not self._services.engine.is_writer:
+            raise PgError("25006", f"cannot execute {command} in a read-only transaction")
+
+    def require_writer(self, command: str) -> None:
+        if not self._services.engine.is_writer:
+            raise PgError("25006", f"cannot execute {command} during recovery")
+
+    def is_deferred(self, child: Table, key: ForeignKey) -> bool:
+        usual = self.deferrals.get(None, key.deferral == "DEFERRED")
+        return bool(key.deferral) and self.deferrals.get(name_constraint(child, key.name), usual)
 
     async def begin(self) -> None:
         if self.is_block:
@@ -97,15 +129,42 @@ class SessionTransaction:
 
     async def commit(self) -> None:
         self.is_block = False  # a failed commit also ends the block
-        await self._portals.close_all()
-        await engine_control.commit(self._ctx)
+        await self._portals.prepare_commit()
+        if self.postponed_keys and self.check_deferred is not None:
+            await self.check_deferred()
+        if (draft := self._ctx.draft) is None:
+            await engine_control.commit(self._ctx)
+        else:
+            try:
+                await draft.commit()
+            finally:
+                self._ctx.transaction = self._ctx.draft = None
+                self.on_draft_end()
+        self._portals.release_savepoints(-1)
+        self.notifications.commit()
         await self._end("COMMIT")
 
     async def roll_back(self) -> None:
         await self._portals.close_all()
-        await engine_control.rollback(self._ctx)
-        self._warn_about_schema_changes(0)
+        await self._roll_back_engine()
         await self._end("ROLLBACK")
+
+    async def _roll_back_engine(self) -> None:
+        await engine_control.rollback(self._ctx)
+        self.advisory_locks.roll_back_to(0)
+        draft, self._ctx.draft = self._ctx.draft, None
+        if draft is not None:
+            self.on_draft_end()
+            await draft.discard()
+
+    async def close(self) -> None:
+        """End the session: roll back, and release what outlasts transactions."""
+        self.notifications.stop_listening()
+        self.advisory_locks.release_session_locks()
+        try:
+            await self._portals.close_all(-1)
+        finally:
+            await self._roll_back_engine()
 
     async def fail(self) -> None:
         """Abort the transaction, or its innermost savepoint, after an error."""
@@ -114,8 +173,8 @@ class SessionTransaction:
             return
         self.is_failed = True
         await self._portals.close_all(len(self.savepoints))
-        if not self.savepoints:
-            await engine_control.rollback(self._ctx)
+        if not self.savepoints or (self._uses_engine and self._ctx.transaction is None):
+            await self._roll_back_engine()
 
     async def add_savepoint(self, name: str) -> None:
         self.require_block("SAVEPOINT")
@@ -125,7 +184,9 @@ class SessionTransaction:
         if self._ctx.transaction is not None:
             self._ctx.transaction.savepoint(f"s{index}")
         await self._mirror.post(f"SAVEPOINT s{index}")
-        self.savepoints.append(name)
+        schema_changes = 0 if self._ctx.draft is None else self._ctx.draft.mark()
+        marks = self.notifications.mark(), self.advisory_locks.mark(), len(self.postponed_keys)
+        self.savepoints.append(_Savepoint(name, schema_changes, *marks, self.deferrals))
 
     async def release_savepoint(self, name: str) -> None:
         index = self._find_savepoint(name, "RELEASE SAVEPOINT")
@@ -134,8 +195,6 @@ class SessionTransaction:
         await self._mirror.post(f"RELEASE s{index}")
         del self.savepoints[index:]
         self._portals.release_savepoints(index)
-        if self._ddl_depth is not None:
-            self._ddl_depth = min(self._ddl_depth, index)
 
     async def roll_back_to(self, name: str) -> None:
         index = self._find_savepoint(name, "ROLLBACK TO SAVEPOINT")
@@ -143,13 +202,20 @@ class SessionTransaction:
         await self._portals.buffer_streams()
         if self._ctx.transaction is not None:
             await self._ctx.transaction.rollback_to_savepoint(f"s{index}")
+            await self._ctx.transaction.unlock_rows_since(f"s{index}")
         elif self._uses_engine:
             raise PgError("40P01", "a deadlock has rolled back the whole transaction", hint="Run ROLLBACK.")
         await self._mirror.post(f"ROLLBACK TO s{index}")
         if self._settings.is_provisional:
             await self._settings.reload()
         del self.savepoints[index + 1 :]
-        self._warn_about_schema_changes(index + 1)
+        savepoint = self.savepoints[index]
+        if self._ctx.draft is not None:
+            self._ctx.draft.roll_back_to(savepoint.schema_changes)
+        self.notifications.roll_back_to(savepoint.notifications)
+        self.advisory_locks.roll_back_to(savepoint.advisory_locks)
+        del self.postponed_keys[savepoint.postponed_keys :]
+        self.deferrals = savepoint.deferrals
         self.is_failed = False
 
     def require_block(self, command: str) -> None:
@@ -160,18 +226,21 @@ class SessionTransaction:
         if self.is_block:
             raise PgError("25001", f"{command} cannot run inside a transaction block")
 
+    def refuse_batch(self, command: str) -> None:
+        """Raise 25001 for a statement that commits by itself, unless the transaction has changed nothing yet."""
+        self.refuse_block(command)
+        if self._ctx.draft is not None or (self._ctx.transaction is not None and self._ctx.transaction.has_writes):
+            raise PgError("25001", f"{command} cannot run inside a transaction block")
+
     def warn(self, sqlstate: str, message: str) -> None:
         self._client.send(messages.encode_notice(b"N", {"S": "WARNING", "V": "WARNING", "C": sqlstate, "M": message}))
 
     def _find_savepoint(self, name: str, command: str) -> int:
         self.require_block(command)
-        if name not in self.savepoints:
-            raise PgError("3B001", f'savepoint "{name}" does not exist')
-        return len(self.savepoints) - 1 - self.savepoints[::-1].index(name)
-
-    def _warn_about_schema_changes(self, depth: int) -> None:
-        if self._ddl_depth is not None and self._ddl_depth >= depth:
-            self.warn("01000", "the schema changes of this transaction were not rolled back")
+        for index in reversed(range(len(self.savepoints))):
+            if self.savepoints[index].name == name:
+                return index
+        raise PgError("3B001", f'savepoint "{name}" does not exist')
 
     async def _enter_mirror(self) -> None:
         if not self._mirror.in_transaction:
@@ -180,8 +249,11 @@ class SessionTransaction:
 
     async def _end(self, command: str) -> None:
         self.is_block = self.is_failed = self._uses_engine = False
-        self._ddl_depth = None
         self.savepoints.clear()
+        self.postponed_keys.clear()
+        self.deferrals = {}
+        self.notifications.roll_back_to(0)
+        self.advisory_locks.roll_back_to(0)
         if self._mirror.in_transaction:
             await self._mirror.end_transaction(command)
         if self._settings.is_provisional:

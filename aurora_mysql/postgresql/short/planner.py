@@ -39,7 +39,7 @@ async def plan_short(session: Session, statement: Statement) -> Plan | None:
     relation = statement.schema.relations.get(entry.get("relid"))
     if relation is None or not isinstance(relation.source, Table) or entry["tablesample"]:
         return None
-    scope = Scope(statement, await load_builtins(session.mirror), 1)
+    scope = Scope(statement, await load_builtins(session.mirror, statement.schema.added), 1)
     lookup = plan_lookup(scope)
     if lookup is None:
         return None

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.lexer import quote_literal
 from aurora_mysql.postgresql.messages import BINARY
 from aurora_mysql.postgresql.translate.context import Translation
 from aurora_mysql.postgresql.translate.sort_keys import KEY_FUNCTIONS, encode_array
@@ -16,13 +17,20 @@ from aurora_mysql.postgresql.tree import Node
 COMPARISONS = frozenset(("=", "<>", "<", "<=", ">", ">="))
 #: Equal values of these types, and of arrays of them, have the same text.
 _CANONICAL_TYPES = types.INTEGERS | types.DATETIMES | {types.BOOL, types.TEXT, types.VARCHAR, types.TIME, types.UUID}
+_CANONICAL_TYPES |= {types.INET, types.CIDR, types.MACADDR, types.TSVECTOR}
 #: A longer list of constants becomes a relation, which DuckDB need not parse.
 _MAX_LIST_ITEMS = 100
 
 
 def is_own_equality_key(translation: Translation, value: Value) -> bool:
     element_oid = translation.builtins.get_type(value.type_oid).element_oid
-    return not value.is_carried or (element_oid or value.type_oid) in _CANONICAL_TYPES
+    type_oid = element_oid or value.type_oid
+    return not value.is_carried or type_oid in _CANONICAL_TYPES or _get_labels(translation, type_oid) is not None
+
+
+def _get_labels(translation: Translation, type_oid: int) -> Sequence[str] | None:
+    known = translation.builtins.types.get(type_oid)
+    return None if known is None else known.labels
 
 
 def make_equality_key(translation: Translation, value: Value) -> str:
@@ -31,21 +39,31 @@ def make_equality_key(translation: Translation, value: Value) -> str:
 
 def make_sort_key(translation: Translation, value: Value) -> str:
     value = translation.fold(value)
-    key = _make_native_key(translation, value) if _has_native_key(value) else _make_mirror_key(translation, value)
+    key = (
+        _make_native_key(translation, value)
+        if _has_native_key(translation, value)
+        else _make_mirror_key(translation, value)
+    )
     if key is None:
         name = translation.builtins.get_type(value.type_oid).name
         raise unsupported(f"sorting or grouping by type {name}", "Cast the value to text.")
     return key
 
 
-def _has_native_key(value: Value) -> bool:
-    return not value.is_carried or value.digits is not None or value.type_oid == types.BPCHAR
+def _has_native_key(translation: Translation, value: Value) -> bool:
+    is_ordered_text = (
+        value.type_oid in (types.BPCHAR, types.UUID) or _get_labels(translation, value.type_oid) is not None
+    )
+    return not value.is_carried or value.digits is not None or is_ordered_text
 
 
 def _make_native_key(translation: Translation, value: Value) -> str:
     sql = translation.to_sql(value)
-    if not value.is_carried:
+    if not value.is_carried or value.type_oid == types.UUID:
         return sql
+    if (labels := _get_labels(translation, value.type_oid)) is not None:
+        position = f"list_position([{', '.join(map(quote_literal, labels))}]::VARCHAR[], {sql})"
+        return f"lpad(CAST({position} AS VARCHAR), {len(str(len(labels)))}, '0')"
     return f"CAST({sql} AS {value.digits.sql})" if value.digits else f"rtrim({sql}, ' ')"
 
 
@@ -91,7 +109,7 @@ def _can_compare_natively(translation: Translation, values: Sequence[Value]) -> 
     bounds = [value.digits for value in values if value.digits]
     if bounds and translation.fit_digits(*_cover(bounds)) is None:
         return False
-    return all(map(_has_native_key, values))
+    return all(_has_native_key(translation, value) for value in values)
 
 
 def _cover(bounds: Sequence[Digits]) -> Digits:
@@ -101,7 +119,9 @@ def _cover(bounds: Sequence[Digits]) -> Digits:
 def translate_membership(translation: Translation, value: Value, array: Value) -> str | None:
     """Return DuckDB SQL for `value = ANY(array)` with a constant array, or None if the mirror should compute it."""
     element_oid = translation.builtins.get_type(array.type_oid).element_oid
-    if not _has_native_key(value) or (element_oid == types.TIMESTAMPTZ) != (value.type_oid == types.TIMESTAMPTZ):
+    if not _has_native_key(translation, value) or (element_oid == types.TIMESTAMPTZ) != (
+        value.type_oid == types.TIMESTAMPTZ
+    ):
         return None
     element = remove_time_zone(compose(element_oid, "element"))
     texts = translation.ask_mirror(f"SELECT {element.parts[0]} FROM pg_catalog.unnest({array.parts[0]}) element")

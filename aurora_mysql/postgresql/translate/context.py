@@ -63,7 +63,7 @@ class Translation:
         self.id = next(_IDS)
         self.ctx, self.mirror = session.ctx, session.mirror
         self.statement, self.builtins, self.precision = statement, builtins, precision
-        self.source = statement.sql.encode()
+        self.source = statement.source
         self.is_utc = session.settings["TimeZone"] in _UTC_ZONES
         self.uses_duckdb = True
         self.uses_native_functions = not os.environ.get(MIRROR_ONLY_VARIABLE)

@@ -7,16 +7,27 @@ from collections.abc import Sequence
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_name
+from aurora_mysql.postgresql.mirror.builtins import qualify_operator
 from aurora_mysql.postgresql.translate.comparisons import translate_membership
 from aurora_mysql.postgresql.translate.constants import DECODED_TYPES, decode_constant, find_literal
 from aurora_mysql.postgresql.translate.native import Operation, cast_value, translate_natively
 from aurora_mysql.postgresql.translate.scope import Handler, Scope
 from aurora_mysql.postgresql.translate.values import Value, compose, separate
-from aurora_mysql.postgresql.tree import SELECT, Node
+from aurora_mysql.postgresql.tree import Node
 
 _DEFAULT_COLLATION, _C_COLLATIONS = 100, (950, 951)
-#: The volatile functions without side effects, which a write may call for each row.
-_GENERATORS = ("random", "random_normal", "gen_random_uuid", "uuidv4", "uuidv7", "clock_timestamp")
+#: The volatile functions that may be called for more rows than a statement returns.
+_GENERATORS = (
+    "random",
+    "random_normal",
+    "gen_random_uuid",
+    "uuidv4",
+    "uuidv7",
+    "clock_timestamp",
+    "nextval",
+    "currval",
+    "lastval",
+)
 #: By SQLValueFunctionOp.
 _KEYWORD_FUNCTIONS = (
     "current_date", "current_time", "current_time({})", "current_timestamp", "current_timestamp({})", "localtime",
@@ -26,8 +37,27 @@ _KEYWORD_FUNCTIONS = (
 
 
 def check_column(node: Node) -> None:
-    if node["varattno"] <= 0 or node.get("varreturningtype"):
-        raise unsupported("a whole-row value, a system column, OLD or NEW", "List the columns that you need.")
+    if node["varattno"] < 0 or node.get("varreturningtype"):
+        raise unsupported("a system column, OLD or NEW", "List the columns that you need.")
+
+
+def _translate_whole_row(scope: Scope, node: Node) -> Value:
+    """Return a record with the names of the relation's columns. Only a function can pass it on to DuckDB."""
+    index, entry = node["varno"], scope.query["rtable"][node["varno"] - 1]
+    relation = scope.translation.statement.schema.relations.get(entry.get("relid"))
+    if relation is not None:
+        names = [attribute.name for attribute in relation.attributes.values()]
+    else:
+        names = [name[1:-1] for name in entry["eref"]["colnames"] or ()]
+    if index not in scope.markers:
+        raise unsupported("this use of a whole-row value", "List the columns that you need.")
+    items: list[str | Value] = []
+    for number, name in enumerate(names, 1):
+        items += [", ", scope.translate({**node, "varattno": number}), f" AS {quote_name(name)}"]
+    marker = Value(types.BOOL, f"({scope.markers[index]} IS NOT NULL)")
+    if scope.grouping is not None:
+        marker = scope.grouping.outputs.add(marker.with_sql(f"first({scope.grouping.inputs.add(marker).sql})"))
+    return compose(types.RECORD, 'SELECT "whole row" FROM (SELECT ', *items[1:], ') "whole row" WHERE ', marker)
 
 
 def _translate_column(scope: Scope, node: Node) -> Value:
@@ -35,6 +65,8 @@ def _translate_column(scope: Scope, node: Node) -> Value:
         return scope.get_ancestor(node["varlevelsup"]).translate({**node, "varlevelsup": 0})
     index, number = node["varno"], node["varattno"]
     check_column(node)
+    if not number:
+        return _translate_whole_row(scope, node)
     if (index, number) not in scope.columns:
         entry = scope.query["rtable"][index - 1]
         return scope.translate((entry.get("joinaliasvars") or entry["groupexprs"])[number - 1])
@@ -65,12 +97,9 @@ def apply_collation(scope: Scope, node: Node, args: Sequence[Value]) -> Sequence
 def format_call(scope: Scope, node: Node) -> tuple[list[Value], list[str | Value]]:
     """Return the arguments of a FUNCEXPR, and the call for the mirror."""
     function, nodes = scope.translation.builtins.get_function(node["funcid"]), node["args"] or []
-    if function.is_volatile:
-        is_query = (scope.translation.statement.tree or {}).get("commandType") == SELECT
-        if is_query or function.name not in _GENERATORS:
-            raise unsupported(
-                f"the volatile function {function.name}() over rows", "Call it in a query without tables."
-            )
+    is_one_row = scope.grouping is not None and not (scope.query["groupClause"] or scope.query["groupingSets"])
+    if function.is_volatile and function.name not in _GENERATORS and "." not in function.name and not is_one_row:
+        raise unsupported(f"the function {function.name}() over rows", "Call it in a query without tables.")
     args = scope.translate_all(nodes)
     items: list[str | Value] = []
     for at, (argument, value) in enumerate(zip(nodes, apply_collation(scope, node, args), strict=True)):
@@ -95,7 +124,7 @@ def translate_function(scope: Scope, node: Node) -> Value:
 def apply_operator(scope: Scope, node: Node, args: Sequence[Value], type_oid: int) -> Value:
     name = scope.translation.builtins.operators[node["opno"]]
     *left, right = apply_collation(scope, node, args)
-    in_mirror = compose(type_oid, *left, f" OPERATOR(pg_catalog.{name}) ", right)
+    in_mirror = compose(type_oid, *left, qualify_operator(name), right)
     return translate_natively(Operation(scope.translation, name, args, type_oid, scope.is_narrow), in_mirror)
 
 
@@ -107,16 +136,28 @@ def _translate_array_comparison(scope: Scope, node: Node) -> Value:
         return Value(types.BOOL, sql if node["useOr"] else f"(NOT {sql})")
     value, array = apply_collation(scope, node, args)
     cast = f"::{translation.name_type(array.type_oid)}"  # without it, ANY would take an aggregate for a subquery
-    return compose(types.BOOL, value, f" OPERATOR(pg_catalog.{operator}) {quantifier} (", array, cast, ")")
+    return compose(types.BOOL, value, f"{qualify_operator(operator)}{quantifier} (", array, cast, ")")
 
 
 def _translate_cast(scope: Scope, node: Node) -> Value:
     return cast_value(scope.translation, scope.translate(node["arg"]), node["resulttype"])
 
 
+def _translate_domain_cast(scope: Scope, node: Node) -> Value:
+    """Return a value of the base type, which the mirror has checked."""
+    domain, name_type = scope.translation.builtins.get_type(node["resulttype"]), scope.translation.name_type
+    return compose(domain.base_oid, scope.translate(node["arg"]), f"::{domain.sql}::{name_type(domain.base_oid)}")
+
+
 def _translate_array_cast(scope: Scope, node: Node) -> Value:
     name = scope.translation.name_type(node["resulttype"], node["resulttypmod"])
-    return compose(node["resulttype"], scope.translate(node["arg"]), f"::{name}")
+    array, element = scope.translate(node["arg"]), node["elemexpr"]
+    if element["node"] != "FUNCEXPR" or len(element["args"]) != 3 or decode_constant(element["args"][2]) != "f":
+        return compose(node["resulttype"], array, f"::{name}")
+    # An assignment refuses the elements that a cast would truncate.
+    fit = f"{scope.translation.builtins.get_function(element['funcid']).sql}(e, {node['resulttypmod']}, false)"
+    condition = f"(SELECT count({fit}) FROM pg_catalog.unnest(a) e) >= 0"
+    return compose(node["resulttype"], f"SELECT a::{name} FROM (SELECT ", array, f" OFFSET 0) s (a) WHERE {condition}")
 
 
 def _translate_collate(scope: Scope, node: Node) -> Value:
@@ -155,6 +196,7 @@ HANDLERS: dict[str, Handler] = {
     "SCALARARRAYOPEXPR": _translate_array_comparison,
     "RELABELTYPE": _translate_cast,
     "COERCEVIAIO": _translate_cast,
+    "COERCETODOMAIN": _translate_domain_cast,
     "ARRAYCOERCEEXPR": _translate_array_cast,
     "COLLATEEXPR": _translate_collate,
     "ARRAYEXPR": _translate_array,

@@ -7,7 +7,7 @@ from aurora_mysql.postgresql.translate.scope import Scope, Select, Subquery, mat
 from aurora_mysql.postgresql.translate.set_functions import translate_function_scan
 from aurora_mysql.postgresql.translate.set_operations import get_cte_name, translate_set_operation
 from aurora_mysql.postgresql.translate.tables import translate_relation
-from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.tree import Node, walk
 
 #: RTEKind.
 _RELATION, _SUBQUERY, _FUNCTION, _VALUES, _CTE = 0, 1, 3, 5, 6
@@ -38,7 +38,12 @@ def _translate_item(scope: Scope, node: Node) -> str:
     if entry["rtekind"] == _RELATION:
         return translate_relation(scope, index, entry)
     # DuckDB recognizes a lateral reference without the keyword.
-    return _add_columns(scope, index, _translate_entry(scope, entry).bind(scope.translation))
+    subquery = _translate_entry(scope, entry)
+    if not any(node.get("varattno") == 0 for node in walk(scope.query)):
+        return _add_columns(scope, index, subquery.bind(scope.translation))
+    select = subquery._replace(sql=f"(SELECT *, true AS is_present FROM {subquery.sql})").bind(scope.translation)
+    scope.markers[index] = f"{select.source.rpartition(' ')[2]}.is_present"
+    return _add_columns(scope, index, select)
 
 
 def _add_columns(scope: Scope, index: int, select: Select) -> str:

@@ -116,7 +116,7 @@ def cast_value(translation: Translation, value: Value, type_oid: int) -> Value:
     if value.sql and {value.type_oid, type_oid} == {types.TEXT, types.VARCHAR}:
         return translation.make_constant(type_oid, value.text) if value.is_constant else Value(type_oid, value.sql)
     in_mirror = compose(type_oid, value, f"::{translation.name_type(type_oid)}")
-    function_name = translation.name_type(type_oid).split('"')[1]
+    function_name = translation.name_type(type_oid).removeprefix('pg_catalog."').removesuffix('"')
     return translate_natively(Operation(translation, function_name, [value], type_oid), in_mirror)
 
 

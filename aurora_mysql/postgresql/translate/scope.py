@@ -98,6 +98,7 @@ class Scope:
     Attributes:
         handlers: the function that translates each type of expression node.
         columns: by range table index and attribute number.
+        markers: by range table index, a column that is NULL only where an outer join has found no row.
         input_order: the order of a sorted subquery in FROM, in which aggregates receive its rows.
         grouping: set for the expressions that are evaluated after aggregation.
         operands: the operand of the enclosing CASE, or the columns that a subquery's comparison refers to.
@@ -110,6 +111,7 @@ class Scope:
     parent: Scope | None = None
     columns: dict[tuple[int, int], Value] = field(default_factory=dict)
     table_aliases: dict[int, str] = field(default_factory=dict)
+    markers: dict[int, str] = field(default_factory=dict)
     ctes: dict[str, Subquery] = field(default_factory=dict)
     input_order: list[tuple[str, str]] = field(default_factory=list)
     grouping: Grouping | None = None

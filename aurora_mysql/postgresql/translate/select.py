@@ -32,7 +32,7 @@ _HANDLERS: dict[str, Handler] = {
     "STORED": translate_stored_column,
 }
 _REFUSED_FIELDS = {
-    "rowMarks": ("a locking clause", "Lock the rows with UPDATE, or use the MySQL endpoint."),
+    "rowMarks": ("a locking clause in this place", "Lock the rows in a statement of its own."),
     "hasModifyingCTE": ("a write in WITH", "Run the write as a statement of its own."),
 }
 _WITH_TIES = 1

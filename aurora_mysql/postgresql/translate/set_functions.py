@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.postgresql import types
-from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_name
 from aurora_mysql.postgresql.translate.expressions import format_call, translate_function
 from aurora_mysql.postgresql.translate.scope import Scope, Subquery, format_items
-from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
 from aurora_mysql.postgresql.translate.values import Value, compose, parse_text, remove_time_zone
 from aurora_mysql.postgresql.tree import Node
 
@@ -55,8 +53,6 @@ def _translate_series(scope: Scope, function: Node) -> Subquery | None:
 def _format_set_call(scope: Scope, node: Node) -> list[str | Value]:
     if not node.get("funcretset") and node.get("funcresulttype") != types.RECORD:
         return ["COALESCE(", scope.translate(node), ")"]  # FROM takes any expression that looks like a call
-    if any(find_outer_nodes(node["args"])):
-        raise unsupported("a set-returning function of columns", "Pass it constants, parameters or scalar subqueries.")
     return format_call(scope, node)[1]
 
 

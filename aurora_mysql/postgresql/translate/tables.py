@@ -27,8 +27,10 @@ def translate_relation(scope: Scope, index: int, entry: Node) -> str:
         translation.tables.update({table.id: table for table in select.tables})
         for at, number in enumerate(numbers, 1):
             scope.columns[index, number] = _convert(relation.attributes[number], f"{alias}.c{at}", None)
-        return f"({select.sql}) {alias}"
+        scope.markers[index] = f"{alias}.is_present"
+        return f"(SELECT *, true AS is_present FROM ({select.sql})) {alias}"
     translation.tables[table.id], scope.table_aliases[index] = table, alias
+    scope.markers[index] = f"{alias}.c{table.key_positions[0]}"
     for number, attribute in relation.attributes.items():
         stored = table.columns[attribute.position].type
         scope.columns[index, number] = _convert(attribute, f"{alias}.c{attribute.position}", stored)
@@ -46,6 +48,10 @@ def _convert(attribute: Attribute, sql: str, stored: ColumnType | None) -> Value
     if type_oid in types.STRINGS:
         sql = f"(CAST({sql} AS VARCHAR) COLLATE C)" if stored is None or duckdb_collation(stored) else sql
         return Value(type_oid, sql, width=types.decode_length(attribute.typmod) if type_oid == types.BPCHAR else None)
+    if stored is not None and stored.charset is not None:  # it is PostgreSQL's text
+        value = Value(type_oid, f"({sql} COLLATE C)" if duckdb_collation(stored) else sql)
+        is_final = type_oid in (types.UUID, types.JSON, types.NUMERIC, types.TIME) or stored.name == "varchar"
+        return value if is_final else compose(type_oid, value)  # other texts may depend on the session's settings
     if type_oid == types.NUMERIC:
         return _convert_decimal(attribute, sql)
     if type_oid == types.JSONB:  # the mirror normalizes MySQL's text

@@ -42,7 +42,8 @@ class ChangePlan:
         readers = {column: itemgetter(at) for at, column in enumerate(joined, self._width)}
         self._returning = Expressions(scope, returned, other_readers=readers)
         self._values_start = self._width + len(joined)
-        self._finder = MatchFinder(target, [*joined.values(), *(nodes if reads_other_rows else ())])
+        mode = target.choose_lock_mode(self._assignments.positions) if self._command == "UPDATE" else "X"
+        self._finder = MatchFinder(target, [*joined.values(), *(nodes if reads_other_rows else ())], mode)
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         check_write(session, self._command, self._needs)
@@ -66,19 +67,25 @@ class ChangePlan:
         may_change = len(matches) > 1 and (target.is_referenced or target.triggers)
         rows = []
         for match, texts in zip(matches, values, strict=True):
-            if old := self._get_current(tx, match) if may_change else match[: self._width]:
-                rows.append(await self._assignments.apply(session, writer, old, texts) + match[self._width :])
+            old = self._get_current(tx, match) if may_change else match[: self._width]
+            if old and (row := await self._assignments.apply(session, writer, old, texts)):
+                rows.append(row + match[self._width :])
         return rows
 
     async def _delete(self, session: Session, params: Parameters, tx: Transaction) -> list[Row]:
         target, matches = self._target, await self._finder.find_and_lock(session, tx, params)
         writer = RowWriter(target.get_plan(), session.ctx, tx)
+        before, after = (target.row_triggers[timing, "DELETE"] for timing in ("BEFORE", "AFTER"))
+        if before:
+            matches = [match for match in matches if await before.fire(session, match, ()) is not None]
         if target.triggers.has("BEFORE", "DELETE") or target.triggers.has("AFTER", "DELETE"):
             await writer.run("delete", matches)
         else:
             # Foreign keys are checked afterwards, so that a row can be deleted together with its children.
             await writer.run("remove", matches)
             await writer.run("cascade", matches if target.is_referenced else ())
+        for match in matches if after else ():
+            await after.fire(session, match, ())
         return matches
 
     def _get_current(self, tx: Transaction, match: Row) -> Row | None:

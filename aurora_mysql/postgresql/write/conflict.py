@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import Index
 from aurora_mysql.engine.locks.report import list_held
+from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.expressions import Expressions
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.write.matches import describe_conflict
 from aurora_mysql.postgresql.write.target import Assignments, Target
 from aurora_mysql.postgresql.write.violations import is_exact
 from aurora_mysql.redo.record import Row
@@ -38,6 +40,8 @@ class OnConflict:
             if values != target.get_index_values(index, existing) and not is_exact(target.table, index):
                 hint = "The key ignores case, accents or the end of a value. Give it the collation utf8mb4_0900_bin."
                 raise unsupported("ON CONFLICT between values that only MySQL takes as equal", hint)
+            if tx.keeps_view and await read_row(tx, target.table, target.get_key(existing)) != existing:
+                raise describe_conflict(existing)
             if not self.updates:
                 # DO NOTHING locks no row in PostgreSQL. Two transactions that update the row next would deadlock.
                 for entry in list_held(tx.engine.locks, tx.id, mark):
@@ -64,6 +68,8 @@ def _infer_arbiters(target: Target, node: Node) -> list[Index]:
         return [index for index in target.unique if index == scope.relation.constraints[node["constraint"]]]
     if not elements:
         return list(target.unique)
+    if target.arbiter_names is not None:
+        return [index for index in target.unique if scope.relation.index_names.get(index.name) in target.arbiter_names]
     if any(element["infercollid"] or element["inferopclass"] for element in elements):
         raise unsupported("a collation or operator class in ON CONFLICT", "Name only the columns.")
     codecs = [scope.codecs.get(element["expr"].get("varattno")) for element in elements]

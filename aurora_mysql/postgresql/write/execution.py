@@ -31,8 +31,8 @@ def check_write(session: Session, command: str, needs: Needs) -> None:
     if not session.executor.engine.is_writer or (tx is not None and tx.read_only):
         raise PgError("25006", f"cannot execute {command} in a read-only transaction")
     check_privileges(session, needs)
-    if tx is not None and tx.isolation != "READ-COMMITTED":
-        raise unsupported(f"writing at isolation level {tx.isolation.replace('-', ' ')}", "Use READ COMMITTED.")
+    if session.settings["transaction_isolation"] == "serializable":
+        raise unsupported("writing or locking rows at isolation level SERIALIZABLE", "Use REPEATABLE READ.")
 
 
 async def run_write(session: Session, schema: MirrorSchema, work: Callable[[Transaction], Awaitable[_T]]) -> _T:

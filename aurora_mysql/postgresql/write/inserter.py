@@ -12,12 +12,15 @@ from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.write.conflict import OnConflict
+from aurora_mysql.postgresql.write.defaults import generate_defaults
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.target import Target
+from aurora_mysql.postgresql.write.triggers import Texts
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.dml.bulk.insert import BULK_ROW_THRESHOLDS, ColumnInserter
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.write.requests import DEFAULT
+from aurora_mysql.sql.write.requests import DEFAULT, Rows, RowWriter
+from aurora_mysql.sql.write.table_writer import TableWriter
 
 #: Rows are collected up to this number, because each vectorized insert checks its keys against all earlier ones.
 _BULK_ROWS = 100_000
@@ -44,6 +47,10 @@ class Inserter(ColumnInserter):
         self._pending: list[list[Any]] = [[] for _ in self._codecs]
         self._pending_count = 0
         self._needs_rows = bool(on_conflict or target.scope.tree["returningList"] or target.references_itself)
+        self._before, self._after = (target.row_triggers[timing, "INSERT"] for timing in ("BEFORE", "AFTER"))
+        self._needs_rows |= bool(self._before or self._after)
+        #: Set while a row is built that a trigger may still correct.
+        self._is_provisional = False
         self.limit = SizeLimit()
         self.written: list[Row] = []
         #: The rows in `written` without their hidden keys, which the row writer adds last.
@@ -82,7 +89,7 @@ class Inserter(ColumnInserter):
         for codec in self._target.generating_codecs:
             values = columns[self._codecs.index(codec)]
             if places := [at for at, value in enumerate(values) if value is DEFAULT]:
-                defaults = await self._target.generate_defaults(self._session, self.tx, codec, len(places))
+                defaults = await generate_defaults(self._session, self._target.table, codec, len(places))
                 for at, default in zip(places, defaults, strict=True):
                     values[at] = default
             # The row writer reports a NULL, which a vectorized insert would take as a request for an id.
@@ -101,14 +108,35 @@ class Inserter(ColumnInserter):
             return
         await self.prepare()
         for inputs in rows:
+            self._is_provisional = bool(self._before)
             (row,) = await self.run("build", [inputs])
-            await self._add(row)
+            self._is_provisional = False
+            if not self._before:
+                await self._add(row)
+            elif (texts := await self._before.fire(self._session, (), row)) is not None:
+                await self._add(await self._build_again(texts))
+
+    async def _on_enforce_not_null(self, writer: TableWriter, row: Row) -> Rows:
+        return [row] if self._is_provisional else await super()._on_enforce_not_null(writer, row)
+
+    async def _on_check(self, writer: TableWriter, number: int, row: Row) -> None:
+        if not self._is_provisional:
+            await super()._on_check(writer, number, row)
+
+    async def _build_again(self, texts: Texts) -> Row:
+        codecs = {
+            number: codec for number, codec in self._target.scope.codecs.items() if codec.column.generated is None
+        }
+        writer = RowWriter(self._target.get_plan(list(codecs.values())), self.ctx, self.tx)
+        return (await writer.run("build", [[codec.parse(texts[number]) for number, codec in codecs.items()]]))[0]
 
     async def _add(self, row: Row) -> None:
         clause, width = self._on_conflict, len(self._target.columns)
         if clause is None or (existing := await clause.find(self, row)) is None:
             await self.run("add", [row])
             self._record(row[:width])
+            if self._after:
+                await self._after.fire(self._session, (), row)
         elif clause.updates:
             if existing[:width] in self._affected_rows:
                 hint = "Ensure that no rows proposed for insertion have duplicate constrained values."

@@ -1,7 +1,8 @@
 """Find and lock the rows of UPDATE or DELETE.
 
 As in PostgreSQL, a row that another transaction changed after it was read is evaluated again in its new version. If a
-row has disappeared, the search is repeated, because the row may now have another key.
+row has disappeared, the search is repeated, because the row may now have another key. At REPEATABLE READ, both
+are serialization failures.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from functools import cached_property
 
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.locking import get_for_update, get_last_lsn, lock_keys, try_lock_whole_table
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -28,10 +30,16 @@ from aurora_mysql.redo.record import KeyValues, Row
 _MAX_SEARCHES = 1_000
 
 
+def describe_conflict(current: Row | None) -> PgError:
+    """Return the error for a row that is no longer as the transaction's snapshot shows it."""
+    return PgError("40001", f"could not serialize access due to concurrent {'delete' if current is None else 'update'}")
+
+
 class MatchFinder:
     """Finds matches: stored rows, each followed by the texts of `extras`, which may read other tables."""
 
-    def __init__(self, target: Target, extras: Sequence[Node]) -> None:
+    def __init__(self, target: Target, extras: Sequence[Node], mode: LockMode) -> None:
+        self._mode = mode
         self._target, self._extras, self._lookup = target, extras, plan_lookup(target.scope)
 
     @cached_property
@@ -44,14 +52,16 @@ class MatchFinder:
         table = self._target.table
         if self._lookup is not None and self._lookup.is_key and (rows := await self._lookup.find(session, params)):
             key = self._target.get_key(rows[0])  # any version of the row with this key matches
-            row = await get_for_update(tx, table, key)
+            row = await get_for_update(tx, table, key, mode=self._mode)
+            if tx.keeps_view and row != rows[0]:
+                raise describe_conflict(row)
             return [] if row is None else [row]
         for _ in range(_MAX_SEARCHES):
-            seen_lsn = get_last_lsn(tx, table)
+            seen_lsn = tx.snapshot_lsn if tx.keeps_view else get_last_lsn(tx, table)
             matches = await self._find(session, params)
             if len(matches) <= ESCALATION_LOCKS or not try_lock_whole_table(tx, table):
-                await lock_keys(tx, table, list(matches))
-            if get_last_lsn(tx, table) == seen_lsn or await self._recheck(session, tx, params, matches):
+                await lock_keys(tx, table, list(matches), mode=self._mode)
+            if get_last_lsn(tx, table) <= seen_lsn or await self._recheck(session, tx, params, matches):
                 return list(matches.values())
         raise PgError("40001", "could not serialize access due to concurrent delete")
 
@@ -69,7 +79,8 @@ class MatchFinder:
                 limit.add_rows(1, len(match))
                 limit.add_text(sum([len(value) for value in match if type(value) in (str, bytes)]))
 
-        async with aclosing(await self._query.fetch(session, params, latest=True)) as batches:
+        is_latest = session.ctx.transaction is None or not session.ctx.transaction.keeps_view
+        async with aclosing(await self._query.fetch(session, params, latest=is_latest)) as batches:
             async for batch in batches:
                 await map_rows(session, add, batch)
         return matches
@@ -82,7 +93,9 @@ class MatchFinder:
         for key, match in matches.items():
             if time_slice.is_over():
                 await time_slice.yield_now()
-            current = await get_for_update(tx, self._target.table, key)
+            current = await get_for_update(tx, self._target.table, key, mode=self._mode)
+            if tx.keeps_view and current != match[: len(self._target.table.columns)]:
+                raise describe_conflict(current)
             if current is None or self._target.get_key(current) != key:
                 return False
             if current != match[: len(current)]:

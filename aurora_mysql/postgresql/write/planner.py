@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 
 from aurora_mysql.catalog.model import View
 from aurora_mysql.postgresql.errors import unsupported
@@ -18,21 +19,34 @@ from aurora_mysql.postgresql.write.target import Target
 async def plan_write(session: Session, statement: Statement) -> Plan:
     target = await plan_target(session, statement)
     _check_supported(target.scope)
+    clause = target.scope.tree["onConflict"]
+    if clause and clause["arbiterElems"] and any(index.postgresql for index in target.unique):
+        target.arbiter_names = await _ask_for_arbiters(session, statement)
     make_plan = InsertPlan if target.scope.tree["commandType"] == INSERT else ChangePlan
     if len(statement.sql) > MAX_INLINE_CHARS:
         return await asyncio.to_thread(lambda: make_plan(target))
     return make_plan(target)
 
 
+async def _ask_for_arbiters(session: Session, statement: Statement) -> list[str]:
+    """Have the mirror's planner match ON CONFLICT with the expressions and predicates of the indexes."""
+    oids = statement.param_types
+    response = await session.mirror.query(f"EXPLAIN (FORMAT JSON) {statement.sql}", [None] * len(oids), oids)
+    return list(json.loads(str(response.decode_rows()[0][0]))[0]["Plan"]["Conflict Arbiter Indexes"])
+
+
 async def plan_target(session: Session, statement: Statement) -> Target:
     assert statement.tree is not None
-    return Target(session, Scope(statement, await load_builtins(session.mirror), statement.tree["resultRelation"]))
+    return Target(
+        session,
+        Scope(statement, await load_builtins(session.mirror, statement.schema.added), statement.tree["resultRelation"]),
+    )
 
 
 def _check_supported(scope: Scope) -> None:
     tree = scope.tree
     if tree["commandType"] not in (INSERT, UPDATE, DELETE) or tree["hasModifyingCTE"]:
-        raise unsupported("MERGE or a write inside WITH", "Use separate statements in one transaction.")
+        raise unsupported("MERGE or this write inside WITH", "Use separate statements in one transaction.")
     if tree["hasTargetSRFs"]:
         raise unsupported("a set-returning function in VALUES", "Use INSERT ... SELECT.")
     if any(entry["expr"].get("refassgnexpr") for entry in tree["targetList"] or ()):

@@ -3,23 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from operator import itemgetter
-from typing import Any, NoReturn
+from typing import NoReturn
 
 from aurora_mysql.catalog.model import Column, Index
-from aurora_mysql.engine.auto_increment import max_auto_increment
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_values import check_counters
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.postgresql import types
-from aurora_mysql.postgresql.errors import PgError
-from aurora_mysql.postgresql.rows.clock import read_clock
+from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.rows.expressions import Scope
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.write.defaults import generate_defaults, has_own_default
+from aurora_mysql.postgresql.write.triggers import RowTriggers
 from aurora_mysql.postgresql.write.violations import RowViolation
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.context.plan import make_runtime_context
@@ -30,12 +29,13 @@ from aurora_mysql.sql.write.plan import WritePlan
 from aurora_mysql.sql.write.requests import DEFAULT, RowWriter
 from aurora_mysql.sql.write.table_writer import TableWriter
 
-_CLOCK_DEFAULT = re.compile(r"\(?(?:(curdate|current_date)|now|current_timestamp)(?:\(\d?\))?\)?", re.IGNORECASE)
 _CHECK_VIOLATED = 3819
 
 
 class Target(TableWriter):
     """The engine's writer of a table, changed to raise violations that carry the row."""
+
+    checks_postgresql_types = False
 
     def __init__(self, session: Session, scope: Scope) -> None:
         super().__init__(scope.table, make_runtime_context(session.executor.services, session.ctx))
@@ -44,23 +44,24 @@ class Target(TableWriter):
         name = self.table.database, self.table.name
         self.references_itself = any((fk.ref_database, fk.ref_table) == name for fk in self.table.foreign_keys)
         self._required = [(at, c.name) for at, c in enumerate(self.columns) if not c.nullable and c.generated is None]
-        #: The type of now() that a column's default stands for, by the column's position.
-        self._clock_types = {
-            codec.attribute.position: types.DATE if match[1] else codec.attribute.type_oid
-            for codec in scope.codecs.values()
-            if codec.attribute.type_oid in types.DATETIMES
-            if (match := _CLOCK_DEFAULT.fullmatch(codec.column.default or ""))
+        self.is_referenced = name in scope.statement.schema.catalog.referencing
+        self.row_triggers = {
+            (timing, event): RowTriggers(scope, timing, event)
+            for timing in ("BEFORE", "AFTER")
+            for event in ("INSERT", "UPDATE", "DELETE")
         }
+        #: The names of the indexes that ON CONFLICT refers to, if the mirror had to infer them.
+        self.arbiter_names: Sequence[str] | None = None
+        # Their statements are planned on the public catalog, whose tables the transaction may have replaced.
+        if self.triggers and session.catalog is not session.executor.engine.catalog:
+            raise unsupported("firing MySQL's triggers after a schema change in the same transaction", "Commit first.")
+        has_interval = any(codec.attribute.type_oid == types.INTERVAL for codec in scope.codecs.values())
+        if has_interval and session.settings["IntervalStyle"] == "sql_standard":
+            raise unsupported("writing intervals with IntervalStyle = sql_standard", "Use another style.")
         #: The plans of the row writer, by the positions of the columns that they insert.
         self._plans: dict[tuple[int, ...], WritePlan] = {}
         #: The columns whose defaults are not left to the engine.
-        self.generating_codecs = [
-            c for c in scope.codecs.values() if c.column.auto_increment or c.attribute.position in self._clock_types
-        ]
-
-    @property
-    def is_referenced(self) -> bool:
-        return (self.table.database, self.table.name) in self.engine.catalog.referencing
+        self.generating_codecs = list(filter(has_own_default, scope.codecs.values()))
 
     def get_plan(self, codecs: Sequence[ColumnCodec] = ()) -> WritePlan:
         """Return the plan that inserts values for `codecs`. It can also change and delete rows."""
@@ -76,20 +77,15 @@ class Target(TableWriter):
     def get_key(self, row: Row) -> KeyValues:
         return tuple([row[position] for position in self.table.key_positions])
 
-    async def generate_defaults(self, session: Session, tx: Transaction, codec: ColumnCodec, count: int) -> list[Any]:
-        """Return `count` defaults of a column: ids, the transaction's time, or DEFAULT for the engine to compute.
-
-        The engine would reserve ids in blocks, which leaves gaps, and would use the statement's time in UTC.
-        """
-        if codec.column.auto_increment:
-            if not self.engine.auto_increment.is_checked(self.table):
-                await check_counters(tx, self.table)
-            first = self.engine.auto_increment.next(self.table, count)
-            if first + count - 1 > max_auto_increment(codec.column):
-                raise PgError("2200H", f'column "{codec.attribute.name}" has reached its maximum value')
-            return list(range(first, first + count))
-        clock_type = self._clock_types.get(codec.attribute.position)
-        return [DEFAULT if clock_type is None else codec.parse((await read_clock(session))[clock_type])] * count
+    def choose_lock_mode(self, assigned: Collection[int]) -> LockMode:
+        """Return the lock for an update of these columns. Unless it may change a key, new children need not wait."""
+        referencing = self.scope.statement.schema.catalog.referencing.get((self.table.database, self.table.name), ())
+        names = [*self.table.key_columns, *(name for index in self.claimed for name in index.columns)]
+        names += [name for _, key in referencing for name in key.ref_columns]
+        keys = {self.table.position.get(name.lower()) for name in names}
+        is_computed = self.triggers or self.row_triggers["BEFORE", "UPDATE"]
+        derived = [at for at, column in enumerate(self.columns) if column.generated is not None or column.on_update]
+        return "X" if is_computed or keys.intersection(assigned) or keys.intersection(derived) else "U"
 
     async def compute_default(
         self, column: Column, row: Row, ctx: SessionContext, tx: Transaction, lenient: bool
@@ -133,7 +129,7 @@ class Assignments:
 
     def __init__(self, target: Target, entries: Sequence[Node]) -> None:
         self._target = target
-        self._positions: set[int] = set()
+        self.positions: set[int] = set()
         self._computed: list[ColumnCodec] = []
         self._defaulted: list[ColumnCodec] = []
         self.nodes: list[Node] = []
@@ -142,9 +138,9 @@ class Assignments:
                 self._add(target.scope.codecs[entry["resno"]], entry["expr"])
 
     def _add(self, codec: ColumnCodec, node: Node) -> None:
-        if codec.attribute.position in self._positions:
+        if codec.attribute.position in self.positions:
             raise PgError("42601", f'multiple assignments to same column "{codec.attribute.name}"')
-        self._positions.add(codec.attribute.position)
+        self.positions.add(codec.attribute.position)
         if is_default(node):
             self._defaulted.append(codec)
         else:
@@ -152,8 +148,8 @@ class Assignments:
             self._computed.append(codec)
             self.nodes.append(node)
 
-    async def apply(self, session: Session, writer: RowWriter, old: Row, texts: Sequence[str | None]) -> Row:
-        """Update the locked row `old` with the values of `nodes`, and return the row as it is stored."""
+    async def apply(self, session: Session, writer: RowWriter, old: Row, texts: Sequence[str | None]) -> Row | None:
+        """Update the locked row `old` with the values of `nodes`. Return the stored row, unless a trigger skips it."""
         target, ctx, tx, new = self._target, session.ctx, writer.tx, list(old)
         converters = target.get_converters(ctx)
         for codec, text in zip(self._computed, texts, strict=True):
@@ -163,8 +159,18 @@ class Assignments:
                 value = codec.parse(text)
             new[codec.attribute.position] = converters[codec.attribute.position](value, 1, ctx.warn)
         for codec in self._defaulted:
-            (value,) = await target.generate_defaults(session, tx, codec, 1)
+            (value,) = await generate_defaults(session, target.table, codec, 1)
             if value is DEFAULT:
                 value = await target.compute_default(codec.column, tuple(new), ctx, tx, lenient=False)
             new[codec.attribute.position] = converters[codec.attribute.position](value, 1, ctx.warn)
-        return (await writer.run("replace", [old + target.apply_on_update(old, tuple(new), self._positions, ctx)]))[0]
+        if triggers := target.row_triggers["BEFORE", "UPDATE"]:
+            if (result := await triggers.fire(session, old, tuple(new), self.positions)) is None:
+                return None
+            for number, text in result.items():
+                codec = target.scope.codecs[number]
+                if codec.column.generated is None:
+                    new[codec.attribute.position] = converters[codec.attribute.position](codec.parse(text), 1, ctx.warn)
+        (row,) = await writer.run("replace", [old + target.apply_on_update(old, tuple(new), self.positions, ctx)])
+        if triggers := target.row_triggers["AFTER", "UPDATE"]:
+            await triggers.fire(session, old, row, self.positions)
+        return row

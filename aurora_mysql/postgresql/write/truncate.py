@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from itertools import groupby
 
 from aurora_mysql.catalog.duckdb_schema import quote
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change, delete_columns
 from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.queries import convert_to_rows, query_columns
@@ -17,11 +18,13 @@ from aurora_mysql.errors import StalePlanError
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.mirror.names import read_start
 from aurora_mysql.postgresql.mirror.schema import Relation
 from aurora_mysql.postgresql.query.privileges import Needs
 from aurora_mysql.postgresql.rows.expressions import map_rows
 from aurora_mysql.postgresql.statement import Outcome, Session, Statement
 from aurora_mysql.postgresql.write.execution import check_write, run_write
+from aurora_mysql.postgresql.write.postponed import refuse_postponed
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
@@ -62,7 +65,7 @@ async def find_relation(session: Session, name: str) -> Relation | None:
 
 
 class TruncatePlan:
-    """Empties tables without firing triggers. If it `is_ddl`, it runs outside a transaction and cannot be undone."""
+    """Empties tables without firing triggers. If it `is_ddl`, it gives them new storage and counters."""
 
     def __init__(self, statement: Statement, tables: list[Table], options: Sequence[str]) -> None:
         self._schema, self._tables, self._named_count = statement.schema, tables, len(tables)
@@ -86,21 +89,35 @@ class TruncatePlan:
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         check_write(session, "TRUNCATE TABLE", self._needs)
+        refuse_postponed(session.ctx, self._tables, "TRUNCATE")
         for table in self._tables[self._named_count :]:
             notice = {"S": "NOTICE", "V": "NOTICE", "C": "00000", "M": f'truncate cascades to table "{table.name}"'}
             session.client.send(encode_notice(b"N", notice))
         if self.is_ddl:
-            services, ctx = session.executor.services, session.ctx
-            plan = DdlPlan(make_runtime_context(services, ctx), partial(truncate_together, tables=self._tables))
-            await run_plan(services, ctx, plan, (), "TRUNCATE")
+            await self._restart(session)
         else:
             await run_write(session, self._schema, partial(self._delete_all, session))
         return Outcome("TRUNCATE TABLE")
 
+    async def _restart(self, session: Session) -> None:
+        def restore_starts(delta: CatalogDelta) -> CatalogDelta:
+            tables = {key: one and replace(one, auto_increment=read_start(one)) for key, one in delta.tables.items()}
+            return replace(delta, tables=tables)
+
+        services, ctx = session.executor.services, session.ctx
+        if not session.is_only_statement:
+            await session.enter_draft("TRUNCATE")
+        plan = DdlPlan(make_runtime_context(services, ctx), partial(truncate_together, tables=self._tables))
+        ctx.amend_delta = restore_starts
+        try:
+            await run_plan(services, ctx, plan, (), "TRUNCATE")
+        finally:
+            ctx.amend_delta = None
+
     async def _delete_all(self, session: Session, tx: Transaction) -> None:
         for table in self._tables:
             await lock_table(tx, table, "X")
-        if tx.engine.catalog is not self._schema.catalog:
+        if session.catalog is not self._schema.catalog:
             raise StalePlanError  # another table may now reference one of these
         for table in self._tables:
             sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM {table.physical_name}"

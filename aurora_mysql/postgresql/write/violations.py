@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
-from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Index, Table
 from aurora_mysql.catalog.values.converters import to_text
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.postgresql.errors import PgError
-from aurora_mysql.postgresql.mirror.names import name_constraint, name_index
+from aurora_mysql.postgresql.mirror.names import name_constraint, name_index, split_name
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.redo.record import Row
@@ -48,10 +48,12 @@ def describe_violation(ctx: SessionContext, schema: MirrorSchema, error: RowViol
     texts = _format_values(ctx, schema, table, names, [row[table.position[name.lower()]] for name in names])
     detail = f"Failing row contains ({', '.join(map(_shorten, texts))})." if texts else ""
     if error.sqlstate == "23502":
-        message = f'null value in column "{error.name}" of relation "{table.name}" violates not-null constraint'
+        message = (
+            f'null value in column "{error.name}" of relation "{split_name(table)[1]}" violates not-null constraint'
+        )
         return _build_error("23502", message, table, D=detail, c=error.name)
     name = name_constraint(table, error.name)
-    message = f'new row for relation "{table.name}" violates check constraint "{name}"'
+    message = f'new row for relation "{split_name(table)[1]}" violates check constraint "{name}"'
     return _build_error("23514", message, table, D=detail, n=name)
 
 
@@ -69,7 +71,9 @@ def _describe_duplicate(ctx: SessionContext, schema: MirrorSchema, error: RowVio
 def describe_cascade(ctx: SessionContext, schema: MirrorSchema, error: CascadeViolation) -> PgError:
     child = error.child
     if error.rule == "type":
-        return _build_error("22001", f'value too long for column "{error.name}" of relation "{child.name}"', child)
+        return _build_error(
+            "22001", f'value too long for column "{error.name}" of relation "{split_name(child)[1]}"', child
+        )
     sqlstate = _CASCADE_SQLSTATES[error.rule]
     if not any(relation.source is child for relation in schema.relations.values()):
         return PgError(sqlstate, "a foreign key action violates a constraint of a table that this session cannot see")
@@ -81,26 +85,27 @@ def describe_foreign_key(ctx: SessionContext, schema: MirrorSchema, error: Forei
     name = name_constraint(child, fk.name)
     violates = f'violates foreign key constraint "{name}"'
     if error.errno == _MISSING_PARENT:
-        message = f'insert or update on table "{child.name}" {violates}'
+        message = f'insert or update on table "{split_name(child)[1]}" {violates}'
         key = _format_key(ctx, schema, child, fk.columns, error.values)
         detail = f'Key {key}is not present in table "{fk.ref_table}".'
     else:
-        message = f'update or delete on table "{fk.ref_table}" {violates} on table "{child.name}"'
+        message = f'update or delete on table "{fk.ref_table}" {violates} on table "{split_name(child)[1]}"'
         parent = schema.catalog.table(fk.ref_database, fk.ref_table)
         key = "" if parent is None else _format_key(ctx, schema, parent, fk.ref_columns, error.values)
-        detail = f'Key {key}is still referenced from table "{child.name}".'
+        detail = f'Key {key}is still referenced from table "{split_name(child)[1]}".'
     return _build_error("23503", message, child, D=detail, n=name)
 
 
 def _build_error(sqlstate: str, message: str, table: Table, **fields: str) -> PgError:
     present = {code: text for code, text in fields.items() if text}
-    return PgError(sqlstate, message, fields={"s": "public", "t": table.name, **present})
+    return PgError(sqlstate, message, fields={"s": split_name(table)[0], "t": split_name(table)[1], **present})
 
 
 def _format_key(
     ctx: SessionContext, schema: MirrorSchema, table: Table, names: Sequence[str], values: Sequence[Any]
 ) -> str:
-    texts = _format_values(ctx, schema, table, names, values)
+    is_functional = any(name.startswith(FUNCTIONAL_PREFIX) for name in names)
+    texts = [] if is_functional else _format_values(ctx, schema, table, names, values)
     return f"({', '.join(names)})=({', '.join(texts)}) " if texts else ""
 
 

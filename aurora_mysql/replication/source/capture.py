@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.redo.record import Commit, TableChange
+from aurora_mysql.engine.schema_draft import CommittingDraft
+from aurora_mysql.redo.codec import encode_commit
+from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
 from aurora_mysql.replication.source.layout import ANNOTATION_ROW, Annotation, pack_state_row
 from aurora_mysql.replication.source.messages import RedoRecord
 from aurora_mysql.replication.source.statement_text import describe_schema_change
@@ -40,12 +42,16 @@ class CommitCapture:
             return
         annotation = None
         if commit.schema is not None:
-            annotation = describe_schema_change(ctx, commit.schema.delta, has_rows=self._has_user_rows(commit))
+            delta, has_rows = commit.schema.delta, self._has_user_rows(commit)
+            if ctx.draft is None:
+                annotation = describe_schema_change(ctx, delta, ctx.ddl_text, ctx.statement_time, has_rows=has_rows)
+            elif ctx.draft.committing is not None:
+                annotation = Annotation(has_rows=has_rows, earlier=tuple(_describe_steps(ctx, ctx.draft.committing)))
             commit.gtid_count = 0
         elif ctx.origin_server_id and self._has_user_rows(commit):
             annotation = Annotation(ctx.origin_server_id)
         if annotation is not None:
-            commit.gtid_count = len(annotation.statements) + annotation.has_rows
+            commit.gtid_count = annotation.transaction_count
             row = pack_state_row(ANNOTATION_ROW, annotation)
             commit.changes = [*commit.changes, TableChange(self.table_id, [row])]
 
@@ -81,3 +87,13 @@ class CommitCapture:
         """Return the records that were queued since the last call, or None if some are missing."""
         records, self._records, self._queued_bytes = self._records, [], 0
         return records
+
+
+def _describe_steps(ctx: SessionContext, draft: CommittingDraft) -> Iterator[tuple[Annotation, Sequence[bytes]]]:
+    for step in draft.steps:
+        if (table := step.copied) is not None:
+            changes = [change for change in draft.changes if change.table_id == table.id]
+            definition = SchemaChange(CatalogDelta(drafts={table.id: table}), [])
+            yield Annotation(), encode_commit(Commit(changes=changes, schema=definition))
+        elif annotation := describe_schema_change(ctx, step.delta, step.text, step.time, has_rows=False):
+            yield annotation, ()

@@ -6,6 +6,7 @@ All files form one stream of bytes, in which an *offset* counts from the time wh
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -61,12 +62,19 @@ class Annotation(NamedTuple):
         statements: the default database and the text of each schema statement.
         has_rows: the commit's rows are logged. If not, they are an effect of the statements.
         settings: the session's settings for the statements.
+        earlier: the steps of a transaction with schema changes, which precede the rows. Each has an annotation, and
+            the redo records of a commit with the rows of a table that a later step has altered.
     """
 
     server_id: int = 0
     statements: tuple[tuple[str, bytes], ...] = ()
     has_rows: bool = True
     settings: dict[str, Any] | None = None
+    earlier: tuple[tuple[Annotation, Sequence[bytes]], ...] = ()
+
+    @property
+    def transaction_count(self) -> int:
+        return len(self.statements) + self.has_rows + sum(step.transaction_count for step, _ in self.earlier)
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ The client's text is logged, unless it contains a password or would have another
 
 from __future__ import annotations
 
+import datetime as dt
 import time
 from collections.abc import Sequence
 from typing import Any
@@ -36,9 +37,11 @@ _LOGGED_VARIABLES = (
 )  # fmt: skip
 
 
-def describe_schema_change(ctx: SessionContext, delta: CatalogDelta, *, has_rows: bool) -> Annotation | None:
-    """Describe the session's running statement, or return None if replicas must not repeat the change."""
-    text, mode = ctx.ddl_text, ctx.settings.sql_mode
+def describe_schema_change(
+    ctx: SessionContext, delta: CatalogDelta, text: str, began: dt.datetime | None, *, has_rows: bool
+) -> Annotation | None:
+    """Describe a statement of the session, or return None if replicas must not repeat the change."""
+    mode = ctx.settings.sql_mode
     if not _defines_program(delta):
         mode &= ~SqlMode.NO_BACKSLASH_ESCAPES  # `split_in_mode` has escaped the backslashes
     tokens = tokenize(text, backslash_escapes=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
@@ -49,7 +52,7 @@ def describe_schema_change(ctx: SessionContext, delta: CatalogDelta, *, has_rows
     ends_rebuild = len(internal) < len(delta.tables) and all(name.startswith(REBUILD_PREFIX) for name in internal)
     if internal and not ends_rebuild:
         return None
-    settings = _capture_settings(ctx) | {"sql_mode": str(mode), "changes_database": bool(delta.databases)}
+    settings = _capture_settings(ctx, began) | {"sql_mode": str(mode), "changes_database": bool(delta.databases)}
     statements = _generate_statements(ctx, words, delta, has_rows=has_rows)
     if statements is not None:
         settings |= {"sql_mode": "", "foreign_key_checks": False, "explicit_defaults_for_timestamp": True}
@@ -64,8 +67,8 @@ def describe_schema_change(ctx: SessionContext, delta: CatalogDelta, *, has_rows
     return Annotation(ctx.origin_server_id, encoded, has_rows and words[:2] == ["CREATE", "TABLE"], settings)
 
 
-def _capture_settings(ctx: SessionContext) -> dict[str, Any]:
-    began_s = time.time() if ctx.statement_time is None else ctx.statement_time.timestamp()
+def _capture_settings(ctx: SessionContext, began: dt.datetime | None) -> dict[str, Any]:
+    began_s = time.time() if began is None else began.timestamp()
     return {
         **{name: ctx.get_variable(name) for name in _LOGGED_VARIABLES},
         "time_us": round((ctx.variables.get("timestamp") or began_s) * 1_000_000),
@@ -102,6 +105,10 @@ def _replace_ignored_options(text: str, tokens: Sequence[Token]) -> str:
         if not depth and token.text != "=":
             outer.append(token)
     for previous, option, value in reversed(list(zip(outer, outer[1:], outer[2:], strict=False))):
+        if option.upper == "ENGINE_ATTRIBUTE" and value.kind == "string":  # InnoDB refuses every value
+            is_last = not text[value.end :].strip("; \t\n") or text[value.end :].lstrip().startswith(",")
+            start = previous.start if previous.text == "," and is_last else option.start
+            text = text[:start] + (text[value.end :] if previous.text == "," else text[value.end :].lstrip(" ,"))
         replacement = _REPLACED_OPTIONS.get((option.upper, str(value.value).upper()))
         if replacement and previous.upper not in ("CHANGE", "COLUMN"):  # these are followed by two column names
             text = f"{text[: value.start]} {replacement} {text[value.end :]}"

@@ -15,8 +15,10 @@ from aurora_mysql.catalog.model import BINLOG_STATE_KEY, INTERNAL_DATABASE, Cata
 from aurora_mysql.core._native import EventWriter, RowEncoder, RowTransactions
 from aurora_mysql.engine.keys import project_normalized
 from aurora_mysql.errors import CorruptRecordError
+from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, TableChange
 from aurora_mysql.replication.source.layout import Annotation, unpack_state_row
+from aurora_mysql.replication.source.messages import RedoRecord
 
 #: Rows are not in the order of their foreign keys, and the effects of cascades are among them.
 _ROWS_FLAGS = events.STATEMENT_END | events.NO_FOREIGN_KEY_CHECKS
@@ -46,27 +48,40 @@ class TransactionWriter:
         count = commit.counters.get(self._state_table_id, 0) - log.next_gtid
         if count <= 0:
             return
+        annotated = next((change for change in commit.changes if change.table_id == self._state_table_id), None)
+        annotation = _NO_ANNOTATION if annotated is None else Annotation(*unpack_state_row(annotated.upserts[0]))
+        steps = [(Annotation(*step), self._decode_rows(parts, full_metadata)) for step, parts in annotation.earlier]
+        own_rows = self._collect_rows(commit, self._catalog, full_metadata) if annotation.has_rows else None
+        steps.append((annotation, own_rows))
+        for _ in range(count - sum([len(step.statements) + len(rows or ()) for step, rows in steps])):
+            log.add_transaction((BEGIN, COMMIT), time_us, server_id, time_us, False)  # the GTID of a failed commit
+        server_id = annotation.server_id or server_id
+        for step, rows in steps:
+            for database, sql in step.statements:
+                assert step.settings is not None
+                flags = events.SUPPRESS_USE if step.settings["changes_database"] else 0
+                query = EventType.QUERY, encode_query(database, sql, _convert_settings(step.settings)), flags
+                log.add_transaction((query,), step.settings["time_us"], server_id, time_us, True)
+            if rows is not None:
+                log.add_rows(rows, time_us, server_id)
+
+    def _decode_rows(self, parts: Sequence[bytes], full_metadata: bool) -> RowTransactions | None:
+        """Return the rows of an earlier step, whose records also have the definition of their table."""
+        assembler = CommitAssembler()
+        for lsn, part in enumerate(parts, 1):
+            if (commit := assembler.feed(RedoRecord(lsn, 0, lsn == len(parts), part))) and commit.schema:
+                rows = self._collect_rows(commit, Catalog().apply(commit.schema.delta), full_metadata)
+                self._encoders.clear()
+                return rows
+        return None
+
+    def _collect_rows(self, commit: Commit, catalog: Catalog, full_metadata: bool) -> RowTransactions:
         by_table: dict[int, list[TableChange]] = defaultdict(list)
         for change in commit.changes:
             by_table[change.table_id].append(change)
-        annotated = by_table.get(self._state_table_id)
-        annotation = Annotation(*unpack_state_row(annotated[0].upserts[0])) if annotated else _NO_ANNOTATION
-        rows = self._collect_rows(by_table, full_metadata) if annotation.has_rows else None
-        for _ in range(count - len(annotation.statements) - len(rows or ())):  # the GTIDs of failed commits
-            log.add_transaction((BEGIN, COMMIT), time_us, server_id, time_us, False)
-        server_id, settings = annotation.server_id or server_id, annotation.settings
-        for database, sql in annotation.statements:
-            assert settings is not None
-            flags = events.SUPPRESS_USE if settings["changes_database"] else 0
-            query = EventType.QUERY, encode_query(database, sql, _convert_settings(settings)), flags
-            log.add_transaction((query,), settings["time_us"], server_id, time_us, True)
-        if rows is not None:
-            log.add_rows(rows, time_us, server_id)
-
-    def _collect_rows(self, by_table: Mapping[int, Sequence[TableChange]], full_metadata: bool) -> RowTransactions:
         tables = []
         for table_id, changes in by_table.items():
-            table = self._catalog.tables_by_id[table_id]
+            table = catalog.tables_by_id[table_id]
             if table.database == INTERNAL_DATABASE:
                 continue
             if (encoder := self._encoders.get((table_id, full_metadata))) is None:

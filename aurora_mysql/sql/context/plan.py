@@ -165,7 +165,7 @@ def make_runtime_context(services: InstanceServices, ctx: SessionContext, params
     the statement and is shared between sessions."""
     engine = services.engine
     return PlanContext(
-        ctx.overlay_temporary_tables(engine.catalog),
+        ctx.overlay_temporary_tables(engine.catalog_of(ctx)),
         ctx.database,
         ctx,
         engine,

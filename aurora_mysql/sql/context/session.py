@@ -9,12 +9,14 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Literal
 
-from aurora_mysql.catalog.model import Catalog, User
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, User
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.locks.manager import next_session_id
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
+from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
+from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import RunningStatement
@@ -79,7 +81,6 @@ class SessionContext:
         stored_calls: results of the stored functions called by the query that is being bound.
         prepared_sql: the statements made by the SQL statement PREPARE, by lower-case name.
         found_rows_flag: CLIENT_FOUND_ROWS was negotiated: UPDATE counts matched rows, not changed ones.
-        sorts_foreign_keys: they act in the order of their names, as in InnoDB, instead of that of their tables.
         multi_statements: CLIENT_MULTI_STATEMENTS is on.
         local_infile: CLIENT_LOCAL_FILES is on.
         program_name, client_library: taken from the client's connection attributes.
@@ -98,6 +99,9 @@ class SessionContext:
         has_plain_ids: no variable changes which AUTO_INCREMENT values are generated, derived from `variables`.
         previous_warnings: the diagnostics that the running statement has cleared, for @@warning_count.
         ddl_text: the running schema or account statement, for the binary log.
+        draft: the schema changes of the open transaction. While it is set, a schema statement doesn't commit.
+        amend_delta: adds PostgreSQL's definitions to the change of the running schema statement.
+        postponed_keys: the violations of foreign keys that must be resolved later. None means InnoDB's rules.
         schema_changes: rows that the next schema change commits too, such as a replica's position.
         origin_server_id: the server whose transactions this session replicates, or 0.
         registered_replica: the server id, host and port from COM_REGISTER_SLAVE.
@@ -127,7 +131,6 @@ class SessionContext:
     warnings: list[Warning_] = field(default_factory=list)
     prepared_sql: dict[str, StatementSource] = field(default_factory=dict)
     found_rows_flag: bool = False
-    sorts_foreign_keys: bool = field(default=True, kw_only=True)
     multi_statements: bool = False
     local_infile: bool = False
     wire_format: Literal["", "text", "binary"] = ""
@@ -168,6 +171,9 @@ class SessionContext:
     has_plain_ids: bool = field(init=False)
     previous_warnings: tuple[Warning_, ...] = ()
     ddl_text: str = ""
+    draft: SchemaDraft | None = None
+    amend_delta: Callable[[CatalogDelta], CatalogDelta] | None = None
+    postponed_keys: list[PostponedKey] | None = None
     schema_changes: Sequence[TableChange] = ()
     origin_server_id: int = 0
     registered_replica: tuple[int, str, int] | None = None

@@ -94,7 +94,7 @@ class _Alteration:
 
     def __init__(self, run: DdlRun, turn: AlterTurn, table: Table, spec: AlterSpec) -> None:
         self._run, self._turn, self._table, self._spec = run, turn, table, spec
-        self._catalog = run.engine.catalog
+        self._catalog = run.catalog
 
     async def run(self) -> int:
         """Alter the table, and return the number of rows that MySQL would report."""
@@ -187,13 +187,13 @@ class _Alteration:
 
     async def _commit(self, work: Validation) -> None:
         run, table, altered, engine = self._run, self._table, self._altered, self._run.engine
-        parents = (engine.catalog.table(fk.ref_database, fk.ref_table) for fk in altered.table.foreign_keys)
+        parents = (run.catalog.table(fk.ref_database, fk.ref_table) for fk in altered.table.foreign_keys)
         locked = [table, *(parent for parent in parents if parent is not None and parent is not table)]
         async with engine.with_table_exclusive(run.ctx, locked):
             # Other tables may have changed meanwhile, and with them what the definition may refer to.
-            if engine.catalog is not self._catalog and await self._define(engine.catalog) != altered:
+            if run.catalog is not self._catalog and await self._define(run.catalog) != altered:
                 raise StalePlanError("the schema has changed")
-            outcome = await work.finish(engine.catalog.next_table_id)
+            outcome = await work.finish(run.catalog.next_table_id)
             delta = _build_delta(run, table, outcome.table, altered)
             if outcome.hidden is not None:
                 delta = replace(delta, tables={**delta.tables, (outcome.hidden.database, outcome.hidden.name): None})
@@ -203,7 +203,7 @@ class _Alteration:
 
 
 def _build_delta(run: DdlRun, table: Table, new: Table, altered: AlteredTable) -> CatalogDelta:
-    catalog = run.engine.catalog
+    catalog = run.catalog
     key = (table.database, table.name)
     tables: dict[tuple[str, str], Table | None] = {key: new}
     renames = {old.lower(): name for name, old in _find_renames(altered).items()}

@@ -32,7 +32,7 @@ def warn_about_definition(
     run: DdlRun, options: Mapping[str, str], new: Table, old: Table | None = None, renamed: Collection[str] = ()
 ) -> None:
     """Add the warnings for a created or altered table. `renamed` has the old names of renamed columns."""
-    catalog = run.engine.catalog
+    catalog = run.catalog
     known = set() if old is None else set(_find_problems(old, catalog))
     warnings = [problem for problem in _find_problems(new, catalog) if problem not in known]
     if renamed:  # the keys of other tables still have the old column names

@@ -7,7 +7,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
-from aurora_mysql.catalog.model import CatalogDelta, Creation, Database, Table
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, Creation, Database, Table
 from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -30,6 +30,10 @@ class DdlRun:
     services: InstanceServices
     database: str
 
+    @property
+    def catalog(self) -> Catalog:
+        return self.engine.catalog_of(self.ctx)
+
     def resolve_schema(self, name: str) -> str:
         """Return `name`, or the current database if it is empty. Raises 1046 if there is neither."""
         if not name and not self.database:
@@ -43,7 +47,7 @@ class DdlRun:
             raise mysql_error(1044, self.ctx.user.user, self.ctx.user.host, "information_schema")
         if schema.lower() in SYSTEM_SCHEMAS:
             raise mysql_error(3552, schema.lower())
-        database = self.engine.catalog.databases.get(schema)
+        database = self.catalog.databases.get(schema)
         if database is None:
             raise mysql_error(1049, schema)
         return database
@@ -51,9 +55,9 @@ class DdlRun:
     def get_table(self, database: str, name: str) -> Table:
         """Return the base table. Raises 1046, 1049, 1146, or 1347 for a view."""
         schema = self.get_writable_schema(database).name
-        table = self.engine.catalog.table(schema, name)
+        table = self.catalog.table(schema, name)
         if table is None:
-            if (schema, name) in self.engine.catalog.views:
+            if (schema, name) in self.catalog.views:
                 raise mysql_error(1347, schema, name, "BASE TABLE")
             raise mysql_error(1146, schema, name)
         return table
@@ -90,7 +94,12 @@ class DdlRun:
         changes: Sequence[TableChange] = (),
     ) -> None:
         self.refuse_read_only()
-        await self.engine.commit_schema(self.ctx, delta, statements, lock=lock, changes=changes)
+        ctx = self.ctx
+        delta = delta if ctx.amend_delta is None else ctx.amend_delta(delta)
+        if ctx.draft is None:
+            await self.engine.commit_schema(ctx, delta, statements, lock=lock, changes=changes)
+        else:
+            await ctx.draft.add(delta, statements, lock, changes, text=ctx.ddl_text, time=ctx.statement_time)
 
 
 Action = Callable[[DdlRun], Awaitable[Result]]

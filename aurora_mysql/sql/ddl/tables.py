@@ -46,7 +46,7 @@ THREAD_PARTS_THRESHOLD = 100
 async def create_table(run: DdlRun, spec: TableSpec) -> Result:
     selected = None
     async with run.engine.with_table_exclusive(run.ctx, ()):
-        catalog = run.engine.catalog
+        catalog = run.catalog
         if spec.if_not_exists and run.services.system_tables.find(run.resolve_schema(spec.database), spec.name):
             # Full dumps run CREATE TABLE IF NOT EXISTS for mysql.general_log and mysql.slow_log.
             return await ok_with_note(run, 1050, spec.name)
@@ -94,7 +94,7 @@ async def drop_tables(run: DdlRun, names: Sequence[Name], if_exists: bool) -> Re
     existing: list[Table] = []
     missing: list[Name] = []
     temporary: list[Name] = []
-    catalog = run.engine.catalog
+    catalog = run.catalog
     for database, name in names:
         schema = run.resolve_schema(database)
         if (schema, name) in run.ctx.temporary.tables:
@@ -148,7 +148,7 @@ async def truncate_table(run: DdlRun, name: Name) -> Result:
 async def truncate_together(run: DdlRun, tables: Sequence[Table]) -> Result:
     """Empty the tables, which may reference each other, in one schema change."""
     async with run.engine.with_table_exclusive(run.ctx, tables):
-        catalog = run.engine.catalog
+        catalog = run.catalog
         refuse_referenced(run, catalog, tables, 1701)
         empty = {
             (table.database, table.name): dataclasses.replace(
@@ -169,7 +169,7 @@ async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Resu
         [(run.resolve_schema(database), name) for database, name in side] for side in zip(*pairs, strict=True)
     )
     async with run.engine.with_names_exclusive(run.ctx, sources, targets):
-        before = run.engine.catalog
+        before = run.catalog
         catalog = before
         touched: dict[int, Table] = {}
         for old, new in pairs:
@@ -244,7 +244,7 @@ async def create_database(
     run: DdlRun, name: str, if_not_exists: bool, charset: str | None, collation: str | None
 ) -> Result:
     check_identifier(name, 1102)
-    if name.lower() in SYSTEM_SCHEMAS or name in run.engine.catalog.databases:
+    if name.lower() in SYSTEM_SCHEMAS or name in run.catalog.databases:
         if name.lower() == "information_schema":
             raise mysql_error(1044, run.ctx.user.user, run.ctx.user.host, name)
         if if_not_exists:
@@ -268,7 +268,7 @@ async def drop_database(run: DdlRun, name: str, if_exists: bool) -> Result:
         if name.lower() == "information_schema":
             raise mysql_error(1044, run.ctx.user.user, run.ctx.user.host, name)
         raise mysql_error(3552, name)
-    catalog = run.engine.catalog
+    catalog = run.catalog
     if name not in catalog.databases:
         if if_exists:
             return await ok_with_note(run, 1008, name)
@@ -284,6 +284,7 @@ async def drop_database(run: DdlRun, name: str, if_exists: bool) -> Result:
             routines=dict.fromkeys(key for key in catalog.routines if key[0] == name),
             triggers=dict.fromkeys(key for key in catalog.triggers if key[0] == name),
             events=dict.fromkeys(key for key in catalog.events if key[0] == name),
+            objects=dict.fromkeys(key for key in catalog.objects if key[0] == name),
         ),
         drop_table_statements(tables),
         tables,

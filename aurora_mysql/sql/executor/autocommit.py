@@ -45,7 +45,8 @@ async def run_plan(
         if not ctx.temporary.tables and not isinstance(plan, ActionPlan):
             services.engine.check_write(ctx)
     if plan.is_ddl:
-        await statements.commit(ctx)
+        if ctx.draft is None:
+            await statements.commit(ctx)
         ctx.ddl_text = text
         try:
             return await plan.run(ctx, None, params)

@@ -40,8 +40,9 @@ class TableDescription:
     """A table as the sessions with some settings write it. The lists hold what the writer's requests refer to."""
 
     def __init__(self, writer: TableWriter, ctx: SessionContext) -> None:
-        self._table, self._related, catalog = writer.table, writer.related, writer.engine.catalog
+        self._table, self._related, catalog = writer.table, writer.related, writer.engine.catalog_of(ctx)
         self._code, self._programs = Assembler(0, ctx.settings.tzinfo), list[_native.Program]()
+        self._postpones = ctx.postponed_keys is not None
         self.normalizers: list[Callable[[Row], Key]] = []
         self.searches: list[Search | Index] = []
         table, initial = writer.table, writer.list_initial_values(ctx.settings)
@@ -176,11 +177,15 @@ class TableDescription:
             "on_delete": _ACTIONS.get(key.on_delete, "Restrict"),
             "on_update": _ACTIONS.get(key.on_update, "Restrict"),
             "has_other_types": types[0] != types[1],
+            "locks_only_key": self._postpones,
+            "postpones": [
+                self._postpones and (is_parent or one == "NO ACTION") for one in (key.on_delete, key.on_update)
+            ],
         }
 
 
 def describe_table(writer: TableWriter, ctx: SessionContext) -> TableDescription:
-    key = ctx.settings, ctx.sorts_foreign_keys
+    key = ctx.settings, ctx.postponed_keys is None
     description: TableDescription | None = writer.descriptions.get(key)
     if description is None:
         description = writer.descriptions[key] = TableDescription(writer, ctx)

@@ -13,6 +13,7 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
+from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.required_privileges import ANY_TABLE_PRIVILEGE
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.printer import format_foreign_key
@@ -42,7 +43,7 @@ def checks_parents(ctx: SessionContext) -> bool:
 def list_children(catalog: Catalog, ctx: SessionContext, table: Table) -> Sequence[tuple[Table, ForeignKey]]:
     """Return the foreign keys that reference `table`, in the order in which they act."""
     children = catalog.referencing.get((table.database, table.name), ())
-    if not ctx.sorts_foreign_keys:
+    if ctx.postponed_keys is not None:  # PostgreSQL's keys act in the order of their creation
         return children
     return sorted(children, key=lambda child: f"{child[0].database}/{child[1].name}")
 
@@ -72,6 +73,20 @@ def build_referenced_error(
     error = _build_error(1451, child, fk, _get_values(parent, fk.ref_columns, row))
     error.is_too_deep = is_too_deep
     return error
+
+
+def postpone(ctx: SessionContext, child: Table, fk: ForeignKey, table: Table, row: Row, *, is_orphan: bool) -> None:
+    """Record a violation by a `row` of `table`, which is the child if it `is_orphan`, and otherwise the parent."""
+    assert ctx.postponed_keys is not None
+    values = _get_values(table, fk.columns if is_orphan else fk.ref_columns, row)
+    ctx.postponed_keys.append(PostponedKey(child, fk, values, is_orphan))
+
+
+def build_postponed_error(catalog: Catalog, ctx: SessionContext, violation: PostponedKey) -> MySQLError:
+    child, fk, values, is_orphan = violation
+    if not _may_see(catalog, ctx, [(fk.ref_database, fk.ref_table) if is_orphan else (child.database, child.name)]):
+        return mysql_error(1216 if is_orphan else 1217)
+    return _build_error(1452 if is_orphan else 1451, child, fk, values)
 
 
 def _may_see(catalog: Catalog, ctx: SessionContext, tables: Iterable[tuple[str, str]]) -> bool:
@@ -104,7 +119,7 @@ async def columns_have_parents(
     for fk in table.foreign_keys:
         if fk is cascading:
             continue
-        parent = tx.engine.catalog.table(fk.ref_database, fk.ref_table)
+        parent = tx.engine.catalog_of(ctx).table(fk.ref_database, fk.ref_table)
         if parent is None or parent.id == table.id:
             return False
         values = await asyncio.to_thread(foreign_key_values, table, fk.columns, rows)

@@ -16,6 +16,7 @@ from aurora_mysql.sql.lower_rows.assembler import Data
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.row_expressions.row_expression import PYTHON_ONLY, RowExpression
 from aurora_mysql.sql.write.description import TableDescription
+from aurora_mysql.sql.write.postgresql_columns import refuse_unchecked
 from aurora_mysql.sql.write.table_writer import TableWriter
 
 #: Computes a value from the input row and the table's row so far.
@@ -62,6 +63,10 @@ class WritePlan:
     checks_nulls_last: bool = False
     checks_parents_last: bool = False
     _native_plans: dict[TableDescription, _native.WritePlan] = field(default_factory=dict, init=False)
+
+    def __post_init__(self) -> None:
+        if self.writer.checks_postgresql_types:
+            refuse_unchecked([*self.targets, *(self.writer.columns[one.position] for one in self.assignments or ())])
 
     @cached_property
     def positions(self) -> list[int]:

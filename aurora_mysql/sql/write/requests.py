@@ -210,7 +210,7 @@ class RowWriter:
     async def _on_store_cascaded(self, parent: TableWriter, number: int, parent_row: Row, row: Row) -> Rows:
         child, key = describe_table(parent, self.ctx).children[number]
         error = foreign_keys.build_referenced_error(
-            parent.engine.catalog, self.ctx, parent.table, parent_row, child, key
+            parent.engine.catalog_of(self.ctx), self.ctx, parent.table, parent_row, child, key
         )
         return [cascaded_rows.store_values(parent.table, child, key, row, error)]
 
@@ -248,13 +248,21 @@ class RowWriter:
             parent.table, parent_row, child, parent.get_child(child.id, self.ctx).claimed[unique], row
         )
 
+    async def _on_postpone_orphan(self, writer: TableWriter, number: int, row: Row) -> None:
+        table = writer.table
+        foreign_keys.postpone(self.ctx, table, table.foreign_keys[number], table, row, is_orphan=True)
+
+    async def _on_postpone_referenced(self, parent: TableWriter, number: int, row: Row) -> None:
+        child, key = describe_table(parent, self.ctx).children[number]
+        foreign_keys.postpone(self.ctx, child, key, parent.table, row, is_orphan=False)
+
     async def _on_refuse_orphan(self, writer: TableWriter, number: int, row: Row) -> NoReturn:
         key = writer.table.foreign_keys[number]
         raise foreign_keys.build_orphan_error(writer.engine.catalog, self.ctx, writer.table, key, row)
 
     async def _on_refuse_referenced(self, parent: TableWriter, number: int, is_too_deep: int, row: Row) -> NoReturn:
         child, key = describe_table(parent, self.ctx).children[number]
-        catalog = parent.engine.catalog
+        catalog = parent.engine.catalog_of(self.ctx)
         raise foreign_keys.build_referenced_error(
             catalog, self.ctx, parent.table, row, child, key, is_too_deep=bool(is_too_deep)
         )

@@ -31,6 +31,7 @@ from aurora_mysql.sql.routines.triggers import TableTriggers
 from aurora_mysql.sql.row_expressions.row_expression import PYTHON_ONLY, RowExpression
 from aurora_mysql.sql.row_expressions.stored_expressions import parse_default_literal, parse_stored_expression
 from aurora_mysql.sql.values.truth import is_true
+from aurora_mysql.sql.write.postgresql_columns import list_conditions
 
 #: IGNORE turns these into warnings and skips the row (or, for conversions, stores the nearest value).
 IGNORABLE = frozenset((1048, 1062, 1216, 1217, 1364, 1369, 1451, 1452, 1526, 1748, 3819))
@@ -47,6 +48,9 @@ def is_strict(ctx: SessionContext) -> bool:
 
 class TableWriter:
     """The rules for the rows of one table. Each plan has its own, which caches what depends on session settings."""
+
+    #: False for a writer whose values PostgreSQL has already validated.
+    checks_postgresql_types = True
 
     def __init__(
         self, table: Table, plan_ctx: PlanContext, *, fires_triggers: bool = True, builds_rows: bool = True
@@ -93,6 +97,9 @@ class TableWriter:
         self.checks += [
             (one.name, 3819, compile_stored(one.expression)) for one in table.checks_by_name if one.enforced
         ]
+        if self.checks_postgresql_types:
+            conditions = list_conditions(table, plan_ctx.catalog)
+            self.checks += [(name, 3819, compile_stored(condition)) for name, condition in conditions]
         if table.partitioning is not None and (rule := table.partitioning.row_condition()) is not None:
             self.checks.append(("from column_list", 1526, compile_stored(rule)))
             if "COLUMNS" not in table.partitioning.method:

@@ -150,7 +150,7 @@ class Validation:
     async def _refuse_orphans(self) -> None:
         run = self._run
         if run.foreign_key_checks and self._altered.new_foreign_keys:
-            await self._query_rows(lambda cursor, rows: refuse_orphans(cursor, run.engine.catalog, self._altered, rows))
+            await self._query_rows(lambda cursor, rows: refuse_orphans(cursor, run.catalog, self._altered, rows))
 
     def _assign_id(self, table_id: int) -> Table:
         return replace(self._new.with_new_storage(table_id), create_time_us=time.time_ns() // 1000)

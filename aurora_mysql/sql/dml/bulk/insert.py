@@ -118,7 +118,7 @@ class ColumnInserter(RowInserter):
         """Return the one unique index in which new rows can conflict, or None if there are none or several."""
         writer, table, is_upsert = self.writer, self.writer.table, self.plan.assignments is not None
         # REPLACE may skip deleting the old row if no foreign key would notice.
-        is_referenced = (table.database, table.name) in writer.engine.catalog.referencing
+        is_referenced = (table.database, table.name) in writer.engine.catalog_of(self.ctx).referencing
         if self.put_columns is not None or not (is_upsert or (self.plan.replace and not is_referenced)):
             return None
         generates_ids = writer.auto_position is not None and arrays[writer.auto_position] is None

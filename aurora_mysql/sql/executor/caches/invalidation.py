@@ -23,6 +23,9 @@ def list_affected_names(before: Catalog, after: Catalog) -> tuple[str, ...] | No
     """
     if before.globals is not after.globals or any(after.databases.get(k) is not v for k, v in before.databases.items()):
         return None
+    changed_objects = _list_changed(before.objects, after.objects)
+    if len({(one.key, one.statements) for one in changed_objects}) * 2 > len(changed_objects):
+        return None  # more than the position of a sequence has changed
     tables = _list_changed(before.tables, after.tables)
     names = _lower(table.name for table in tables)
     names |= _lower(key.ref_table for table in tables for key in table.foreign_keys)

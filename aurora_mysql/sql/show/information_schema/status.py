@@ -44,6 +44,7 @@ def _engine_status(engine: Engine) -> dict[str, int]:
         "Innodb_rows_inserted": 0 if log is None else log.rows_inserted,
         "Innodb_rows_updated": 0 if log is None else log.rows_updated,
         "Innodb_rows_deleted": 0 if log is None else log.rows_deleted,
+        "Aurora_uncommitted_tables": len(engine.catalog.drafts),
         "Innodb_deadlocks": locks.deadlocks,
         "Innodb_row_lock_current_waits": locks.waiting,
         "Innodb_row_lock_waits": locks.waits,

@@ -53,6 +53,10 @@ impl<'a> Writer<'a> {
                     continue;
                 }
             }
+            if key.postpones.1 {
+                self.ask(("postpone_orphan", Declined::Constraint), table, &[to_value(number)], &[row]).await?;
+                continue;
+            }
             return Err(self.refuse("refuse_orphan", table, &[to_value(number)], &[row]).await);
         }
         Ok(())
@@ -67,7 +71,8 @@ impl<'a> Writer<'a> {
     ) -> Outcome<bool> {
         if key.is_primary {
             let normalized = self.normalize(owner, &parent.key, values).await?;
-            return Ok(self.lock_row(parent, normalized, Mode::Shared).await?.is_some());
+            let mode = if key.locks_only_key { Mode::KeyShare } else { Mode::Shared };
+            return Ok(self.lock_row(parent, normalized, mode).await?.is_some());
         }
         self.lock_table(parent.id, Mode::KeyShare).await?;
         // Another transaction may have written the parent, and commit it while this one looks or waits.
@@ -133,6 +138,7 @@ impl<'a> Writer<'a> {
                 continue;
             }
             let action = if new.is_some() { key.on_update } else { key.on_delete };
+            let is_postponed = if new.is_some() { key.postpones.1 } else { key.postpones.0 };
             for &candidate in self.find(table, identity.id, &key.lookup, values).await? {
                 self.pace().await?;
                 let primary = self.identify(table, &identity.key, candidate).await?;
@@ -143,6 +149,10 @@ impl<'a> Writer<'a> {
                     || !self.are_linked(table, key, values, self.pick(row, &key.other_positions)).await?
                 {
                     continue;
+                }
+                if is_postponed {
+                    self.ask(("postpone_referenced", Declined::Constraint), table, &[to_value(number)], &[old]).await?;
+                    break;
                 }
                 if action == Action::Restrict || path.len() > MAX_CASCADE_DEPTH {
                     let place = [to_value(number), to_value(u8::from(action != Action::Restrict))];

@@ -1,0 +1,271 @@
+"""Holds the schema changes of an open transaction, which other sessions don't see until it commits.
+
+Each changed table gets a *draft*: a definition with a new id, which is logged in `Catalog.drafts` and has no public
+name. A draft shares the storage of the table that it replaces, unless the change copies the rows. Nothing is dropped
+and no stored row changes before the end, so a rollback or a crash leaves only drafts to drop. The transaction keeps
+exclusive metadata locks on the tables that it has replaced, and on the parents of its foreign keys.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import datetime as dt
+import logging
+from collections.abc import Iterable, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from aurora_mysql.catalog.duckdb_schema import (
+    create_table_statements,
+    drop_table_statements,
+    drop_unshared_statements,
+    quote,
+    view_statement,
+)
+from aurora_mysql.catalog.model import DELTA_KINDS, INTERNAL_DATABASE, Catalog, CatalogDelta, StoredIn, Table
+from aurora_mysql.engine.client_session import NoSession
+from aurora_mysql.engine.transaction.queries import query_stream
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
+
+if TYPE_CHECKING:
+    from aurora_mysql.engine.engine import Engine
+
+log = logging.getLogger(__name__)
+
+#: The most drafts of one transaction. Every instance has a DuckDB table or view for each.
+MAX_DRAFTS = 20_000
+
+
+class Step(NamedTuple):
+    """One change of the transaction's catalog. The binary log repeats the steps in order.
+
+    Attributes:
+        replaced: the definitions that `delta` has replaced.
+        text, time: the schema statement and its start, or '' if replicas have nothing to repeat.
+        copied: a table whose rows, with the transaction's changes so far, were copied to its draft.
+    """
+
+    delta: CatalogDelta
+    replaced: CatalogDelta
+    text: str = ""
+    time: dt.datetime | None = None
+    copied: Table | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CommittingDraft:
+    """Describes a draft's commit to the binary log. `changes` has the rows of copied tables too."""
+
+    steps: Sequence[Step]
+    changes: Sequence[TableChange]
+
+
+class SchemaDraft:
+    """Belongs to the transaction of one session, which must end it with :meth:`commit` or :meth:`discard`."""
+
+    def __init__(self, engine: Engine, tx: Transaction) -> None:
+        self._engine, self._tx, self._ctx = engine, tx, tx.ctx
+        self._owner = engine.locks.create_owner(tx.ctx)
+        self._steps: list[Step] = []
+        self._drafts: dict[int, Table] = {}
+        #: The engine's catalog and this transaction's view of it.
+        self._catalogs: tuple[Catalog, Catalog] | None = None
+        #: Set while the final commit is prepared.
+        self.committing: CommittingDraft | None = None
+
+    @property
+    def catalog(self) -> Catalog:
+        """The engine's catalog with the transaction's changes. It is the same object until one of them changes."""
+        public = self._engine.catalog
+        if not self._steps:
+            return public
+        if self._catalogs is None or self._catalogs[0] is not public:
+            self._catalogs = public, replace(public.apply(self._merge_changes()), version=public.version)
+        return self._catalogs[1]
+
+    def mark(self) -> int:
+        return len(self._steps)
+
+    def roll_back_to(self, mark: int) -> None:
+        """Forget the changes after `mark`. Their drafts and locks stay until the transaction ends."""
+        if mark < len(self._steps):
+            del self._steps[mark:]
+            self._catalogs = None
+
+    async def copy_written(self, tables: Iterable[Table]) -> bool:
+        """Copy those of `tables` that the transaction has written to new drafts. Return True if there were any.
+
+        ALTER TABLE reads only stored rows, so this must precede it. Raises the errors of `Engine.commit_schema`.
+        """
+        written = {table.id: table for table in tables if self._is_written(table)}
+        for table in written.values():
+            await self._copy(table)
+        return bool(written)
+
+    def _is_written(self, table: Table) -> bool:
+        return table.id in self._tx.handle.list_written_tables() and self._tx.own_rows(table).is_written
+
+    async def _copy(self, table: Table) -> None:
+        engine, tx = self._engine, self._tx
+        async with engine.with_table_exclusive(self._ctx, [table]):
+            await self._keep_locks([table])
+            draft = self._continue_counter(table, table.with_new_storage(engine.catalog.next_table_id))
+            await self._log(CatalogDelta(next_table_id=draft.id + 1), [draft], create_table_statements(draft))
+        sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM {table.physical_name}"
+        async with aclosing(await query_stream(tx, sql, tables=[table], latest=True)) as batches:
+            async for rows in batches:
+                await engine.wait_to_commit()
+                change = TableChange(draft.id, rows, (), RowsBefore())
+                await engine.commit_log.commit(Commit(changes=[change], gtid_count=0))
+        self._add_step(CatalogDelta(tables={(table.database, table.name): draft}), copied=table)
+
+    async def add(
+        self,
+        delta: CatalogDelta,
+        statements: Sequence[str] = (),
+        lock: Sequence[Table] = (),
+        changes: Sequence[TableChange] = (),
+        *,
+        text: str = "",
+        time: dt.datetime | None = None,
+    ) -> None:
+        """Take the place of `Engine.commit_schema` for a change that was planned on :attr:`catalog`."""
+        engine, catalog = self._engine, self.catalog
+        internal = {key: table for key, table in delta.tables.items() if key[0] == INTERNAL_DATABASE}
+        tables = {key: table for key, table in delta.tables.items() if key not in internal}
+        replaced = [catalog.tables[key] for key in tables if key in catalog.tables]
+        async with engine.with_table_exclusive(self._ctx, [*lock, *replaced]):
+            if engine.catalog.next_table_id != catalog.next_table_id:
+                raise StalePlanError("a table id may be taken")
+            await self._keep_locks([*lock, *replaced])
+            postponed = set(drop_table_statements(replaced))
+            statements = [statement for statement in statements if statement not in postponed]
+            next_id = delta.next_table_id or catalog.next_table_id
+            for key, table in tables.items():
+                if table is not None and (old := catalog.tables_by_id.get(table.id)) is not None:
+                    assert not self._is_written(old), "the new id would lack the transaction's rows"
+                    storage = table.stored or StoredIn(table.id, table.stored_columns)
+                    tables[key] = draft = self._continue_counter(old, replace(table, id=next_id, stored=storage))
+                    statements.append(view_statement(draft))
+                    next_id += 1
+            drafts = [table for table in tables.values() if table is not None]
+            if drafts or next_id != catalog.next_table_id:
+                await self._log(CatalogDelta(tables=internal, next_table_id=next_id), drafts, statements, changes)
+        self._add_step(replace(delta, tables=tables, next_table_id=None), text, time)
+
+    def _continue_counter(self, old: Table, new: Table) -> Table:
+        return replace(new, auto_increment=max(new.auto_increment, self._engine.auto_increment.peek(old)))
+
+    async def _keep_locks(self, tables: Iterable[Table]) -> None:
+        timeout_s = self._engine.get_metadata_timeout_s(self._ctx)
+        for table in tables:
+            await self._engine.locks.acquire(self._owner, ("m", table.id), "X", timeout_s)
+
+    async def _log(
+        self,
+        delta: CatalogDelta,
+        drafts: Sequence[Table],
+        statements: Sequence[str],
+        changes: Sequence[TableChange] = (),
+    ) -> None:
+        if len(self._drafts) + len(drafts) > MAX_DRAFTS:
+            raise mysql_error(1235, f"more than {MAX_DRAFTS} changes of tables in one transaction")
+        by_id = {table.id: table for table in drafts}
+        self._drafts.update(by_id)  # first, because a cancelled commit may still take effect
+        await self._engine.commit_schema(self._ctx, replace(delta, drafts=by_id), statements, changes=changes)
+
+    def _add_step(
+        self, delta: CatalogDelta, text: str = "", time: dt.datetime | None = None, copied: Table | None = None
+    ) -> None:
+        self._steps.append(Step(delta, self.catalog.inverse(delta), text, time, copied))
+        self._catalogs = None
+
+    def has_changed(self, kind: str, key: object) -> bool:
+        """Return True if the transaction has created, changed or dropped the definition with this key."""
+        return any(key in getattr(step.delta, kind) for step in self._steps)
+
+    def _merge_changes(self) -> CatalogDelta:
+        return _merge(step.delta for step in self._steps)
+
+    async def commit(self) -> None:
+        """Publish the definitions together with the transaction's rows, and end it. After an error nothing remains.
+
+        Raises:
+            MySQLError: 1050, 1049 or 1412 if another session has made a conflicting change; those of a commit.
+        """
+        try:
+            if self._steps:
+                await self._publish()
+            else:
+                await self._tx.commit()
+        finally:
+            if self._steps:
+                self._tx.discard()
+            await self.discard()
+
+    async def _publish(self) -> None:
+        engine, (changes, _) = self._engine, await self._tx.freeze()
+        await engine.wait_to_commit()
+        async with engine.with_table_exclusive(self._ctx, ()):
+            delta = self._merge_changes()
+            self._check_conflicts(delta)
+            delta = replace(delta, drafts=dict.fromkeys(table.id for table in _list_own(engine, self._drafts.values())))
+            after = engine.catalog.apply(delta)
+            drops = drop_unshared_statements(engine.catalog.list_replaced(delta), after)
+            kept = [change for change in changes if change.table_id in after.tables_by_id]
+            counters = engine.auto_increment.unlogged_counters(change.table_id for change in kept)
+            self.committing = CommittingDraft(self._steps, changes)
+            await engine.commit_schema(self._ctx, delta, drops, changes=kept, counters=counters)
+
+    def _check_conflicts(self, delta: CatalogDelta) -> None:
+        catalog, original = self._engine.catalog, _merge(step.replaced for step in reversed(self._steps))
+        for kind in DELTA_KINDS:
+            for key, definition in getattr(delta, kind).items():
+                before, current = getattr(original, kind)[key], getattr(catalog, kind).get(key)
+                if definition is not None and key[0] not in catalog.databases:
+                    raise mysql_error(1049, key[0])
+                if before is None and definition is not None and (current is not None or key in catalog.views):
+                    raise mysql_error(1050, key[-1])
+                if current is not before:
+                    raise mysql_error(1412)
+
+    async def discard(self) -> None:
+        """Drop the remaining drafts and release the locks. This continues if the caller is cancelled."""
+
+        async def drop() -> None:
+            try:
+                await drop_drafts(self._engine, self._drafts.values())
+            finally:
+                self._engine.locks.release_all(self._owner)
+
+        await asyncio.shield(drop())
+
+
+def _merge(deltas: Iterable[CatalogDelta]) -> CatalogDelta:
+    kinds: dict[str, Any] = {kind: {} for kind in DELTA_KINDS}
+    for delta in deltas:
+        for kind, merged in kinds.items():
+            merged.update(getattr(delta, kind))
+    return CatalogDelta(**kinds)
+
+
+def _list_own(engine: Engine, drafts: Iterable[Table]) -> list[Table]:
+    """Return the drafts that exist. If the creation of one has failed, another table may have its id."""
+    return [table for table in drafts if engine.catalog.drafts.get(table.id) is table]
+
+
+async def drop_drafts(engine: Engine, drafts: Iterable[Table]) -> None:
+    """Drop those of the drafts that still exist. After a failure they are left to the next writer."""
+    session, drafts = NoSession(), _list_own(engine, drafts)
+    if not drafts or not engine.is_writer:
+        return
+    try:
+        async with engine.with_internal_change(session, ignores_read_lock=True):
+            delta = CatalogDelta(drafts=dict.fromkeys(table.id for table in _list_own(engine, drafts)))
+            drops = drop_unshared_statements(engine.catalog.list_replaced(delta), engine.catalog.apply(delta))
+            await engine.commit_schema(session, delta, drops)
+    except MySQLError as error:
+        log.warning("failed to drop the tables of an unfinished transaction; the next writer tries again: %s", error)

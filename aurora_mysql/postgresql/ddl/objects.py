@@ -1,0 +1,92 @@
+"""Turn the difference between two descriptions of the mirror's schemas, types, sequences, functions and views into
+a change of the catalog."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from aurora_mysql.catalog.model import Catalog, CatalogDelta
+from aurora_mysql.catalog.postgresql import PostgresqlObject, SequenceState
+from aurora_mysql.postgresql.ddl.trial import PgObject, Trial
+from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.mirror.names import PUBLIC
+from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.sequences import SequenceCounters
+
+#: The privileges on the database for creating, changing and dropping an object.
+_PRIVILEGES = {
+    "VIEW": ("CREATE VIEW", "DROP", "DROP"),
+    "FUNCTION": ("CREATE ROUTINE", "ALTER ROUTINE", "ALTER ROUTINE"),
+}
+_USUAL_PRIVILEGES = ("CREATE", "ALTER", "DROP")
+
+
+class ObjectChanges:
+    """The objects that one statement creates, changes and drops. `restarts` says that it sets a sequence's position."""
+
+    def __init__(
+        self, database: str, schema: MirrorSchema, trial: Trial, counters: SequenceCounters, *, restarts: bool
+    ) -> None:
+        self._database, self._schema, self._trial, self._counters = database, schema, trial, counters
+        before, after = trial.objects_before, trial.objects_after
+        self._restarted = set(trial.locked) if restarts else set()
+        self._pairs = [
+            (before.get(oid), after.get(oid))
+            for oid in {**before, **after}
+            if before.get(oid) != after.get(oid) or (oid in self._restarted and after[oid].sequence)
+        ]
+        for old, new in self._pairs:
+            if old is not None and (old.kind, old.name) == ("SCHEMA", PUBLIC):
+                raise unsupported("changing or dropping the schema public", "Drop its tables, or the database.")
+            if old is not None and new is not None and not set(old.labels) <= set(new.labels):
+                raise unsupported("renaming a value of an enum", "Add the new value, and update the rows.")
+
+    def __bool__(self) -> bool:
+        return bool(self._pairs)
+
+    def _find(self, catalog: Catalog, described: PgObject | None) -> PostgresqlObject | None:
+        return None if described is None else catalog.objects.get((self._database, described.kind, described.identity))
+
+    def list_privileges(self) -> Iterator[str]:
+        for old, new in self._pairs:
+            described = new or old
+            assert described is not None
+            create, change, drop = _PRIVILEGES.get(described.kind, _USUAL_PRIVILEGES)
+            if new is None:
+                yield drop
+            elif old is None:
+                yield create
+            elif self._trial.response.tag != "ALTER TABLE" or old.identity != new.identity:
+                yield change  # otherwise its text only follows a new name
+
+    def add_to(self, delta: CatalogDelta, catalog: Catalog) -> CatalogDelta:
+        """Return `delta` with these changes. The caller holds the lock of schema changes."""
+        next_id, objects = delta.next_table_id or catalog.next_table_id, dict(delta.objects)
+        for old, new in self._pairs:
+            if (stored := self._find(catalog, old)) is not self._find(self._schema.catalog, old):
+                raise PgError("40001", "could not serialize access due to a concurrent schema change")
+            if stored is not None:
+                objects.setdefault(stored.key, None)
+            if new is None:
+                continue
+            if self._find(catalog, new) not in (None, stored):  # the account may be unable to see it
+                raise PgError("42710", f'{new.kind.lower()} "{new.name}" already exists')
+            definition = PostgresqlObject(
+                self._database, new.kind, new.identity, new.schema, new.name, next_id if stored is None else stored.id,
+                tuple(new.statements), tuple(new.labels), self._define_sequence(new, stored, next_id),
+            )  # fmt: skip
+            objects[definition.key], next_id = definition, next_id + 1
+        return replace(delta, objects=objects, next_table_id=next_id)
+
+    def _define_sequence(self, new: PgObject, stored: PostgresqlObject | None, free_id: int) -> SequenceState | None:
+        if new.sequence is None:
+            return None
+        increment, minimum, maximum, cycles, start = new.sequence
+        previous = stored or self._schema.sequences.get(new.oid)  # it may have been a table's counter
+        position, is_called = (start, False) if previous is None else self._counters.read_position(previous)
+        if new.oid in self._restarted:
+            position, is_called = self._trial.positions[new.oid], False
+        if not minimum <= position <= maximum:
+            raise PgError("22023", f"RESTART value ({position}) must be between MINVALUE and MAXVALUE")
+        return SequenceState(free_id, position, is_called, increment, minimum, maximum, bool(cycles))

@@ -1,0 +1,41 @@
+-- The part of the template that replaces the functions whose effects belong to the engine. See callbacks.py.
+
+-- Sends a request to the session as a notice, and polls a file for the reply. Unlike a pipe, that can be cancelled.
+CREATE FUNCTION mirror_call(VARIADIC request text[]) RETURNS text SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+LANGUAGE plpgsql AS $$
+DECLARE
+    token text := gen_random_uuid();
+    path text := current_setting('unix_socket_directories') || '/reply.' || pg_backend_pid();
+    reply text;
+    attempt int := 0;
+BEGIN
+    RAISE INFO USING ERRCODE = 'AM001', MESSAGE = to_json(token || request);
+    LOOP
+        reply := rtrim(pg_read_file(path, 0, 4096, true));
+        EXIT WHEN reply LIKE '["' || token || '"%"' || token || '"]';
+        attempt := attempt + 1;
+        IF attempt > 10 THEN PERFORM pg_sleep(least(attempt / 10000.0, 0.02)); END IF;
+    END LOOP;
+    IF reply::json->>1 IS NOT NULL THEN RAISE USING ERRCODE = reply::json->>1, MESSAGE = reply::json->>2; END IF;
+    RETURN reply::json->>2;
+END $$;
+
+DO $$
+DECLARE original record;
+BEGIN
+    FOR original IN
+        SELECT proname, pg_get_function_arguments(oid) AS arguments, pg_get_function_result(oid) AS result, proisstrict, (
+            SELECT string_agg(format(', $%s%s::text', n, CASE kind WHEN 'regclass'::regtype THEN '::oid' END), '' ORDER BY n)
+            FROM unnest(proargtypes::oid[]) WITH ORDINALITY AS argument (kind, n)) AS passed
+        FROM pg_proc WHERE proname ~ '^(nextval|currval|lastval|setval|pg_notify|pg_(try_)?advisory_.*)$'
+    LOOP
+        EXECUTE format('ALTER FUNCTION %s(%s) RENAME TO mirror_%1$s', original.proname, original.arguments);
+        EXECUTE format(
+            'CREATE FUNCTION %s(%s) RETURNS %s %s LANGUAGE plpgsql AS %L',
+            original.proname, original.arguments, original.result, CASE WHEN original.proisstrict THEN 'STRICT' END,
+            format('BEGIN %s pg_catalog.mirror_call(%L%s); END',
+                CASE original.result WHEN 'void' THEN 'PERFORM' ELSE 'RETURN' END, original.proname, original.passed));
+    END LOOP;
+END $$;
+
+CREATE TABLE mirror_callbacks AS SELECT oid FROM pg_proc WHERE prosrc ~ 'mirror_call\(' OR proname = 'mirror_call';

@@ -1,0 +1,187 @@
+"""Generate the values of sequences, from counters that the redo log keeps above every value that was used."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from weakref import WeakKeyDictionary, ref
+
+from aurora_mysql.catalog.model import CatalogDelta, Table
+from aurora_mysql.catalog.postgresql import PostgresqlObject
+from aurora_mysql.engine.auto_increment import max_auto_increment
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.transaction.unique_values import check_counters
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.mirror.names import read_annotations, read_start
+from aurora_mysql.redo.record import Commit
+from aurora_mysql.sql.context.session import SessionContext
+
+#: A table stands for the sequence of its AUTO_INCREMENT column.
+AnySequence = Table | PostgresqlObject
+#: As in PostgreSQL, the log is this many values ahead. A new writer skips them.
+_LOGGED_AHEAD = 32
+
+
+class SequenceCounters:
+    """The positions of the sequences on one instance."""
+
+    def __init__(self, engine: Engine) -> None:
+        self._get_engine = ref(engine)
+        self._epoch = 0
+        #: The number of the next value, by counter. The engine's counter is the first number that is not logged.
+        self._next: dict[int, int] = {}
+
+    @property
+    def _engine(self) -> Engine:
+        engine = self._get_engine()
+        assert engine is not None
+        if (epoch := 0 if engine.log is None else engine.log.epoch) != self._epoch:
+            self._epoch, self._next = epoch, {}
+        return engine
+
+    def _peek(self, counter_id: int) -> int:
+        logged = self._engine.auto_increment.counters.get(counter_id)
+        return self._next.get(counter_id) or logged or 1
+
+    def read_position(self, sequence: AnySequence) -> tuple[int, bool]:
+        """Return last_value and is_called."""
+        if isinstance(sequence, Table):
+            following = self._engine.auto_increment.peek(sequence)
+            return (following, False) if following <= read_start(sequence) else (following - 1, True)
+        state = sequence.sequence
+        assert state is not None
+        if not (used := self._peek(state.counter_id) - 1):
+            return state.position, state.is_called
+        value = state.compute_value(used)
+        return (state.maximum if state.increment > 0 else state.minimum) if value is None else value, True
+
+    async def take(self, ctx: SessionContext, sequence: AnySequence, count: int) -> list[int]:
+        """Return the next values. A rollback doesn't release them. Raises 2200H at the end of the sequence."""
+        if isinstance(sequence, Table):
+            await self._check_counter(ctx, sequence)
+            first, column = self._engine.auto_increment.next(sequence, count), sequence.auto_increment_column
+            assert column is not None
+            if first + count - 1 > (limit := max_auto_increment(column)):
+                raise _describe_end(get_name(sequence), "maximum", limit)
+            return list(range(first, first + count))
+        state = sequence.sequence
+        assert state is not None
+        # Another session may log the counter meanwhile, and must not be overtaken by a use of its values.
+        while (end := self._peek(state.counter_id) + count) > self._get_logged(state.counter_id):
+            self._next.setdefault(state.counter_id, end - count)
+            await self._engine.commit_log.commit(Commit(counters={state.counter_id: end + _LOGGED_AHEAD}))
+        values = [state.compute_value(number) for number in range(end - count, end)]
+        if values[-1] is None:
+            limit = state.maximum if state.increment > 0 else state.minimum
+            raise _describe_end(sequence.name, "maximum" if state.increment > 0 else "minimum", limit)
+        self._next[state.counter_id] = end
+        return [value for value in values if value is not None]
+
+    def _get_logged(self, counter_id: int) -> int:
+        return self._engine.auto_increment.counters.get(counter_id) or 0
+
+    async def log_counter(self, table: Table) -> None:
+        """Keep later writers from repeating the ids of a table that no row has yet."""
+        if counters := self._engine.auto_increment.unlogged_counters([table.id]):
+            await self._engine.commit_log.commit(Commit(counters=counters))
+
+    async def _check_counter(self, ctx: SessionContext, table: Table) -> None:
+        if not self._engine.auto_increment.is_checked(table):
+            tx = self._engine.begin(ctx, isolation="READ-COMMITTED")  # the session's own may be running a query
+            try:
+                await check_counters(tx, table)
+            finally:
+                await tx.rollback()
+
+    async def move(self, ctx: SessionContext, sequence: AnySequence, value: int, *, is_called: bool) -> None:
+        """Run setval(). As in PostgreSQL, a rollback doesn't undo it."""
+        if isinstance(sequence, Table):
+            await self._move_counter(ctx, sequence, value, is_called)
+            return
+        engine = self._engine
+        async with engine.with_table_exclusive(ctx, ()):
+            catalog = engine.catalog_of(ctx)
+            current = catalog.objects.get(sequence.key)
+            if current is None or (state := current.sequence) is None:
+                raise PgError("42P01", f'relation "{sequence.name}" does not exist')
+            _check_bounds(sequence.name, value, state.minimum, state.maximum)
+            self._next.pop(state.counter_id, None)
+            state = replace(state, counter_id=catalog.next_table_id, position=value, is_called=is_called)
+            objects = {current.key: replace(current, sequence=state)}
+            delta = CatalogDelta(objects=objects, next_table_id=state.counter_id + 1)
+            if ctx.draft is not None and ctx.draft.has_changed("objects", current.key):
+                await ctx.draft.add(delta)
+            else:
+                await engine.commit_schema(ctx, delta, ())
+
+    async def _move_counter(self, ctx: SessionContext, table: Table, value: int, is_called: bool) -> None:
+        """Set an AUTO_INCREMENT counter. The log never lowers it, so a later writer may continue further up."""
+        assert table.auto_increment_column is not None
+        _check_bounds(get_name(table), value, 1, max_auto_increment(table.auto_increment_column))
+        await self._check_counter(ctx, table)
+        counters = self._engine.auto_increment.counters
+        while not counters.compare_and_set(table.id, counters.get(table.id), value + is_called):
+            pass  # a thread of the core has taken an id
+        await self.log_counter(table)
+
+
+_COUNTERS: WeakKeyDictionary[Engine, SequenceCounters] = WeakKeyDictionary()
+
+
+def get_counters(engine: Engine) -> SequenceCounters:
+    if engine not in _COUNTERS:
+        _COUNTERS[engine] = SequenceCounters(engine)
+    return _COUNTERS[engine]
+
+
+def get_name(sequence: AnySequence) -> str:
+    if not isinstance(sequence, Table):
+        return sequence.name
+    column = sequence.auto_increment_column
+    return read_annotations(sequence).get("sequence") or f"{sequence.name}_{column and column.name}_seq"
+
+
+def _identify(sequence: AnySequence) -> object:
+    """Return a key for a sequence that outlasts changes of its definition."""
+    return (sequence.database, sequence.name) if isinstance(sequence, Table) else sequence.id
+
+
+def _describe_end(name: str, end: str, limit: int) -> PgError:
+    return PgError("2200H", f'nextval: reached {end} value of sequence "{name}" ({limit})')
+
+
+def _check_bounds(name: str, value: int, minimum: int, maximum: int) -> None:
+    if not minimum <= value <= maximum:
+        raise PgError("22003", f'setval: value {value} is out of bounds for sequence "{name}" ({minimum}..{maximum})')
+
+
+class SessionSequences:
+    """Uses sequences for one session, and remembers their values for currval() and lastval()."""
+
+    def __init__(self, engine: Engine, ctx: SessionContext) -> None:
+        self._counters, self._ctx = get_counters(engine), ctx
+        self._current: dict[object, int] = {}
+        self._last: object = None
+
+    async def take(self, sequence: AnySequence, count: int) -> list[int]:
+        values = await self._counters.take(self._ctx, sequence, count)
+        self._last = _identify(sequence)
+        self._current[self._last] = values[-1]
+        return values
+
+    async def move(self, sequence: AnySequence, value: int, *, is_called: bool) -> None:
+        await self._counters.move(self._ctx, sequence, value, is_called=is_called)
+        if is_called:
+            self._current[_identify(sequence)] = value
+
+    def get_current(self, sequence: AnySequence) -> int:
+        if (value := self._current.get(_identify(sequence))) is None:
+            raise PgError("55000", f'currval of sequence "{get_name(sequence)}" is not yet defined in this session')
+        return value
+
+    def get_last(self) -> int:
+        if self._last is None:
+            raise PgError("55000", "lastval is not yet defined in this session")
+        return self._current[self._last]
+
+    def forget(self) -> None:
+        self._current, self._last = {}, None

@@ -1,0 +1,63 @@
+"""DECLARE, FETCH and MOVE. A cursor is a portal whose query has started, and it moves only forward."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.messages import BINARY, TEXT
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.rows.results import decode_texts, encode_texts
+from aurora_mysql.postgresql.session.portals import MAX_BUFFERED_BYTES, Portal
+from aurora_mysql.postgresql.session.state import SessionState
+from aurora_mysql.postgresql.statement import Outcome, RowBatch, Statement
+
+_OTHER_DIRECTIONS = frozenset(("PRIOR", "FIRST", "LAST", "ABSOLUTE", "RELATIVE", "BACKWARD", "-"))
+
+
+async def declare(session: SessionState, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
+    tokens = statement.tokens
+    words = [token.keyword for token in tokens]
+    start = words.index("FOR", 3) + 1
+    is_held = words[start - 3 : start - 1] == ["WITH", "HOLD"]
+    if not is_held and session.is_only_statement:
+        session.transaction.require_block("DECLARE CURSOR")
+    query = await session.analyse(statement.sql[tokens[start].start :], statement.param_types)
+    own_formats = [BINARY if "BINARY" in words[2:start] else TEXT] * len(query.fields or ())
+    portal = Portal(session.describe(query), params, own_formats, len(session.transaction.savepoints), is_held=is_held)
+    await session.portals.add(tokens[1].name, portal)
+    portal.start(await session.execute(query, params, own_formats))
+    return Outcome("DECLARE CURSOR")
+
+
+async def fetch(session: SessionState, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
+    *words, _ = [token.keyword for token in statement.tokens]
+    portal = session.portals.get(statement.tokens[-1].name, "cursor")
+    number = next((int(word) for word in words if word.isdecimal()), 1)
+    if not number or not _OTHER_DIRECTIONS.isdisjoint(words):
+        raise unsupported("moving a cursor other than forward", "Declare it again.")
+    if portal.tag is None:
+        portal.start(
+            await session.execute(
+                await session.analyse(portal.prepared.sql, portal.prepared.param_types), portal.params, portal.formats
+            )
+        )
+    wanted, count, data = 0 if "ALL" in words else number, 0, bytearray()
+    while (not wanted or count < wanted) and (batch := await portal.fetch(wanted and wanted - count)) is not None:
+        session.check_cancelled()
+        count += batch.row_count
+        if statement.keyword == "FETCH":
+            data += await _convert(session, portal, batch, formats)
+        if len(data) > MAX_BUFFERED_BYTES:
+            raise PgError("54000", f"the rows of one FETCH exceed {MAX_BUFFERED_BYTES >> 20} MiB")
+    rows = RowBatch(bytes(data), count) if statement.keyword == "FETCH" else None
+    return Outcome(f"{statement.keyword} {count}", rows)
+
+
+async def _convert(session: SessionState, portal: Portal, batch: RowBatch, formats: Sequence[int]) -> bytes:
+    if list(formats) == list(portal.formats):
+        return batch.data
+    if BINARY in portal.formats:
+        raise unsupported("fetching text from a BINARY cursor", "Declare it without BINARY.")
+    await session.portals.buffer_streams()  # the conversion may need the mirror
+    return (await encode_texts(session, portal.prepared.fields or (), decode_texts(batch), formats)).data

@@ -1,0 +1,89 @@
+"""Run the functions that the mirror passes back to its session: sequences, advisory locks and pg_notify()."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.sequences import AnySequence, get_counters, get_name
+from aurora_mysql.postgresql.session.state import SessionState
+from aurora_mysql.sql.access.visibility import Visibility
+
+_ADVISORY = re.compile(r"pg_(?P<try>try_)?advisory_(?P<xact>xact_)?(?P<verb>lock|unlock)(?P<shared>_shared)?")
+_INTEGER = re.compile(r"-?[0-9]{1,19}")
+#: Any of these privileges on the sequence's table, or else on the database, allows the function.
+_PRIVILEGES = {
+    "nextval": ("INSERT", "UPDATE"),
+    "currval": ("SELECT", "INSERT", "UPDATE"),
+    "setval": ("UPDATE", "ALTER"),
+}
+
+
+async def answer_call(session: SessionState, name: str, arguments: Sequence[str | None]) -> str:
+    """Return the text of a function's result. A user's function can make up a call, so nothing is taken for granted."""
+    transaction = session.transaction
+    match name, *arguments:
+        case "pg_notify", channel, payload:
+            transaction.require_writer("NOTIFY")
+            transaction.notifications.add("NOTIFY", channel or "", payload or "")
+            return ""
+        case ("pg_advisory_unlock_all",):
+            transaction.advisory_locks.release_session_locks()
+            return ""
+        case ("lastval",):
+            return str(session.sequences.get_last())
+        case "nextval" | "currval" | "setval", str(oid), *rest if _INTEGER.fullmatch(oid):
+            return str(await _call_on_sequence(session, name, _find_sequence(session, name, int(oid)), rest))
+    if (parts := _ADVISORY.fullmatch(name)) and 0 < len(arguments) <= 2 and all(map(_is_integer, arguments)):
+        return await _call_on_lock(session, parts, arguments)
+    raise PgError("42883", f"function {name} does not exist")
+
+
+def _is_integer(text: str | None) -> bool:
+    return _INTEGER.fullmatch(text or "") is not None
+
+
+async def _call_on_lock(session: SessionState, name: re.Match[str], key: Sequence[str | None]) -> str:
+    locks, is_shared = session.transaction.advisory_locks, bool(name["shared"])
+    if name["verb"] == "lock":
+        timeout_s = None if name["try"] else session.settings.lock_timeout_s
+        return str(
+            await locks.acquire(key, is_shared=is_shared, for_transaction=bool(name["xact"]), timeout_s=timeout_s)
+        )
+    if not (is_held := locks.release(key, is_shared=is_shared)):
+        session.transaction.warn("01000", f"you don't own a lock of type {'Share' if is_shared else 'Exclusive'}Lock")
+    return str(is_held)
+
+
+def _find_sequence(session: SessionState, function: str, oid: int) -> AnySequence:
+    if (known := session.database.sequences.get(oid)) is None:
+        raise PgError("42809", f"the relation with OID {oid} is not a sequence")
+    # The mirror may not have followed a setval() yet.
+    is_table, catalog = isinstance(known, Table), session.catalog
+    sequence = catalog.table(known.database, known.name) if isinstance(known, Table) else catalog.objects.get(known.key)
+    if sequence is None or (isinstance(sequence, Table) and sequence.auto_increment_column is None):
+        raise PgError("42P01", f'relation "{get_name(known)}" does not exist')
+    held = Visibility(catalog, session.ctx).privileges_on(sequence.database, sequence.name if is_table else "")
+    if held.isdisjoint(_PRIVILEGES[function]):
+        raise PgError("42501", f"permission denied for sequence {get_name(sequence)}")
+    return sequence
+
+
+async def _call_on_sequence(
+    session: SessionState, name: str, sequence: AnySequence, arguments: Sequence[str | None]
+) -> int:
+    if name == "currval":
+        return session.sequences.get_current(sequence)
+    session.transaction.refuse_read_only(f"{name}()")
+    session.executor.engine.check_write(session.ctx)
+    if name == "nextval":
+        (value,) = await session.sequences.take(sequence, 1)
+        if isinstance(sequence, Table):
+            await get_counters(session.executor.engine).log_counter(sequence)
+        return value
+    if not arguments or not _is_integer(arguments[0]):
+        raise PgError("22023", "setval() needs an integer")
+    await session.sequences.move(sequence, value := int(str(arguments[0])), is_called=arguments[1:] != ["false"])
+    return value

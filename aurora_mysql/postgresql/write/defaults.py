@@ -1,0 +1,83 @@
+"""Compute the defaults that are not left to the engine: ids, the transaction's time, and PostgreSQL's expressions."""
+
+from __future__ import annotations
+
+import re
+import uuid
+from typing import Any
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.mirror.definitions import CURRENT_TIME, RANDOM_UUID
+from aurora_mysql.postgresql.rows.clock import read_clock
+from aurora_mysql.postgresql.rows.storage import ColumnCodec
+from aurora_mysql.postgresql.rows.wire import INTEGER_BYTES
+from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.sql.write.requests import DEFAULT
+
+_CLOCK_DEFAULT = re.compile(r"\(?(?:(curdate|current_date)|now|current_timestamp)(?:\(\d?\))?\)?", re.IGNORECASE)
+_NEXT_VALUE = re.compile(r"nextval\('((?:[^']|'')*)'::regclass\)")
+#: The mirror computes this many values in one request.
+_BATCH_VALUES = 5000
+
+
+def has_own_default(codec: ColumnCodec) -> bool:
+    """Return True if :func:`generate_defaults` must be asked for the column."""
+    return codec.column.auto_increment or bool(_get_expression(codec)) or _find_clock_type(codec) is not None
+
+
+def _get_expression(codec: ColumnCodec) -> str:
+    column, attribute = codec.column, codec.attribute
+    if column.generated is not None or (column.default is not None and not _is_stand_in(codec)):
+        return ""
+    own = column.postgresql.default if column.postgresql else ""
+    return own or attribute.domain_default or ("NULL" if attribute.domain_oid else "")
+
+
+def _is_stand_in(codec: ColumnCodec) -> bool:
+    """Return True if MySQL's default only resembles PostgreSQL's, as a UTC time does now()."""
+    default = codec.column.default or ""
+    return bool(codec.column.postgresql and codec.column.postgresql.default) and default.startswith(("utc_", "bin_"))
+
+
+def _find_clock_type(codec: ColumnCodec) -> int | None:
+    """Return the type of now() that a column's default stands for."""
+    if codec.attribute.type_oid not in types.DATETIMES:
+        return None
+    if match := _CLOCK_DEFAULT.fullmatch(codec.column.default or ""):
+        return types.DATE if match[1] else codec.attribute.type_oid
+    return codec.attribute.type_oid if CURRENT_TIME.fullmatch(_get_expression(codec)) else None
+
+
+async def generate_defaults(session: Session, table: Table, codec: ColumnCodec, count: int) -> list[Any]:
+    """Return `count` defaults of a column, which may be DEFAULT for the engine to compute.
+
+    The engine would reserve ids in blocks, which leaves gaps, and would use the statement's time in UTC.
+    """
+    if codec.column.auto_increment:
+        return await session.sequences.take(table, count)
+    if (clock_type := _find_clock_type(codec)) is not None:
+        return [codec.parse((await read_clock(session))[clock_type])] * count
+    expression, attribute = _get_expression(codec), codec.attribute
+    if not expression:
+        return [DEFAULT] * count
+    if not attribute.domain_oid and attribute.type_oid == types.UUID and RANDOM_UUID.fullmatch(expression):
+        return [str(uuid.uuid4()) for _ in range(count)]
+    if (
+        not attribute.domain_oid
+        and attribute.type_oid in INTEGER_BYTES
+        and (match := _NEXT_VALUE.fullmatch(expression))
+    ):
+        key = table.database, "SEQUENCE", match[1].replace("''", "'")
+        if (sequence := session.catalog.objects.get(key)) is not None:
+            return await session.sequences.take(sequence, count)
+    # An explicit cast would truncate a string that is too long.
+    is_string = attribute.type_oid in types.STRINGS and not attribute.domain_oid
+    sql = (
+        f"SELECT ({expression})::{'text' if is_string else attribute.type_name} FROM pg_catalog.generate_series(1, $1)"
+    )
+    values: list[Any] = []
+    for start in range(0, count, _BATCH_VALUES):
+        response = await session.mirror.query(sql, [str(min(_BATCH_VALUES, count - start))], [types.INT4])
+        values += [codec.parse(text) for (text,) in response.decode_rows()]
+    return values

@@ -1,0 +1,163 @@
+"""The plan of a query with FOR UPDATE, FOR NO KEY UPDATE, FOR SHARE or FOR KEY SHARE.
+
+As in PostgreSQL, the rows are locked in their order until there are enough for LIMIT, and a row that another
+transaction has changed meanwhile is evaluated again.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from contextlib import aclosing
+from typing import NamedTuple
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.types import LockMode
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.locking import get_for_update
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.mirror.builtins import load_builtins
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.privileges import collect_privileges
+from aurora_mysql.postgresql.query.runner import Query
+from aurora_mysql.postgresql.rows.expressions import Expressions, Scope
+from aurora_mysql.postgresql.rows.lookup import plan_lookup
+from aurora_mysql.postgresql.rows.results import encode_texts
+from aurora_mysql.postgresql.statement import Outcome, Session, Statement
+from aurora_mysql.postgresql.write.execution import check_write, run_write
+from aurora_mysql.postgresql.write.matches import describe_conflict
+from aurora_mysql.postgresql.write.size_limit import SizeLimit
+from aurora_mysql.redo.record import Row
+
+#: By LockClauseStrength, from 1.
+_CLAUSES = ("FOR KEY SHARE", "FOR SHARE", "FOR NO KEY UPDATE", "FOR UPDATE")
+_MODES: tuple[LockMode, ...] = ("KS", "S", "U", "X")
+_SKIP_LOCKED, _NOWAIT = 1, 2
+#: A query with LIMIT first reads this many further rows, for those that are locked or gone.
+_SPARE_ROWS = 64
+_PLAIN_FIELDS = ("sortClause", "hasTargetSRFs")
+
+
+class _Mark(NamedTuple):
+    """A table to lock. Its stored columns begin at `start` in a candidate, after the texts of the result."""
+
+    range_index: int
+    table: Table
+    start: int
+    mode: LockMode
+    wait_policy: int
+
+    def get_row(self, candidate: Row) -> Row:
+        return candidate[self.start : self.start + len(self.table.columns)]
+
+    def get_key(self, candidate: Row) -> Row:
+        return tuple([candidate[self.start + at] for at in self.table.key_positions])
+
+
+async def plan_locking_query(session: Session, statement: Statement) -> LockingQuery:
+    assert statement.tree is not None
+    marks, start = [], len(statement.fields or ())
+    for mark in statement.tree["rowMarks"]:
+        relation = statement.schema.relations.get(statement.tree["rtable"][mark["rti"] - 1].get("relid"))
+        if relation is None or not isinstance(table := relation.source, Table) or statement.tree["limitOption"] == 1:
+            raise unsupported("locking the rows of a view or a subquery, or WITH TIES,", "Use FOR UPDATE OF a table.")
+        marks.append(_Mark(mark["rti"], table, start, _MODES[mark["strength"] - 1], mark["waitPolicy"]))
+        start += len(table.columns)
+    return LockingQuery(
+        Scope(statement, await load_builtins(session.mirror, statement.schema.added), marks[0].range_index), marks
+    )
+
+
+class LockingQuery:
+    def __init__(self, scope: Scope, marks: Sequence[_Mark]) -> None:
+        self._statement, self._tree, self._marks = scope.statement, scope.tree, marks
+        self._needs = collect_privileges(scope.statement)
+        self._lookup = None if any(self._tree[name] for name in _PLAIN_FIELDS) else plan_lookup(scope)
+        targets = [entry["expr"] for entry in self._tree["targetList"] or () if not entry["resjunk"]]
+        self._columns = Expressions(scope, targets)
+        self._limits = [
+            Expressions(scope, [node] if (node := self._tree[name]) else []) for name in ("limitOffset", "limitCount")
+        ]
+
+    async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
+        check_write(session, f"SELECT {_CLAUSES[_MODES.index(self._marks[0].mode)]}", self._needs)
+        offset, count = [await _evaluate_count(session, params, limit) for limit in self._limits]
+        wanted = None if count is None else (offset or 0) + count
+        rows = await run_write(session, self._statement.schema, lambda tx: self._lock(session, tx, params, wanted))
+        fields = self._statement.fields or ()
+        return Outcome(
+            "SELECT", await encode_texts(session, fields, [row[: len(fields)] for row in rows[offset:]], formats)
+        )
+
+    async def _lock(self, session: Session, tx: Transaction, params: Parameters, wanted: int | None) -> list[Row]:
+        limit = None if wanted is None else wanted + _SPARE_ROWS
+        while True:
+            candidates, locked, time_slice = (
+                await self._find(session, tx, params, limit),
+                list[Row](),
+                TimeSlice(session.ctx),
+            )
+            latest: dict[Row, Row] | None = None
+            for candidate in candidates:
+                if len(locked) == wanted:
+                    break
+                if time_slice.is_over():
+                    await time_slice.yield_now()
+                if (current := await self._lock_candidate(tx, candidate)) is None:
+                    continue
+                if current == self._get_stored(candidate):
+                    locked.append(candidate)
+                    continue
+                if latest is None or current not in latest:
+                    latest = {self._get_stored(row): row for row in await self._find(session, tx, params, None)}
+                locked += [latest[current]] if current in latest else []
+            if limit is None or len(locked) == wanted or len(candidates) < limit:
+                return locked
+            limit *= 4
+
+    def _get_stored(self, candidate: Row) -> Row:
+        return candidate[self._marks[0].start :]
+
+    async def _lock_candidate(self, tx: Transaction, candidate: Row) -> Row | None:
+        """Return the newest stored columns, or None if a row is gone or skipped."""
+        stored: Row = ()
+        for mark in self._marks:
+            if None in (key := mark.get_key(candidate)):
+                raise PgError("0A000", "FOR UPDATE cannot be applied to the nullable side of an outer join")
+            skips = mark.wait_policy == _SKIP_LOCKED
+            row = await get_for_update(
+                tx, mark.table, key, mode=mark.mode, nowait=mark.wait_policy == _NOWAIT, skip_locked=skips
+            )
+            if tx.keeps_view and row != mark.get_row(candidate) and (row is not None or not skips):
+                raise describe_conflict(row)
+            if row is None:
+                return None
+            stored += row
+        return stored
+
+    async def _find(self, session: Session, tx: Transaction, params: Parameters, limit: int | None) -> list[Row]:
+        """Return the texts of the result, followed by the stored columns of each table to lock."""
+        if self._lookup is not None and (rows := await self._lookup.find(session, params)) is not None:
+            texts = await self._columns.evaluate(session, params, rows[:limit])
+            return [(*result, *row) for result, row in zip(texts, rows, strict=False)]
+        count = {"node": "CONST", "consttype": types.INT8, "constisnull": limit is None}
+        count["constvalue"] = struct.pack("=q", min(limit or 0, 1 << 62))
+        node = {**self._tree, "rowMarks": None, "limitOffset": None, "limitCount": count}
+        stored = [(mark.range_index, at) for mark in self._marks for at in range(len(mark.table.columns))]
+        found, size = list[Row](), SizeLimit()
+        query = Query(self._statement, node, stored)
+        async with aclosing(await query.fetch(session, params, latest=not tx.keeps_view)) as batches:
+            async for batch in batches:
+                size.add_rows(len(batch), len(stored))
+                size.add_text(sum(len(value) for row in batch for value in row if type(value) in (str, bytes)))
+                found += batch
+        return found
+
+
+async def _evaluate_count(session: Session, params: Parameters, limit: Expressions) -> int | None:
+    (texts,) = await limit.evaluate(session, params, [()])
+    if texts and texts[0] is not None and texts[0].startswith("-"):
+        raise PgError("2201W", "LIMIT and OFFSET must not be negative")
+    return None if not texts or texts[0] is None else int(texts[0])

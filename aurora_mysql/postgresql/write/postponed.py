@@ -1,0 +1,71 @@
+"""Check foreign keys at the end of a statement or, if they are deferred, of the transaction.
+
+The row writer records only the violations that it meets, so a key that always holds costs nothing here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from aurora_mysql.catalog.duckdb_schema import key_collations
+from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
+from aurora_mysql.engine.keys import make_normalizer
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.locking import get_for_update
+from aurora_mysql.engine.transaction.queries import find_by_columns
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.write.violations import describe_foreign_key
+from aurora_mysql.sql.context.postponed_key import PostponedKey
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.write.foreign_keys import ForeignKeyError, build_postponed_error
+
+
+async def check_postponed(
+    ctx: SessionContext, schema: MirrorSchema, start: int, is_due: Callable[[Table, ForeignKey], bool]
+) -> list[PostponedKey]:
+    """Raise 23503 if one of the violations from `start` on is due and remains. Return those that are not due."""
+    assert ctx.postponed_keys is not None
+    assert ctx.transaction is not None
+    catalog, time_slice, later = ctx.transaction.engine.catalog_of(ctx), TimeSlice(ctx), []
+    for violation in ctx.postponed_keys[start:]:
+        if time_slice.is_over():
+            await time_slice.yield_now()
+        if not is_due(violation.child, violation.key):
+            later.append(violation)
+        elif (remaining := await _recheck(ctx.transaction, catalog, violation)) is not None:
+            error = build_postponed_error(catalog, ctx, remaining)
+            raise describe_foreign_key(ctx, schema, error) if isinstance(error, ForeignKeyError) else error
+    return later
+
+
+async def _recheck(tx: Transaction, catalog: Catalog, violation: PostponedKey) -> PostponedKey | None:
+    """Return the violation with the current definitions, unless it has been resolved."""
+    child = catalog.table(violation.child.database, violation.child.name)
+    key = next((key for key in (child.foreign_keys if child else ()) if key.name == violation.key.name), None)
+    if child is None or key is None:
+        return None
+    if (parent := catalog.table(key.ref_database, key.ref_table)) is None:
+        return violation
+    normalize, collations = make_normalizer(parent, key.ref_columns), key_collations(parent, key.ref_columns)
+
+    async def has_row(table: Table, columns: Sequence[str]) -> bool:
+        positions = [table.position[name.lower()] for name in columns]
+        for found in await find_by_columns(tx, table, columns, violation.values, collations):
+            row = await get_for_update(tx, table, tx.engine.keys_of(table).key_values(found), mode="KS")
+            if row is not None and normalize([row[at] for at in positions]) == normalize(violation.values):
+                return True
+        return False
+
+    if await has_row(parent, key.ref_columns) or not await has_row(child, key.columns):
+        return None
+    return violation._replace(child=child, key=key)
+
+
+def refuse_postponed(ctx: SessionContext, tables: Sequence[Table], command: str) -> None:
+    """Raise 55006 if a schema change would affect the rows of a violation that is still to be checked."""
+    names = {(table.database, table.name) for table in tables}
+    for child, key, _, is_orphan in ctx.postponed_keys or ():
+        if (name := (child.database, child.name) if is_orphan else (key.ref_database, key.ref_table)) in names:
+            raise PgError("55006", f'cannot {command} "{name[1]}" because it has pending trigger events')

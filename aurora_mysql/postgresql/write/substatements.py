@@ -1,0 +1,121 @@
+"""Run the writes in WITH, and the subqueries that lock rows, as statements of their own.
+
+The first such part runs, and its rows become a parameter of the rest of the statement, which may have further parts.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.lexer import Token, quote_name
+from aurora_mysql.postgresql.messages import TEXT
+from aurora_mysql.postgresql.mirror.builtins import load_builtins
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.privileges import find_accesses
+from aurora_mysql.postgresql.rows.results import decode_texts, open_batches
+from aurora_mysql.postgresql.statement import Outcome, Session, Statement
+from aurora_mysql.postgresql.tree import SELECT, walk
+from aurora_mysql.postgresql.write.size_limit import SizeLimit
+
+_WRITES = ("INSERT", "UPDATE", "DELETE")
+_STRENGTHS = ("UPDATE", "SHARE", "NO", "KEY")
+_INSERT_PERMISSION = 1
+
+
+@dataclass(frozen=True)
+class SubstatementPlan:
+    """`before` and `after` are the text around the part `sql`, which begins with the WITH queries that precede it."""
+
+    statement: Statement
+    sql: str
+    before: str
+    after: str
+
+    async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
+        param_types = self.statement.param_types
+        try:
+            part = await session.analyse(self.sql, param_types)
+        except PgError as error:
+            if error.sqlstate not in ("42703", "42P01"):
+                raise
+            raise unsupported("a locking subquery or a write in WITH that refers to an outer query") from error
+        builtins = await load_builtins(session.mirror, part.schema.added)
+        columns = [
+            f"(r->>{at})::{builtins.get_type(field.type_oid).sql} AS {quote_name(field.name)}"
+            for at, field in enumerate(part.fields or ())
+        ]
+        source = f"SELECT {', '.join(columns)} FROM pg_catalog.jsonb_array_elements(${len(param_types) + 1}) r"
+        rest = await session.analyse(self.before + source + self.after, (*param_types, types.JSONB))
+        _refuse_rereading(part, rest)
+        rows, limit = [], SizeLimit()
+        async with open_batches(await session.execute(part, params, [TEXT] * len(columns))) as batches:
+            async for batch in batches:
+                limit.add_text(len(batch.data))
+                rows += decode_texts(batch)
+        return await session.execute(rest, [*params, json.dumps(rows)], formats)
+
+
+def _refuse_rereading(part: Statement, rest: Statement) -> None:
+    """Raise 0A000 if the rest would see rows that the part has written, which in PostgreSQL it doesn't."""
+    assert part.tree is not None
+    if part.tree["commandType"] == SELECT:
+        return
+    written = part.tree["rtable"][part.tree["resultRelation"] - 1]["relid"]
+    for relation, node in find_accesses(rest):
+        if relation.oid == written and node["requiredPerms"] != _INSERT_PERMISSION:
+            feature = "reading a table that an earlier query in WITH has written"
+            raise unsupported(feature, "Read its RETURNING list, or use separate statements in one transaction.")
+
+
+def plan_substatement(statement: Statement) -> SubstatementPlan | None:
+    """Return the plan for a statement that has such a part, or None."""
+    tree = statement.tree
+    assert tree is not None
+    if not tree["hasModifyingCTE"] and not any(node.get("rowMarks") for node in walk(tree) if node is not tree):
+        return None
+    tokens, sql = statement.tokens, statement.sql
+    if (found := _find_part(tokens)) is None:
+        return None
+    start, end = tokens[found[0]].end, tokens[found[1]].start
+    prefix, body = _find_prefix(sql, tokens, found[0]), sql[start:end]
+    if prefix and tokens[found[0] + 1].keyword == "WITH":
+        raise unsupported("a nested WITH around a write or a locking subquery", "Move its queries to the outer WITH.")
+    return SubstatementPlan(statement, f"{prefix} {body}", sql[:start], sql[end:])
+
+
+def _find_part(tokens: Sequence[Token]) -> tuple[int, int] | None:
+    """Return the positions of the parentheses that close first around a write or a locking clause."""
+    words, opened, marked = [token.keyword for token in tokens], list[int](), set[int]()
+    for at, word in enumerate(words):
+        if word == "(":
+            opened.append(at)
+        elif word == ")" and (start := opened.pop()) in marked:
+            return start, at
+        elif opened and word == "FOR" and words[at + 1] in _STRENGTHS:
+            marked.add(opened[-1])
+        elif (
+            len(opened) == 1
+            and word in _WRITES
+            and words[at - 1] in "()"
+            and words[opened[0] - 1] in ("AS", "MATERIALIZED")
+        ):
+            marked.add(opened[0])
+    return None
+
+
+def _find_prefix(sql: str, tokens: Sequence[Token], position: int) -> str:
+    """Return the statement's WITH clause up to the last query that ends before `position`."""
+    words, depth, is_query, end = [token.keyword for token in tokens], 0, False, 0
+    for at, word in enumerate(words[:position] if words[0] == "WITH" else ()):
+        if word == "(" and not depth:
+            is_query = words[at - 1] in ("AS", "MATERIALIZED")
+        depth += (word == "(") - (word == ")")
+        if word == ")" and not depth and is_query:
+            end = tokens[at].end
+            if words[at + 1] != ",":
+                break
+    return sql[:end]

@@ -1,0 +1,16 @@
+"""Describes a violation of a foreign key that a later row of the statement or transaction may still resolve."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from aurora_mysql.catalog.model import ForeignKey, Table
+
+
+class PostponedKey(NamedTuple):
+    """A row of `child` has `values` that no parent has. `is_orphan` is False if the parent was changed or deleted."""
+
+    child: Table
+    key: ForeignKey
+    values: tuple[Any, ...]
+    is_orphan: bool

@@ -1,0 +1,152 @@
+"""Concurrent transactions wait, fail and see rows as they do in PostgreSQL.
+
+Each line of a scenario is a session's name and its statement. A statement that must wait ends with "...", and its
+result is recorded where the session's name next stands alone.
+"""
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import pytest
+
+from tests.support.cluster import wait_for
+from tests.support.postgresql import Endpoint
+from tests.support.postgresql_scripts import run_statement
+
+SETUP = """
+    CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 10), (2, 20), (3, 30);
+    CREATE TABLE c (t int REFERENCES t, n int); INSERT INTO c VALUES (3, 0)"""
+RR = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t"
+SCENARIOS = {
+    "locking read sees the new version": """
+        A BEGIN; UPDATE t SET v = 11 WHERE id = 1
+        B SELECT * FROM t WHERE id = 1 FOR UPDATE ...
+        A COMMIT
+        B""",
+    "locking read moves on from a row that no longer matches": """
+        A BEGIN; UPDATE t SET v = 0 WHERE id = 1; DELETE FROM t WHERE id = 2
+        B SELECT id, v + 1 FROM t WHERE v > 5 ORDER BY id LIMIT 1 FOR UPDATE ...
+        A COMMIT
+        B""",
+    "skip locked and nowait": """
+        A BEGIN; SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED
+        B BEGIN; SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED
+        C SELECT id FROM t ORDER BY id FOR SHARE SKIP LOCKED
+        C SELECT id FROM t WHERE id = 2 FOR KEY SHARE NOWAIT
+        C UPDATE t SET v = 0 WHERE id = 3""",
+    "lock strengths": """
+        A BEGIN; SELECT id FROM t WHERE id = 1 FOR KEY SHARE
+        A SELECT id FROM t WHERE id = 2 FOR SHARE
+        B SELECT id FROM t ORDER BY id FOR NO KEY UPDATE SKIP LOCKED
+        B SELECT id FROM t ORDER BY id FOR SHARE NOWAIT
+        B UPDATE t SET v = 0 WHERE id = 1
+        B UPDATE t SET id = 9 WHERE id = 1 ...
+        A ROLLBACK
+        B""",
+    "locks of a join": """
+        A BEGIN; SELECT v, n FROM t JOIN c ON c.t = id FOR UPDATE OF c
+        B UPDATE t SET v = 0 WHERE id = 3
+        B SELECT v, n FROM t JOIN c ON c.t = id FOR UPDATE ...
+        A UPDATE c SET n = 1; COMMIT
+        B""",
+    "children don't block an update of their parent": """
+        A BEGIN; INSERT INTO c VALUES (1)
+        B BEGIN; INSERT INTO c VALUES (1)
+        A UPDATE t SET v = v + 1 WHERE id = 1
+        B UPDATE t SET v = v + 1 WHERE id = 1 RETURNING v ...
+        A COMMIT
+        B
+        C DELETE FROM t WHERE id = 1 ...
+        B COMMIT
+        C""",
+    "rollback to a savepoint releases row locks": """
+        A BEGIN; UPDATE t SET v = 0 WHERE id = 2; SAVEPOINT s; UPDATE t SET v = 1
+        A INSERT INTO t VALUES (1)
+        A ROLLBACK TO s
+        B UPDATE t SET v = v + 1 WHERE id = 1 RETURNING v
+        B UPDATE t SET v = v + 1 WHERE id = 2 RETURNING v ...
+        A COMMIT
+        B""",
+    "repeatable read refuses a lost update": f"""
+        A {RR}
+        B {RR}
+        C {RR}
+        A UPDATE t SET v = v + 1 WHERE id = 1; DELETE FROM t WHERE id = 2; INSERT INTO t VALUES (4, 40)
+        B UPDATE t SET v = v + 1 WHERE v < 15 ...
+        A COMMIT
+        B
+        C UPDATE t SET v = v + 1 WHERE v > 25 RETURNING *
+        C SAVEPOINT s; SELECT * FROM t WHERE id = 2 FOR SHARE
+        C ROLLBACK TO s; INSERT INTO t VALUES (4, 0) ON CONFLICT DO NOTHING
+        C ROLLBACK TO s; INSERT INTO t VALUES (4, 0)
+        C ROLLBACK TO s; DELETE FROM t WHERE id = 1
+        C ROLLBACK TO s
+        C SELECT * FROM t ORDER BY id""",
+    "repeatable read allows write skew and a rolled-back rival": f"""
+        A {RR}
+        B {RR}
+        C BEGIN; UPDATE t SET v = 0 WHERE id = 2
+        A UPDATE t SET v = (SELECT sum(v) FROM t) WHERE id = 1; COMMIT
+        B UPDATE t SET v = (SELECT sum(v) FROM t) WHERE id = 2 ...
+        C ROLLBACK
+        B
+        B COMMIT
+        C SELECT * FROM t ORDER BY id""",
+    "advisory locks": """
+        A SELECT pg_advisory_lock(1), pg_advisory_lock(1), pg_advisory_lock_shared(1, 2), pg_advisory_unlock(1)
+        B SELECT pg_try_advisory_lock(1), pg_try_advisory_lock_shared(1, 2), pg_try_advisory_lock(1, 2)
+        B BEGIN
+        B SELECT pg_advisory_xact_lock(1) ...
+        A SELECT pg_advisory_unlock(1), pg_advisory_unlock(1)
+        B
+        B SAVEPOINT s; SELECT pg_advisory_xact_lock(2); ROLLBACK TO s
+        A SELECT pg_try_advisory_lock(1), pg_try_advisory_lock(2)
+        B COMMIT
+        A SELECT pg_try_advisory_xact_lock(1), pg_advisory_unlock_all()
+        C SET statement_timeout = 50
+        C SELECT pg_advisory_lock(1, 2)
+        C SELECT pg_try_advisory_lock(2)""",
+    "table locks": """
+        A BEGIN; LOCK t IN SHARE MODE
+        B BEGIN; LOCK TABLE t IN EXCLUSIVE MODE NOWAIT
+        C UPDATE t SET v = 0 WHERE id = 1 ...
+        A COMMIT
+        C""",
+    "readers wait for a swap of tables": """
+        A BEGIN; ALTER TABLE c RENAME TO old; CREATE TABLE c AS SELECT 5 AS t
+        B SELECT t FROM c ...
+        A COMMIT
+        B""",
+}
+
+
+def count_lock_waits(server, database):
+    if isinstance(server, Endpoint):
+        ((_, for_rows),) = server.cluster.query("SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'")
+        others = server.cluster.query("SELECT 1 FROM information_schema.processlist WHERE state REGEXP 'lock'")
+        return int(for_rows) + len(others)
+    with server.connect(database) as connection:
+        return connection.execute("SELECT count(*) FROM pg_locks WHERE NOT granted").fetchone()[0]
+
+
+def run_scenario(server, scenario):
+    database, results, waiting = server.create_database(), [], {}
+    with ThreadPoolExecutor() as pool, ExitStack() as cleanup:
+        sessions = {name: server.connect(database) for name in "ABC"}
+        for session in sessions.values():
+            cleanup.callback(session.close)
+        sessions["A"].execute(SETUP)
+        for line in scenario.strip().splitlines():
+            name, _, sql = line.strip().partition(" ")
+            if sql.endswith("..."):
+                waits = count_lock_waits(server, database)
+                waiting[name] = pool.submit(run_statement, sessions[name], sql.removesuffix("..."))
+                wait_for(lambda waits=waits: count_lock_waits(server, database) > waits, 20, f"a wait in {sql}")
+            else:
+                results.append((line, run_statement(sessions[name], sql) if sql else waiting.pop(name).result(20)))
+    return results
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario_matches_postgresql(endpoint, reference, name):
+    assert run_scenario(endpoint, SCENARIOS[name]) == run_scenario(reference, SCENARIOS[name])
