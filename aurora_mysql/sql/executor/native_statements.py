@@ -16,7 +16,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
-from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, KnownStatements
+from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, KnownStatements, Selector
 from aurora_mysql.sql.executor.commands import build_command
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
@@ -45,6 +45,14 @@ class ResultFormat(Protocol):
     def __hash__(self) -> int: ...
 
 
+class _SizedKey(Key):
+    """The key of a text cache entry, followed by the sizes of the literals that only its command depends on."""
+
+
+def _get_entry_key(key: Key) -> Key:
+    return key[:-1] if isinstance(key, _SizedKey) else key
+
+
 class NativeStatements:
     """The compiled statements of equivalent sessions, by their keys in the text cache."""
 
@@ -61,6 +69,8 @@ class NativeStatements:
         self.cache = _native.StatementCache()
         #: A reason marks a statement that the core can't run.
         self.compiled: dict[Key, _native.Statement | PythonReason] = {}
+        #: The entries whose plans serve literals of any size, but whose commands don't.
+        self._selectors: dict[Key, Selector] = {}
         #: The session layer's descriptions of the statements that such sessions have prepared, by their texts.
         self.prepared_texts: dict[str, Any] = {}
         self._prepared: dict[tuple[str, str], _native.PreparedText] = {}
@@ -85,6 +95,7 @@ class NativeStatements:
     def clear(self) -> None:
         self.cache.clear()
         self.compiled.clear()
+        self._selectors.clear()
         self.prepared_texts.clear()
         self._sources.clear()
         self._prepared.clear()
@@ -94,7 +105,9 @@ class NativeStatements:
     def inherit(self, ctx: SessionContext, older: NativeStatements) -> None:
         """Take over an older catalog's statements whose plans are still cached, and that the session may still run."""
         for key, (known, sql) in older._sources.items():
-            if self._text_cache.get(key, self._environment) is known and self._is_allowed(ctx, known):
+            if self.find_known(key) is known and self._is_allowed(ctx, known):
+                if (selector := older._selectors.get(_get_entry_key(key))) is not None:
+                    self._selectors[_get_entry_key(key)] = selector
                 self._keep(key, known, sql, older.compiled[key])
 
     def _is_allowed(self, ctx: SessionContext, known: KnownStatement) -> bool:
@@ -124,11 +137,17 @@ class NativeStatements:
 
     def refine(self, key: Key, values: Sequence[Value]) -> Key:
         """Return the key of the variant for these literals or bound values."""
-        return key if key in self.compiled else self._text_cache.refine(key, self._environment, values)
+        if key in self.compiled:
+            return key
+        return self._add_sizes(self._text_cache.refine(key, self._environment, values), values)
+
+    def _add_sizes(self, key: Key, values: Sequence[Value]) -> Key:
+        selector = self._selectors.get(key)
+        return key if selector is None else _SizedKey(selector.refine(key, values))
 
     def find_known(self, key: Key) -> KnownStatement | None:
         """Return the text cache entry of a statement, which can be compiled once it has one."""
-        return self._text_cache.get(key, self._environment)
+        return self._text_cache.get(_get_entry_key(key), self._environment)
 
     def compile(
         self, ctx: SessionContext, key: Key, known: KnownStatement, source: str | Prepared, values: Sequence[Value]
@@ -137,7 +156,10 @@ class NativeStatements:
         warning_count = len(ctx.warnings)
         statement: _native.Statement | PythonReason
         try:
-            statement = self._build(ctx, known, source, values)
+            statement, sized = self._build(ctx, known, source, values)
+            if sized and not isinstance(key, _SizedKey):
+                self._selectors[key] = Selector([], sorted(sized), known.nulls, known.has_cells)
+                key = self._add_sizes(key, values if isinstance(source, str) else source.values(values))
         except NotNativeError as error:
             statement = error.reason
         except MySQLError:
@@ -156,7 +178,8 @@ class NativeStatements:
 
     def _build(
         self, ctx: SessionContext, known: KnownStatement, source: str | Prepared, values: Sequence[Value]
-    ) -> _native.Statement:
+    ) -> tuple[_native.Statement, frozenset[int]]:
+        """Return the statement, and the literals whose sizes it depends on although its plan doesn't."""
         sql, cached = source if isinstance(source, str) else source.sql, known.found
         tag, template = StatementTag(known.facts, known.counter, sql, known.warnings), Template()
         if isinstance(source, str):
@@ -174,7 +197,7 @@ class NativeStatements:
                 raise NotNativeError(PythonReason.STATEMENT_TYPE)
             if name in SAVEPOINT_KEYWORDS:
                 template = template._replace(params=(parse_savepoint_name(statement),))
-            return _native.Statement(name, tag, template, None, 0)
+            return _native.Statement(name, tag, template, None, 0), frozenset()
         require(known.verb in NATIVE_TYPES or cached.plan.columns is not None, PythonReason.STATEMENT_TYPE)
         require(not statement.hints, PythonReason.CLAUSE)
         self._planning.check_privileges(ctx, cached)
@@ -187,4 +210,4 @@ class NativeStatements:
             columns = name_columns(columns, cached.headings, params, format_literals(params))
         template = template._replace(pinned=list(pinned), sized=list(sized), names_columns=names_columns)
         header = None if columns is None else self._results.encode_header(columns)
-        return _native.Statement(plan, tag, template, header, len(known.warnings))
+        return _native.Statement(plan, tag, template, header, len(known.warnings)), sized - cached.sized_params - pinned

@@ -93,7 +93,7 @@ def _insert_nulls(literals: Sequence[Value], nulls: Sequence[int]) -> Sequence[V
     return values
 
 
-class _Selector(NamedTuple):
+class Selector(NamedTuple):
     """Stands in the cache for a text whose plans depend on literals."""
 
     pinned: list[int]
@@ -128,7 +128,7 @@ class KnownStatements:
     """
 
     def __init__(self, memory: CacheBudget) -> None:
-        self._plans: GenerationalCache[tuple[Key, Hashable], KnownStatement | _Selector] = GenerationalCache(
+        self._plans: GenerationalCache[tuple[Key, Hashable], KnownStatement | Selector] = GenerationalCache(
             memory, _weigh, _text
         )
         self.hits = 0
@@ -136,7 +136,7 @@ class KnownStatements:
     def refine(self, key: Key, environment: Hashable, values: Sequence[Value]) -> Key:
         """Return the key of the entry for these literals or bound values."""
         found = self._plans.get((key, environment))
-        return found.refine(key, values) if isinstance(found, _Selector) else key
+        return found.refine(key, values) if isinstance(found, Selector) else key
 
     def get(self, key: Key, environment: Hashable) -> KnownStatement | None:
         """Return the entry of a refined key, or of a text whose plan serves all literals."""
@@ -152,20 +152,20 @@ class KnownStatements:
             self._plans.put((key, environment), statement)
             return
         pinned, sized = cached.pinned_params, cached.sized_params
-        if isinstance(older := self._plans.get((key, environment)), _Selector):
+        if isinstance(older := self._plans.get((key, environment)), Selector):
             pinned, sized = pinned.union(older.pinned), sized.union(older.sized)
-        selector = _Selector(sorted(pinned), sorted(sized - pinned), statement.nulls, statement.has_cells)
+        selector = Selector(sorted(pinned), sorted(sized - pinned), statement.nulls, statement.has_cells)
         self._plans.put((key, environment), selector)
         if (refined := selector.refine(key, values)) is not key:
             self._plans.put((refined, environment), statement)
 
 
-def _text(key: tuple[Key, Hashable], known: KnownStatement | _Selector) -> str:
+def _text(key: tuple[Key, Hashable], known: KnownStatement | Selector) -> str:
     """Return the words by which a catalog change evicts an entry. SHOW may describe tables that it doesn't name."""
-    names_tables = isinstance(known, _Selector) or known.found is None or known.verb in PARAMETERIZED_STATEMENTS
+    names_tables = isinstance(known, Selector) or known.found is None or known.verb in PARAMETERIZED_STATEMENTS
     return " ".join(key[0][::2]) if names_tables else "information_schema"
 
 
-def _weigh(key: tuple[Key, Hashable], known: KnownStatement | _Selector) -> tuple[int, Collection[CachedPlan]]:
+def _weigh(key: tuple[Key, Hashable], known: KnownStatement | Selector) -> tuple[int, Collection[CachedPlan]]:
     size_bytes = 2 * ENTRY_BYTES + sum([len(part) for part in key[0]])
-    return size_bytes, () if isinstance(known, _Selector) or known.found is None else (known.found,)
+    return size_bytes, () if isinstance(known, Selector) or known.found is None else (known.found,)

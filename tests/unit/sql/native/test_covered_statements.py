@@ -254,3 +254,15 @@ def test_hexadecimal_cells_need_no_python(twins: Twins) -> None:
             ("",),
         ]
         assert query(connection, "SELECT n FROM t WHERE n > 0 LIMIT 3") == [(0x4142,), (0x41,), (0x43,)]
+
+
+@pytest.mark.parametrize("is_binary", [False, True])
+def test_an_assignment_runs_in_the_core_with_literals_of_every_size(twins, is_binary):
+    table = f"balance{is_binary:d}"
+    twins.set_up(f"CREATE TABLE {table} (id INT PRIMARY KEY, n INT, d DECIMAL(12, 2))")
+    twins.set_up(f"INSERT INTO {table} VALUES (1, 0, 0)")
+    sql = f"UPDATE {table} SET n = n + ?, d = d + ? WHERE id = 1"
+    amounts = [(1, Decimal("0.5")), (10, Decimal("12.34")), (300, Decimal("5678.9"))]
+    rounds = [[twins.compare(sql, values, is_binary=is_binary) for values in amounts] for _ in range(4)]
+    assert rounds[-1] == [True] * len(amounts)
+    twins.compare(f"SELECT * FROM {table}")
