@@ -11,7 +11,7 @@ import itertools
 import re
 import zlib
 from collections import Counter
-from collections.abc import AsyncIterator, Collection, Hashable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, closing
 from functools import partial
 
@@ -26,7 +26,6 @@ from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.mirror.spare_connection import SpareConnection
 from aurora_mysql.postgresql.mirror.template import TEMPLATE, Template, prepare_template
 from aurora_mysql.postgresql.mirror.updates import LOCK_TIMEOUT, Connections, Contents, select_objects
-from aurora_mysql.postgresql.sequences import get_counters
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices
@@ -45,6 +44,10 @@ _ADMIN_SETTINGS = {"lock_timeout": LOCK_TIMEOUT, "client_min_messages": "error",
 _OWNER_SETTINGS = {**_ADMIN_SETTINGS, "check_function_bodies": "off", "statement_timeout": "60s"}
 
 
+#: Returns last_value and is_called of a sequence.
+ReadPosition = Callable[[Table | PostgresqlObject], tuple[int, bool]]
+
+
 class MirrorDatabase:
     """One database of the mirror, which the sessions of one account share.
 
@@ -60,10 +63,12 @@ class MirrorDatabase:
         ctx: SessionContext,
         *,
         is_private: bool,
+        read_position: ReadPosition,
     ) -> None:
         self._process, self._services, self._template = process, services, template
         self._database = ctx.database
         self._shown_name = ctx.database or MAINTENANCE_DATABASE
+        self._read_position = read_position
         self._is_private, self._contents = is_private, Contents()
         self._schemas: Collection[str] = _SCHEMAS
         self._schema: MirrorSchema | None = None
@@ -198,7 +203,7 @@ class MirrorDatabase:
             if measure == "rows":
                 yield f"UPDATE pg_class SET reltuples = {value} WHERE oid = {subject}"
         for oid, sequence in schema.sequences.items():
-            last, is_called = get_counters(engine).read_position(sequence)
+            last, is_called = self._read_position(sequence)
             yield (
                 f"SELECT mirror_setval(seqrelid, greatest(least({last}, seqmax), seqmin)::bigint, {is_called}) "
                 f"FROM pg_sequence WHERE seqrelid = {oid}"
@@ -208,8 +213,8 @@ class MirrorDatabase:
 class MirrorDatabases:
     """Creates databases on demand, and drops the least recently acquired of those without sessions."""
 
-    def __init__(self, process: MirrorProcess, executor: Executor) -> None:
-        self._process, self._services = process, executor.services
+    def __init__(self, process: MirrorProcess, executor: Executor, read_position: ReadPosition) -> None:
+        self._process, self._services, self._read_position = process, executor.services, read_position
         self._template: Template | None = None
         self._databases: dict[Hashable, MirrorDatabase] = {}
         self._numbers = itertools.count(1)
@@ -238,7 +243,15 @@ class MirrorDatabases:
                 return
             self._template = self._template or await prepare_template(self._process)
             name = f"mirror_{next(self._numbers)}"
-            database = MirrorDatabase(self._process, self._services, self._template, name, ctx, is_private=is_private)
+            database = MirrorDatabase(
+                self._process,
+                self._services,
+                self._template,
+                name,
+                ctx,
+                is_private=is_private,
+                read_position=self._read_position,
+            )
             with closing(await self._process.connect(MAINTENANCE_DATABASE)) as connection:
                 await self._drop_unused(connection)
                 if not (await connection.query("SELECT FROM pg_roles WHERE rolname = $1", [database.role])).data_rows:

@@ -11,6 +11,7 @@ from aurora_mysql.errors import ConfigError
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabases
 from aurora_mysql.postgresql.mirror.process import MirrorProcess
+from aurora_mysql.postgresql.sequences import get_counters
 from aurora_mysql.sql.executor.executor import Executor
 
 log = logging.getLogger(__name__)
@@ -51,7 +52,10 @@ class MirrorKeeper:
             self._failure, self._retry_at_s = str(error), time.monotonic() + _RETRY_INTERVAL_S
             log.error("the PostgreSQL endpoint is not available: %s", self._failure)
             return
-        self._mirror = process, MirrorDatabases(process, self._executor)
+        self._mirror = (
+            process,
+            MirrorDatabases(process, self._executor, get_counters(self._executor.engine).read_position),
+        )
         log.info("the mirror, PostgreSQL %d, runs in %s", process.version, process.directory)
 
     async def _discard(self) -> None:
