@@ -25,7 +25,9 @@ from aurora_mysql.catalog.duckdb_schema import (
 )
 from aurora_mysql.catalog.model import DELTA_KINDS, INTERNAL_DATABASE, Catalog, CatalogDelta, StoredIn, Table
 from aurora_mysql.engine.client_session import NoSession
+from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.transaction.queries import query_stream
+from aurora_mysql.engine.transaction.read_view import take_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
@@ -95,6 +97,21 @@ class SchemaDraft:
             del self._steps[mark:]
             self._catalogs = None
 
+    async def renew_view(self) -> None:
+        """Let the transaction's read view show its drafts, if no other table has changed since the view was opened.
+
+        Otherwise reading a draft may raise 1412.
+        """
+        engine, tx, changes = self._engine, self._tx, self._engine.row_store.changes
+        if not tx.snapshot_lsn or changes.changed_since(tx.snapshot_lsn).isdisjoint(self._drafts):
+            return
+        await engine.apply_queue.wait(engine.visible_lsn)
+        tables = (engine.catalog.tables_by_id.get(one) for one in changes.changed_since(tx.snapshot_lsn))
+        if all(table is None or table.id in self._drafts or table.database == INTERNAL_DATABASE for table in tables):
+            tx.handle.end_view()
+            engine.read_views.release_ended((tx.id,))
+            await take_view(tx)
+
     async def copy_written(self, tables: Iterable[Table]) -> bool:
         """Copy those of `tables` that the transaction has written to new drafts. Return True if there were any.
 
@@ -160,9 +177,12 @@ class SchemaDraft:
         return replace(new, auto_increment=max(new.auto_increment, self._engine.auto_increment.peek(old)))
 
     async def _keep_locks(self, tables: Iterable[Table]) -> None:
-        timeout_s = self._engine.get_metadata_timeout_s(self._ctx)
         for table in tables:
-            await self._engine.locks.acquire(self._owner, ("m", table.id), "X", timeout_s)
+            await self.keep_lock(("m", table.id))
+
+    async def keep_lock(self, resource: Resource) -> None:
+        """Hold an exclusive lock until the changes are public or undone."""
+        await self._engine.locks.acquire(self._owner, resource, "X", self._engine.get_metadata_timeout_s(self._ctx))
 
     async def _log(
         self,

@@ -9,6 +9,7 @@ from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.postgresql import PostgresqlObject
 from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.transaction.unique_values import check_counters
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.names import read_annotations, read_start
@@ -56,8 +57,10 @@ class SequenceCounters:
 
     async def take(self, ctx: SessionContext, sequence: AnySequence, count: int) -> list[int]:
         """Return the next values. A rollback doesn't release them. Raises 2200H at the end of the sequence."""
+        # The loop ends without a wait, so that no schema change can copy the position before it has moved.
+        while not await self._prepare(ctx, sequence := self._find_current(ctx, sequence), count):
+            pass
         if isinstance(sequence, Table):
-            await self._check_counter(ctx, sequence)
             first, column = self._engine.auto_increment.next(sequence, count), sequence.auto_increment_column
             assert column is not None
             if first + count - 1 > (limit := max_auto_increment(column)):
@@ -65,10 +68,7 @@ class SequenceCounters:
             return list(range(first, first + count))
         state = sequence.sequence
         assert state is not None
-        # Another session may log the counter meanwhile, and must not be overtaken by a use of its values.
-        while (end := self._peek(state.counter_id) + count) > self._get_logged(state.counter_id):
-            self._next.setdefault(state.counter_id, end - count)
-            await self._engine.commit_log.commit(Commit(counters={state.counter_id: end + _LOGGED_AHEAD}))
+        end = self._peek(state.counter_id) + count
         values = [state.compute_value(number) for number in range(end - count, end)]
         if values[-1] is None:
             limit = state.maximum if state.increment > 0 else state.minimum
@@ -76,8 +76,35 @@ class SequenceCounters:
         self._next[state.counter_id] = end
         return [value for value in values if value is not None]
 
-    def _get_logged(self, counter_id: int) -> int:
-        return self._engine.auto_increment.counters.get(counter_id) or 0
+    def _find_current(self, ctx: SessionContext, old: AnySequence) -> AnySequence:
+        catalog = self._engine.catalog_of(ctx)
+        current = catalog.table(old.database, old.name) if isinstance(old, Table) else catalog.objects.get(old.key)
+        if current is None or (isinstance(current, Table) and current.auto_increment_column is None):
+            raise PgError("42P01", f'relation "{get_name(old)}" does not exist')
+        return current
+
+    async def _prepare(self, ctx: SessionContext, sequence: AnySequence, count: int) -> bool:
+        """Return True if the values can be taken now. Otherwise wait for one thing that they need."""
+        engine, resource = self._engine, name_lock(sequence)
+        is_held = ctx.transaction is not None and ctx.transaction.handle.uses_table(sequence.id)
+        if not is_held and not engine.locks.is_free(resource, "S"):  # a transaction may be changing the sequence
+            owner = engine.locks.create_owner(ctx)
+            try:
+                if await engine.locks.acquire(owner, resource, "S", engine.get_metadata_timeout_s(ctx)):
+                    return False
+            finally:
+                engine.locks.release_all(owner)
+        if isinstance(sequence, Table):
+            was_checked = engine.auto_increment.is_checked(sequence)
+            await self._check_counter(ctx, sequence)
+            return was_checked
+        assert sequence.sequence is not None
+        counter_id = sequence.sequence.counter_id
+        following = self._next.setdefault(counter_id, self._peek(counter_id))
+        if following + count <= (engine.auto_increment.counters.get(counter_id) or 0):
+            return True
+        await engine.commit_log.commit(Commit(counters={counter_id: following + count + _LOGGED_AHEAD}))
+        return False
 
     async def log_counter(self, table: Table) -> None:
         """Keep later writers from repeating the ids of a table that no row has yet."""
@@ -94,7 +121,7 @@ class SequenceCounters:
 
     async def move(self, ctx: SessionContext, sequence: AnySequence, value: int, *, is_called: bool) -> None:
         """Run setval(). As in PostgreSQL, a rollback doesn't undo it."""
-        if isinstance(sequence, Table):
+        if isinstance(sequence := self._find_current(ctx, sequence), Table):
             await self._move_counter(ctx, sequence, value, is_called)
             return
         engine = self._engine
@@ -131,6 +158,11 @@ def get_counters(engine: Engine) -> SequenceCounters:
     if engine not in _COUNTERS:
         _COUNTERS[engine] = SequenceCounters(engine)
     return _COUNTERS[engine]
+
+
+def name_lock(sequence: AnySequence) -> Resource:
+    """Return the lock that a transaction holds while it changes a sequence. GET_LOCK takes only lower-case names."""
+    return ("m", sequence.id) if isinstance(sequence, Table) else ("n", f"SEQUENCE {sequence.id}")
 
 
 def get_name(sequence: AnySequence) -> str:

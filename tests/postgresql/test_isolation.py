@@ -28,6 +28,21 @@ SCENARIOS = {
         B SELECT id, v + 1 FROM t WHERE v > 5 ORDER BY id LIMIT 1 FOR UPDATE ...
         A COMMIT
         B""",
+    "a subquery keeps its result after a wait": """
+        A BEGIN; UPDATE t SET v = 50 WHERE id = 1
+        B UPDATE t SET v = v + 1 WHERE id = (SELECT id FROM t ORDER BY v LIMIT 1) RETURNING * ...
+        A COMMIT
+        B""",
+    "a joined row keeps its values after a wait": """
+        A BEGIN; UPDATE t SET v = v + 1; UPDATE c SET n = 7; INSERT INTO c VALUES (1, 1)
+        B UPDATE t SET v = n FROM c WHERE c.t = id AND v > 5 RETURNING id, v ...
+        A COMMIT
+        B""",
+    "a condition is evaluated again after a wait": """
+        A BEGIN; UPDATE t SET v = 35 - v
+        B DELETE FROM t WHERE v < 22 AND id IN (SELECT id FROM t) RETURNING * ...
+        A COMMIT
+        B""",
     "skip locked and nowait": """
         A BEGIN; SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED
         B BEGIN; SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED
@@ -112,6 +127,12 @@ SCENARIOS = {
         C UPDATE t SET v = 0 WHERE id = 1 ...
         A COMMIT
         C""",
+    "nextval waits for a change of its sequence": """
+        A CREATE SEQUENCE s; SELECT nextval('s')
+        A BEGIN; ALTER SEQUENCE s INCREMENT 10; SELECT nextval('s')
+        B SELECT nextval('s') ...
+        A COMMIT
+        B""",
     "readers wait for a swap of tables": """
         A BEGIN; ALTER TABLE c RENAME TO old; CREATE TABLE c AS SELECT 5 AS t
         B SELECT t FROM c ...

@@ -39,6 +39,12 @@ CHANGES = {
         CREATE TABLE t (z timestamptz);
         INSERT INTO t VALUES ('2020-01-01'); TABLE s.t; ALTER TABLE t ADD at timestamptz DEFAULT now(); DELETE FROM t;
         INSERT INTO t DEFAULT VALUES RETURNING at = now(); DELETE FROM t""",
+    "upsert": """CREATE UNIQUE INDEX i ON p (n) WHERE n > 0;
+        ALTER TABLE p ADD u timestamp DEFAULT timezone('utc', now());
+        INSERT INTO p (n) VALUES (3) ON CONFLICT (n) WHERE n > 0 DO NOTHING RETURNING u = timezone('utc', now());
+        ALTER TABLE p DROP u""",
+    "snapshot": """SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; UPDATE p SET n = 5; ALTER TABLE p ADD w int;
+        CREATE TABLE n (a int); INSERT INTO n VALUES (1); UPDATE p SET w = 1; SELECT sum(n + w + a) FROM p, n""",
     "error": "ALTER TABLE p DROP v; DROP TABLE c; SELECT 1 / 0",
 }
 AFTERWARDS = "SHOW search_path; INSERT INTO big VALUES (0); DELETE FROM big WHERE id > 5; SELECT * FROM big ORDER BY id"

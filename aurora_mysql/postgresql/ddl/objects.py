@@ -48,6 +48,11 @@ class ObjectChanges:
     def _find(self, catalog: Catalog, described: PgObject | None) -> PostgresqlObject | None:
         return None if described is None else catalog.objects.get((self._database, described.kind, described.identity))
 
+    def list_sequences(self) -> list[PostgresqlObject]:
+        """Return the existing sequences among the objects."""
+        stored = (self._find(self._schema.catalog, old) for old, _ in self._pairs)
+        return [one for one in stored if one is not None and one.sequence is not None]
+
     def list_privileges(self) -> Iterator[str]:
         for old, new in self._pairs:
             described = new or old
@@ -83,6 +88,9 @@ class ObjectChanges:
         if new.sequence is None:
             return None
         increment, minimum, maximum, cycles, start = new.sequence
+        state = None if stored is None or new.oid in self._restarted else stored.sequence
+        if state and [state.increment, state.minimum, state.maximum, state.cycles] == new.sequence[:4]:
+            return state
         previous = stored or self._schema.sequences.get(new.oid)  # it may have been a table's counter
         position, is_called = (start, False) if previous is None else self._counters.read_position(previous)
         if new.oid in self._restarted:

@@ -21,7 +21,7 @@ from aurora_mysql.postgresql.lexer import quote_name
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
-from aurora_mysql.postgresql.sequences import get_counters
+from aurora_mysql.postgresql.sequences import get_counters, name_lock
 from aurora_mysql.postgresql.statement import Outcome, Plan, Session, Statement
 from aurora_mysql.postgresql.write.postponed import refuse_postponed
 from aurora_mysql.sql.access import privileges
@@ -99,7 +99,8 @@ class _Application:
         needs += [(privilege, ctx.database, "") for privilege in self._objects.list_privileges()]
         privileges.check(self._engine.catalog, ctx, needs)
         commit_count = sum(len(statements) for _, _, statements in steps) + bool(self._dropped) + bool(self._objects)
-        if commit_count > 1 or self._form.query or (commit_count and not session.is_only_statement):
+        needs_draft = commit_count > 1 or self._form.query or self._objects.list_sequences()
+        if needs_draft or (commit_count and not session.is_only_statement):
             await self._prepare_draft(await session.enter_draft(self._trial.response.tag))
         async with self._engine.with_table_exclusive(ctx, [*self._altered, *self._dropped]):
             for change, privilege, statements in steps:
@@ -143,6 +144,8 @@ class _Application:
                     child for child, _ in draft.catalog.referencing.get((self._ctx.database, change.table.name), ())
                 ]
         refuse_postponed(self._ctx, [*self._altered, *self._dropped], self._trial.response.tag)
+        for sequence in self._objects.list_sequences():
+            await draft.keep_lock(name_lock(sequence))
         if await draft.copy_written(tables):
             raise StalePlanError
 

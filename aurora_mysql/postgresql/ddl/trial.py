@@ -165,6 +165,7 @@ async def try_statement(session: Session, schema: MirrorSchema, sql: str, *, may
         await connection.run_script(_CANONICAL_SETTINGS)
         rows = (await connection.query("SELECT unnest(mirror_locked_relations())")).decode_rows()
         locked = [int(str(oid)) for (oid,) in rows]
+        may_rename |= response.tag == "ALTER TABLE" and not schema.sequences.keys().isdisjoint(locked)
         oids = _format_oids([*locked, *(schema.relations if may_rename else ())])
         after, objects = await _describe_tables(connection, oids), await _describe_objects(connection, mysql_views)
         for table in after.values():

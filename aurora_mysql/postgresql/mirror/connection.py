@@ -179,6 +179,11 @@ class MirrorConnection:
         request = messages.encode_parse(sql, types) + messages.DESCRIBE_STATEMENT
         return await self._run(self._guard(request, is_analysis=True))
 
+    async def explain(self, sql: str, types: Sequence[int]) -> Response:
+        """Return the plan of a statement for NULL parameters as JSON, without keeping its locks."""
+        request = encode_portal(f"EXPLAIN (FORMAT JSON) {sql}", [None] * len(types), types, ())
+        return await self._run(self._guard(request + messages.encode_execute(), is_analysis=True))
+
     async def _run(self, exchange: _Exchange) -> Response:
         while not self._lock.acquire(blocking=False):  # DuckDB may be computing the next rows of an open portal
             await asyncio.sleep(_LOCK_RETRY_S)

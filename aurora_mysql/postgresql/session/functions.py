@@ -58,14 +58,10 @@ async def _call_on_lock(session: SessionState, name: re.Match[str], key: Sequenc
 
 
 def _find_sequence(session: SessionState, function: str, oid: int) -> AnySequence:
-    if (known := session.database.sequences.get(oid)) is None:
+    if (sequence := session.database.sequences.get(oid)) is None:
         raise PgError("42809", f"the relation with OID {oid} is not a sequence")
-    # The mirror may not have followed a setval() yet.
-    is_table, catalog = isinstance(known, Table), session.catalog
-    sequence = catalog.table(known.database, known.name) if isinstance(known, Table) else catalog.objects.get(known.key)
-    if sequence is None or (isinstance(sequence, Table) and sequence.auto_increment_column is None):
-        raise PgError("42P01", f'relation "{get_name(known)}" does not exist')
-    held = Visibility(catalog, session.ctx).privileges_on(sequence.database, sequence.name if is_table else "")
+    table_name = sequence.name if isinstance(sequence, Table) else ""
+    held = Visibility(session.catalog, session.ctx).privileges_on(sequence.database, table_name)
     if held.isdisjoint(_PRIVILEGES[function]):
         raise PgError("42501", f"permission denied for sequence {get_name(sequence)}")
     return sequence

@@ -89,6 +89,8 @@ class SessionTransaction:
             await start_snapshot(transaction)
             for index in range(len(self.savepoints)):
                 transaction.savepoint(f"s{index}")
+        if ctx.draft is not None:
+            await ctx.draft.renew_view()
         ctx.transaction.read_only = self._is_read_only
         return ctx.transaction
 

@@ -46,6 +46,8 @@ def _find_clock_type(codec: ColumnCodec) -> int | None:
         return None
     if match := _CLOCK_DEFAULT.fullmatch(codec.column.default or ""):
         return types.DATE if match[1] else codec.attribute.type_oid
+    if codec.column.default == "utc_timestamp(6)" and codec.attribute.type_oid == types.TIMESTAMP:
+        return types.TIMESTAMPTZ  # the codec converts it to UTC
     return codec.attribute.type_oid if CURRENT_TIME.fullmatch(_get_expression(codec)) else None
 
 

@@ -99,7 +99,7 @@ class LockingQuery:
                 list[Row](),
                 TimeSlice(session.ctx),
             )
-            latest: dict[Row, Row] | None = None
+            latest, latest_lsn = dict[Row, Row](), 0
             for candidate in candidates:
                 if len(locked) == wanted:
                     break
@@ -110,8 +110,9 @@ class LockingQuery:
                 if current == self._get_stored(candidate):
                     locked.append(candidate)
                     continue
-                if latest is None or current not in latest:
-                    latest = {self._get_stored(row): row for row in await self._find(session, tx, params, None)}
+                if current not in latest and latest_lsn != tx.engine.visible_lsn:
+                    latest_lsn = tx.engine.visible_lsn
+                    latest = {self._get_stored(row): row for row in await self._find(session, tx, params, limit)}
                 locked += [latest[current]] if current in latest else []
             if limit is None or len(locked) == wanted or len(candidates) < limit:
                 return locked

@@ -23,6 +23,7 @@ from aurora_mysql.postgresql.rows.expressions import map_rows
 from aurora_mysql.postgresql.rows.lookup import plan_lookup
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.write.recheck import Recheck
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.target import Target
 from aurora_mysql.redo.record import KeyValues, Row
@@ -47,6 +48,10 @@ class MatchFinder:
         scope = self._target.scope
         node = {**scope.tree, "targetList": [{"node": "TARGETENTRY", "expr": extra} for extra in self._extras]}
         return Query(scope.statement, node, stored=[(scope.index, at) for at in range(len(scope.table.columns))])
+
+    @cached_property
+    def _rechecker(self) -> Recheck:
+        return Recheck(self._target.scope, self._extras)
 
     async def find_and_lock(self, session: Session, tx: Transaction, params: Parameters) -> list[Row]:
         table = self._target.table
@@ -100,11 +105,15 @@ class MatchFinder:
                 return False
             if current != match[: len(current)]:
                 changed[key] = current
-        if self._lookup is not None:
-            rows = await self._lookup.condition.filter(session, params, list(changed.values()))
-            latest = {self._target.get_key(row): row for row in rows}
+        latest: dict[KeyValues, Row] = {}
+        if not all(self._rechecker.can_evaluate(matches[key], row) for key, row in changed.items()):
+            latest = await self._find(session, params)
         else:
-            latest = await self._find(session, params) if changed else {}
+            for key, row in changed.items():
+                if time_slice.is_over():
+                    await time_slice.yield_now()
+                if (new := await self._rechecker.evaluate(session, params, matches[key], row)) is not None:
+                    latest[key] = new
         for key in changed:
             if key in latest:
                 matches[key] = latest[key]

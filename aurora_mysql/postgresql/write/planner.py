@@ -30,8 +30,7 @@ async def plan_write(session: Session, statement: Statement) -> Plan:
 
 async def _ask_for_arbiters(session: Session, statement: Statement) -> list[str]:
     """Have the mirror's planner match ON CONFLICT with the expressions and predicates of the indexes."""
-    oids = statement.param_types
-    response = await session.mirror.query(f"EXPLAIN (FORMAT JSON) {statement.sql}", [None] * len(oids), oids)
+    response = await session.mirror.explain(statement.sql, statement.param_types)
     return list(json.loads(str(response.decode_rows()[0][0]))[0]["Plan"]["Conflict Arbiter Indexes"])
 
 
