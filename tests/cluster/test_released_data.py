@@ -154,8 +154,10 @@ def test_a_released_binary_log_keeps_its_events_and_continues(third_release: tup
     query_as(cluster, "admin", "UPDATE shop.big SET v = 'new' WHERE id = 7")
 
     def has_logged_the_update() -> bool:
-        newest = query_as(cluster, "admin", "SHOW BINARY LOGS")[-1][0]
-        return "(shop.big)" in repr(query_as(cluster, "admin", f"SHOW BINLOG EVENTS IN '{newest}'")[-3:])
+        # The released file is old, so it is closed right after its next transaction.
+        files = [row[0] for row in query_as(cluster, "admin", "SHOW BINARY LOGS")[-2:]]
+        events = [event for file in files for event in query_as(cluster, "admin", f"SHOW BINLOG EVENTS IN '{file}'")]
+        return "(shop.big)" in repr(events[-6:])
 
     wait_for(has_logged_the_update, 30, "the update to be logged", every_s=0.1)
     ((executed,),) = query_as(cluster, "admin", "SELECT @@GLOBAL.gtid_executed")

@@ -31,7 +31,7 @@ def test_only_dependent_statements_are_evicted(change, oids, kept, tmp_path):
     def describe(oids):
         catalog = server.services.engine.catalog
         relations = {oid: Relation(oid, catalog.tables["d", name], {}, name, {}, {}) for name, oid in oids.items()}
-        return MirrorSchema(catalog, relations, {}, 0)
+        return MirrorSchema(catalog, relations, {}, {}, None, 0)
 
     with run_local_server(tmp_path) as server, closing(server.connect()) as session:
         for name in OIDS:
@@ -41,7 +41,7 @@ def test_only_dependent_statements_are_evicted(change, oids, kept, tmp_path):
         for text, used in tables.items():
             assert cache.get((database, "", text, ()), old) is None
             statement = Statement(text, "SELECT", None, (), None, old)
-            entry = CachedStatement(statement, None, 1, frozenset(used), text == "constant", False, False)
+            entry = CachedStatement(statement, None, 1, frozenset(used), text == "constant", False, False, False)
             cache.add((database, "", text, ()), entry)
         query(session, change)
         new = describe(oids)
