@@ -299,6 +299,11 @@ class Table:
     def auto_increment_column(self) -> Column | None:
         return next((c for c in self.columns if c.auto_increment), None)
 
+    @cached_property
+    def has_sequence(self) -> bool:
+        """True if the AUTO_INCREMENT column was created as PostgreSQL's serial or identity column."""
+        return any(c.auto_increment and c.postgresql is not None and c.postgresql.has_sequence for c in self.columns)
+
 
 @dataclass(frozen=True, slots=True)
 class View:

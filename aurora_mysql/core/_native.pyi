@@ -167,6 +167,8 @@ class Counters:
     def get_all(self) -> dict[int, int]: ...
     def compare_and_set(self, table: int, expected: int, next: int) -> bool: ...
     def raise_to(self, table: int, next: int) -> None: ...
+    def record_stored(self, table: int, value: int) -> None: ...
+    def get_highest_stored(self, table: int) -> int: ...
     def record_explicit(self, table: int, value: int, initial: int) -> None: ...
     def release(self, table: int, first: int, end: int) -> None: ...
     def is_checked(self, table: int) -> bool: ...
@@ -200,6 +202,10 @@ class Core:
         """Return an LSN that includes every acknowledged commit, if the writer's commit mark proves one."""
     def resume_reads(self, reads: Sequence[tuple[int, int]]) -> None:
         """Continue the reads with these tickets. Ticket 0 makes a session's read prove its freshness again."""
+    def keep_key_changes(self) -> None:
+        """Remember from now on which rows leave their primary keys, for :meth:`follow_row`."""
+    def follow_row(self, table: int, key: _Row, key_kinds: Sequence[str], seen_lsn: int) -> tuple[str, _Row]:
+        """Say whether the row with a normalized key is "unmoved", "moved", "deleted" or "unknown", with its new key."""
     def get_horizon_lsn(self) -> int: ...
     def list_views_before(self, lsn: int) -> list[tuple[int, int]]:
         """Return the transaction id and the LSN of each older read view."""
@@ -285,6 +291,7 @@ class Transaction:
     def find_savepoint(self, name: str) -> tuple[int, _Mark, list[str]] | None:
         """Return a savepoint's position and mark, and the names up to it if it is at the transaction's start."""
     def keep_savepoints(self, count: int) -> None: ...
+    def publish_key_changes(self) -> None: ...
     def deactivate(self) -> None:
         """End the read view. The locks and rows stay."""
     def end(self) -> bool:
@@ -325,6 +332,11 @@ class Statement:
     def __init__(
         self, action: Plan | str, tag: object, template: _Row, header: tuple[bytes, int] | None, warning_count: int
     ) -> None: ...
+    @staticmethod
+    def for_postgresql(
+        action: PostgresqlCommand | str, tag: object, command_tag: str, parameters: bytes, fields: list[bytes] | None
+    ) -> Statement:
+        """Return a statement. `Interface` in `session/postgresql.rs` explains the last three arguments."""
 
 @final
 class PreparedText:
@@ -336,11 +348,41 @@ class PreparedText:
 @final
 class StatementCache:
     def __init__(self) -> None: ...
+    def add_postgresql(self, sql: str, types: Sequence[int], statement: Statement) -> None: ...
     def add_preparation(self, sql: str, text: PreparedText, parameter_count: int, response: bytes, tag: object) -> None:
         """Answer COM_STMT_PREPARE of `sql` with `response`, under a new id and with the session's status flags."""
     def add(self, sql: str, statement: Statement) -> None:
         """Use `statement` for the texts that differ from `sql` only in literals that its template accepts."""
     def clear(self) -> None: ...
+
+def make_postgresql_template(sql: str) -> tuple[str, list[int], list[str]] | None:
+    """Return a simple query with parameters in place of its literals, their types, and their values."""
+
+@final
+class PostgresqlCodec:
+    """Converts values. The JSON lists the `Parameter` of each input and the `Type` of each output.
+
+    Each method returns None if a value is unusual or invalid. `zone` is that of :class:`Program`, or None if unknown.
+    """
+
+    def __init__(self, json: str, zone: bytes | int | None) -> None: ...
+    def decode(self, values: Sequence[str | bytes | None]) -> _Row | None:
+        """Read the inputs. `bytes` are in binary format."""
+    def format(self, row: _Row) -> list[str | None] | None:
+        """Return texts that PostgreSQL reads as the outputs, with timestamptz in UTC."""
+    def encode(self, rows: Sequence[_Row], formats: Sequence[int]) -> bytes | None:
+        """Return the DataRow messages of some rows of outputs."""
+
+@final
+class PostgresqlCommand:
+    def __init__(
+        self,
+        json: str,
+        program: Program,
+        write: WritePlan | None = None,
+        returning: Program | None = None,
+        on_conflict: tuple[Program, WritePlan] | None = None,
+    ) -> None: ...
 
 @final
 class Session:
@@ -354,6 +396,13 @@ class Session:
         """Continue an open transaction, and the ids of prepared statements, of which the core may open some."""
     def take_prepared_changes(self) -> tuple[int, list[tuple[int, Any, bytes | None]]]:
         """Return the last id, and each changed statement's id, its tag if it is new, and its types unless closed."""
+    def enter_postgresql(self, is_block: bool, started_us: int | None, may_end: bool) -> None:
+        """Continue a PostgreSQL session. Unless it `may_end` the transaction, the core declines COMMIT and ROLLBACK."""
+    def set_postgresql_statement(self, name: bytes, statement: Statement | None) -> None: ...
+    def knows_postgresql_request(self, input: bytes) -> bool:
+        """Return whether the input starts with a complete request for a compiled statement."""
+    def take_postgresql_state(self) -> _Row:
+        """Return the fields of `PostgresqlState`. This follows :meth:`leave`."""
     def bind_prepared(self, id: int, text: PreparedText, types: bytes) -> None: ...
     def unbind_prepared(self, id: int) -> None: ...
     def execute(self, command: bytes, is_replicated_read: bool) -> bytes | None:
@@ -364,7 +413,7 @@ class Session:
         """Return the id of the transaction if the command waits for a lock, and None if it waits for its commit."""
     def resume(self) -> bytes | None:
         """Continue a command that waits for a lock, and return as :meth:`execute` does."""
-    def lend_socket(self, socket: Any, tls: TlsSession | None, link: _Row | None) -> None:
+    def lend_socket(self, socket: Any, tls: TlsSession | None, link: _Row | None, unread: bytes) -> None:
         """Serve the socket on a worker thread until :meth:`leave`. Raises OSError without a thread or descriptor."""
     def get_activity(self) -> tuple[float, _Row | None]:
         """Return the age of the last command, and its record if it is waiting."""

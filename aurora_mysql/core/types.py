@@ -192,6 +192,21 @@ class Effects(NamedTuple):
     settings: tuple[bool, str, bool] | None
 
 
+class PostgresqlState(NamedTuple):
+    """The further state of a PostgreSQL session that has left the core."""
+
+    is_block: bool
+    #: The value of now() in the open block, in microseconds since 1970.
+    started_us: int | None
+    #: The last answer has ended with ReadyForQuery.
+    is_ready: bool
+    #: The core has replaced the unnamed statement with the one that has the tag `unnamed`, or has dropped it.
+    has_new_unnamed: bool
+    unnamed: Any
+    #: The last generated id of each table, the newest last.
+    last_ids: list[tuple[int, int]]
+
+
 class Departure(NamedTuple):
     """The state of a session that has left the core."""
 

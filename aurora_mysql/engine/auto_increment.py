@@ -45,22 +45,26 @@ class AutoIncrement:
         self._next_separate_key: dict[int, int] = {}
         self._is_packed = True
 
-    def next(self, table: Table, count: int = 1, *, step: int = 1, offset: int = 1) -> int:
+    def next(self, table: Table, count: int = 1, *, step: int = 1, offset: int = 1, as_sequence: bool = False) -> int:
         """Reserve `count` consecutive values and return the first. A rollback does not release them.
 
-        The first value equals `offset` modulo `step`.
+        The first value equals `offset` modulo `step`. With `as_sequence`, the values may be below an id that a
+        PostgreSQL client has stored.
 
         Raises:
             MySQLError: 1467 if the counter is exhausted.
         """
         while True:
             stored = self.counters.get(table.id)
-            lowest = stored or max(table.auto_increment, 1)
+            lowest = max(stored or max(table.auto_increment, 1), 0 if as_sequence else self._find_unstored(table))
             first = lowest + (offset - lowest) % step
             if first + count > AUTO_INCREMENT_LIMIT:
                 raise mysql_error(1467)
             if self.counters.compare_and_set(table.id, stored, first + count):
                 return first
+
+    def _find_unstored(self, table: Table) -> int:
+        return self.counters.get_highest_stored(table.id) + 1
 
     def next_hidden_key(self, table: Table, count: int = 1) -> int:
         """Reserve `count` consecutive hidden keys and return the first."""
@@ -106,6 +110,8 @@ class AutoIncrement:
             if name == HIDDEN_KEY and table.auto_increment_column is not None:
                 current = self._next_separate_key.get(table.id, _FIRST_SEPARATE_KEY)
                 self._next_separate_key[table.id] = max(current, round(value) + 1)
+            elif table.has_sequence:
+                self.counters.record_stored(table.id, max(round(value), 0))
             else:
                 self.bump(table, value)
         if highest:

@@ -29,7 +29,7 @@ class _Group:
     def release_locks(self) -> None:
         self.is_decided = True
         for transaction, _ in self.taken_back:
-            transaction.discard()
+            transaction.end_commit()
 
 
 class NativeCommits:

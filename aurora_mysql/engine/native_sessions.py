@@ -19,7 +19,7 @@ class NativeClient(Protocol):
 
     def send_commit_response(self, response: bytes) -> None: ...
 
-    def refresh_activity(self) -> None:
+    def refresh_activity(self) -> object:
         """Update what the process list shows about the session."""
 
 

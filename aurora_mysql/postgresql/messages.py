@@ -111,11 +111,13 @@ def encode_notice(kind: bytes, fields: Mapping[str, str]) -> bytes:
     return encode(kind, b"".join(encode_string(code + text) for code, text in fields.items()) + b"\0")
 
 
+def encode_field(field: Field) -> bytes:
+    """Return a column of RowDescription without its format code."""
+    return encode_string(field.name) + struct.pack("!IhIhi", *field[1:])
+
+
 def encode_row_description(fields: Sequence[Field], formats: Sequence[int]) -> bytes:
-    parts = [
-        encode_string(field.name) + struct.pack("!IhIhih", *field[1:], format_code)
-        for field, format_code in zip(fields, formats, strict=True)
-    ]
+    parts = [encode_field(field) + code.to_bytes(2) for field, code in zip(fields, formats, strict=True)]
     return encode(b"T", len(fields).to_bytes(2) + b"".join(parts))
 
 

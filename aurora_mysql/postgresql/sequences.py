@@ -61,7 +61,10 @@ class SequenceCounters:
         while not await self._prepare(ctx, sequence := self._find_current(ctx, sequence), count):
             pass
         if isinstance(sequence, Table):
-            first, column = self._engine.auto_increment.next(sequence, count), sequence.auto_increment_column
+            first, column = (
+                self._engine.auto_increment.next(sequence, count, as_sequence=sequence.has_sequence),
+                sequence.auto_increment_column,
+            )
             assert column is not None
             if first + count - 1 > (limit := max_auto_increment(column)):
                 raise _describe_end(get_name(sequence), "maximum", limit)
@@ -196,9 +199,12 @@ class SessionSequences:
 
     async def take(self, sequence: AnySequence, count: int) -> list[int]:
         values = await self._counters.take(self._ctx, sequence, count)
-        self._last = _identify(sequence)
-        self._current[self._last] = values[-1]
+        self.remember(sequence, values[-1])
         return values
+
+    def remember(self, sequence: AnySequence, value: int) -> None:
+        self._last = _identify(sequence)
+        self._current[self._last] = value
 
     async def move(self, sequence: AnySequence, value: int, *, is_called: bool) -> None:
         await self._counters.move(self._ctx, sequence, value, is_called=is_called)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, runtime_checkable
 
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.postgresql.lexer import Token, tokenize
 from aurora_mysql.postgresql.messages import Field
@@ -16,6 +18,7 @@ from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.sequences import SessionSequences
 from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.executor import Executor
 
@@ -98,6 +101,10 @@ class Session(Protocol):
     def is_only_statement(self) -> bool:
         """True if the running statement is a transaction by itself."""
 
+    @property
+    def now(self) -> dt.datetime:
+        """The start of the transaction, in UTC."""
+
     async def enter_draft(self, command: str) -> SchemaDraft:
         """Make the transaction's schema changes private until it commits."""
 
@@ -128,3 +135,22 @@ class Plan(Protocol):
         Raises:
             StalePlanError: a table has changed and nothing was done. The session analyses the statement again.
         """
+
+
+@dataclass(slots=True)
+class Needs:
+    """The privileges that a plan requires, and the account and catalog for which they were last found to be granted."""
+
+    contexts: Sequence[ContextPrivileges]
+    allowed_for: object = None
+
+
+@runtime_checkable
+class RowPlan(Plan, Protocol):
+    """The plan of a query or a write. If it `is_short`, it uses the row executor, and suits any literals."""
+
+    needs: Needs
+    is_short: bool
+
+    def build_command(self, session: Session) -> PostgresqlCommand | None:
+        """Return the statement for the core. Returns None or raises NeedsDuckDB if the core can't run it."""

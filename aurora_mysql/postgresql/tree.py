@@ -17,6 +17,12 @@ _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
 _WORDS = {"<>": None, "true": True, "false": False}
 #: These start a list of integers, a list of object ids, and a bit set.
 _LIST_MARKERS = ("i", "o", "b")
+_TYPE_FIELDS = (
+    "vartype", "consttype", "paramtype", "funcresulttype", "opresulttype", "resulttype", "casetype", "coalescetype",
+    "minmaxtype", "array_typeid", "refrestype",
+)  # fmt: skip
+_CONDITIONS = ("BOOLEXPR", "NULLTEST", "BOOLEANTEST", "SCALARARRAYOPEXPR", "ROWCOMPAREEXPR")
+_BOOL = 16
 
 
 def parse_tree(text: str) -> Node:
@@ -51,6 +57,16 @@ def _read_value(token: str, tokens: Iterator[str]) -> Any:
         items = [_read_value(item, tokens) for item in iter(tokens.__next__, ")")]
         return items[1:] if items and items[0] in _LIST_MARKERS else items
     return _ESCAPE.sub(r"\1", token.replace("\n", " ")) if "\\" in token else token
+
+
+def get_type(node: Node) -> int:
+    """Return the type of an expression, or 0 for a rare kind of node."""
+    fields = ("type",) if node["node"] == "SQLVALUEFUNCTION" else _TYPE_FIELDS
+    return _BOOL if node["node"] in _CONDITIONS else next((node[name] for name in fields if name in node), 0)
+
+
+def is_row_independent(root: Any) -> bool:
+    return not any(node["node"] in ("VAR", "SUBLINK") or node.get("paramkind") for node in walk(root))
 
 
 def walk(root: Any) -> Iterator[Node]:

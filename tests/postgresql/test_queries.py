@@ -1,12 +1,13 @@
 """Queries over user tables give the answers of a real PostgreSQL."""
 
+from contextlib import ExitStack
 from pathlib import Path
 
 import psycopg
 import pytest
 
-from aurora_mysql.postgresql.translate.context import MIRROR_ONLY_VARIABLE
-from tests.postgresql.fuzz.comparison import FAILURES, Case, Verdict, describe, judge, observe
+from aurora_mysql.postgresql.translate.context import DUCKDB_ONLY_VARIABLE, MIRROR_ONLY_VARIABLE
+from tests.postgresql.fuzz.comparison import FAILURES, Case, Verdict, describe, judge, observe, observe_warm
 from tests.postgresql.fuzz.data import create_tables
 from tests.postgresql.fuzz.rounds import run_round
 from tests.support.exhaustive import mark_seeds
@@ -20,18 +21,31 @@ AGREEMENTS = (Verdict.SAME, Verdict.SAME_ERROR)
 
 
 @pytest.fixture(scope="module")
-def servers(endpoint, reference):
+def duckdb_endpoint(programs, tmp_path_factory):
+    with pytest.MonkeyPatch.context() as patch, ExitStack() as cleanup:
+        patch.setenv(DUCKDB_ONLY_VARIABLE, "1")
+        server = cleanup.enter_context(run_endpoint(tmp_path_factory.mktemp("duckdb")))
+        patch.undo()
+        yield server
+
+
+@pytest.fixture(scope="module", params=["endpoint", "duckdb_endpoint"])
+def servers(request, reference):
+    endpoint = request.getfixturevalue(request.param)
     database = endpoint.create_database()
     with endpoint.connect(database) as pg, reference.connect(reference.create_database()) as oracle:
         with endpoint.connect_mysql(database) as mysql:
-            create_tables(mysql, oracle, seed=1)
+            create_tables(mysql, pg, oracle, seed=1)
         pg.execute("SET statement_timeout = '20s'")
         oracle.execute("SET jit = off")
+        pg.is_warm = request.param == "endpoint"
         yield pg, oracle
 
 
 def assert_same(servers, cases, expected=Verdict.SAME):
-    results = [(case, *(observe(server, case) for server in servers)) for case in cases]
+    pg, oracle = servers
+    answers = [(case, observe(oracle, case)) for case in cases]
+    results = [(case, observe_warm(pg, case, one) if pg.is_warm else observe(pg, case), one) for case, one in answers]
     differences = [describe(*result)[-900:] for result in results if judge(*result[1:]) != expected]
     assert not differences, "\n".join(differences)
 
@@ -83,18 +97,24 @@ def test_refusals_have_a_hint(servers, sql):
     assert raised.value.diag.message_hint
 
 
-def check_round(endpoint, reference, seed):
-    results = list(run_round(endpoint, reference, seed, 70))
+def check_round(endpoint, reference, seed, *, is_warm=False):
+    results = list(run_round(endpoint, reference, seed, 70, is_warm=is_warm))
     assert not [description for verdict, description in results if verdict in FAILURES]
     assert sum(verdict in AGREEMENTS for verdict, _ in results) >= 0.9 * len(results)
 
 
 @pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0, 1)))
 def test_random_statements(endpoint, reference, seed):
-    check_round(endpoint, reference, seed)
+    check_round(endpoint, reference, seed, is_warm=True)
+
+
+@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(1,)))
+def test_random_statements_in_duckdb(duckdb_endpoint, reference, seed):
+    check_round(duckdb_endpoint, reference, seed)
 
 
 def test_random_statements_without_native_functions(reference, tmp_path, monkeypatch):
+    monkeypatch.setenv(DUCKDB_ONLY_VARIABLE, "1")
     monkeypatch.setenv(MIRROR_ONLY_VARIABLE, "1")
     with run_endpoint(tmp_path) as endpoint:
         check_round(endpoint, reference, 0)

@@ -8,6 +8,7 @@ import pytest
 from psycopg import errors
 
 from tests.support.cluster import wait_for
+from tests.support.postgresql import WARM_EXECUTIONS
 
 SECTIONS = [section.splitlines() for section in Path(__file__).with_name("writes.sql").read_text().split("\n\n")]
 VALUES = {
@@ -59,6 +60,16 @@ def run_mysql(mysql, *statements):
 @pytest.mark.parametrize("lines", SECTIONS, ids=lambda lines: lines[0][3:])
 def test_statements_match_postgresql(pg, oracle, lines):
     for sql in lines[1:]:
+        assert observe(pg, sql) == observe(oracle, sql), sql
+
+
+@pytest.mark.parametrize("lines", SECTIONS, ids=lambda lines: lines[0][3:])
+def test_warm_statements_match_postgresql(pg, oracle, lines):
+    for sql in lines[1:]:
+        is_idle = oracle.info.transaction_status == psycopg.pq.TransactionStatus.IDLE
+        for _ in range(WARM_EXECUTIONS - 1 if is_idle and sql.startswith(("INSERT", "UPDATE", "DELETE")) else 0):
+            with pg.transaction(force_rollback=True), oracle.transaction(force_rollback=True):
+                assert observe(pg, sql) == observe(oracle, sql), sql
         assert observe(pg, sql) == observe(oracle, sql), sql
 
 
@@ -128,7 +139,7 @@ def test_mysql_triggers_collations_and_generated_columns(pg, mysql):
         "INSERT INTO t VALUES ('ANN') ON CONFLICT DO NOTHING": "0A000",
         "UPDATE t SET twice = 1": "428C9",
         "UPDATE t SET n = 1 RETURNING (SELECT max(n) FROM t)": "0A000",
-        "SELECT flag FROM t WHERE name = 'Ann'": "0A000",
+        "SELECT flag FROM t WHERE name = 'Ann'": "22003",
         "DELETE FROM t": "P0001",
         "BEGIN ISOLATION LEVEL SERIALIZABLE; DELETE FROM t": "0A000",
     }.items():

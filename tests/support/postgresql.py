@@ -14,6 +14,8 @@ from aurora_mysql.util.postgresql_programs import choose_account, find_postgresq
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 
 ENDPOINT_CONFIG = "[endpoints]\npostgresql_port = 0\nrouting = false\n"
+#: The core can run a statement from this execution on.
+WARM_EXECUTIONS = 3
 _database_numbers = itertools.count(1)
 
 

@@ -259,7 +259,7 @@ class Transaction:
             raise
         lsn = 0
         if changes:
-            lsn = await log.commit(log.annotate(commit, ctx), self.discard)
+            lsn = await log.commit(log.annotate(commit, ctx), self.end_commit)
         else:
             self._log_counters()
             self.discard()
@@ -295,6 +295,11 @@ class Transaction:
         if self.active:
             self.discard()
         return True
+
+    def end_commit(self) -> None:
+        """Run :meth:`discard` once the commit is decided."""
+        self.handle.publish_key_changes()
+        self.discard()
 
     def discard(self) -> None:
         """Release the locks, rows and snapshots, whether or not the transaction is frozen."""

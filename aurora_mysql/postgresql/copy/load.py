@@ -12,12 +12,13 @@ from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.postgresql import messages, types
+from aurora_mysql.postgresql.bind.value_types import ValueType, find_type, make_codec
 from aurora_mysql.postgresql.copy.formats import BinaryReader, LineReader, encode_response
 from aurora_mysql.postgresql.copy.syntax import Copy
 from aurora_mysql.postgresql.errors import PgError, protocol_violation
+from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
-from aurora_mysql.postgresql.rows import wire
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Outcome, Session
 from aurora_mysql.postgresql.write.execution import check_write, run_write
@@ -78,7 +79,7 @@ class LoadPlan:
     async def _convert(self, session: Session, codec: ColumnCodec, values: Parameters) -> Sequence[Any]:
         if self._copy.format != "binary" and await asyncio.to_thread(_are_plain, codec, values):
             return values
-        converted, unusual = await asyncio.to_thread(_convert_usual, codec, values)
+        converted, unusual = await asyncio.to_thread(_convert_usual, codec, self._scope.builtins, values)
         type_oid, typmod = codec.attribute.type_oid, codec.attribute.typmod
         type_oid, typmod = (codec.attribute.domain_oid, -1) if codec.attribute.domain_oid else (type_oid, typmod)
         if unusual:
@@ -117,7 +118,7 @@ def _are_plain(codec: ColumnCodec, values: Sequence[Any]) -> bool:
     texts = [value for value in values if value is not None]
     if not codec.accepts_text:
         return False
-    if type_oid in wire.TEXT_TYPES:
+    if type_oid in (types.TEXT, types.VARCHAR, types.BPCHAR):
         length = types.decode_length(typmod)
         return length is None or max(map(len, texts), default=0) <= length
     limits = types.decode_precision(typmod) if type_oid == types.NUMERIC else None
@@ -126,19 +127,37 @@ def _are_plain(codec: ColumnCodec, values: Sequence[Any]) -> bool:
     return precision > scale and all(map(re.compile(form).fullmatch, texts))
 
 
-def _convert_usual(codec: ColumnCodec, values: Parameters) -> tuple[dict[Any, Any], Parameters]:
+def _convert_usual(codec: ColumnCodec, builtins: Builtins, values: Parameters) -> tuple[dict[Any, Any], Parameters]:
     """Return the engine's inputs for the distinct values, and the values that the mirror must read."""
-    type_oid, typmod = codec.attribute.type_oid, codec.attribute.typmod
-    if codec.attribute.domain_oid:
+    own = find_type(builtins, codec.attribute.type_oid, codec.attribute.typmod)
+    if codec.attribute.domain_oid or own.family in ("opaque", "enum"):
         return {}, list(dict.fromkeys(values))
-    converted, unusual = {}, []
+    reader = make_codec([own.describe_parameter()], [own.describe(is_printed=False)])
+    converted: dict[Any, str | None] = {None: None}
+    unusual = []
     for value in dict.fromkeys(values):
-        try:
-            text = wire.read_value(type_oid, value)
-            converted[value] = None if text is None else wire.apply_modifier(type_oid, typmod, text)
-        except wire.UnusualValueError:
+        row = None if value is None else reader.decode([value])
+        texts = row and reader.format(row)
+        if texts and (text := _apply_modifier(own, str(texts[0]))) is not None:
+            converted[value] = text
+        elif value is not None:
             unusual.append(value)
     return dict(zip(converted, _parse_all(codec, list(converted.values())), strict=True)), unusual
+
+
+def _apply_modifier(own: ValueType, text: str) -> str | None:
+    """Fit a text to its column's length as an assignment does. Return None if the mirror must round the value."""
+    if own.family in ("text", "char") and (length := types.decode_length(own.typmod)) is not None:
+        if text[length:].strip(" "):
+            name = "character" if own.family == "char" else "character varying"
+            raise PgError("22001", f"value too long for type {name}({length})")
+        return text[:length]
+    whole, _, fraction = text.removesuffix("+00").partition(".")
+    if own.family == "numeric" and (digits := types.decode_precision(own.typmod)):
+        precision, scale = digits
+        fits = len(fraction) <= scale and len(whole.lstrip("-0")) <= precision - scale
+        return f"{whole}.{fraction.ljust(scale, '0')}".removesuffix(".") if fits else None
+    return text if own.typmod < 0 or len(fraction) <= own.typmod else None
 
 
 def _parse_all(codec: ColumnCodec, texts: list[str | None]) -> list[Any]:

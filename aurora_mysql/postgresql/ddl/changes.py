@@ -177,7 +177,7 @@ class TableChange:
     def _add_column(self, new: PgColumn, stored: ColumnType) -> Column:
         column = Column(new.name, stored, new.is_nullable, comment=new.comment)
         if new.is_generated or new.identity:
-            return _declare(replace(column, auto_increment=bool(new.identity)), new, "")
+            return _declare(_set_identity(column, new), new, "")
         column, computed = convert_default(column, new)
         if (computed and column.default is None) or new.base_name not in (new.type_name, "enum"):
             error = unsupported("filling a new column of this kind", "Add it without a default, and use UPDATE.")
@@ -193,7 +193,7 @@ class TableChange:
     def _alter_column(self, old: PgColumn, new: PgColumn, stored: ColumnType) -> Column:
         original = self._original_columns[old.number]
         name = original.name if new.name == old.name else new.name
-        column = replace(original, name=name, type=stored, nullable=new.is_nullable, auto_increment=bool(new.identity))
+        column = _set_identity(replace(original, name=name, type=stored, nullable=new.is_nullable), new)
         if new.comment != old.comment:
             column = replace(column, comment=new.comment)
         if old.is_nullable and not new.is_nullable:
@@ -354,10 +354,18 @@ class TableChange:
         return ForeignKey(name, columns, parent.database, parent.name, referenced, on_delete, on_update, new.deferral)
 
 
+def _set_identity(column: Column, described: PgColumn) -> Column:
+    if column.auto_increment == (is_identity := bool(described.identity)):
+        return column
+    declared = replace(column.postgresql or PostgresqlColumn(), has_sequence=is_identity)
+    return replace(column, auto_increment=is_identity, postgresql=declared)
+
+
 def _declare(column: Column, described: PgColumn, default: str) -> Column:
     """Return `column` with the type and the computed `default` that its MySQL definition doesn't show."""
     is_shown = described.type_name == map_type(column.type)
-    declared = PostgresqlColumn(*(("", "") if is_shown else (described.type_name, described.base_name)), default)
+    names = ("", "") if is_shown else (described.type_name, described.base_name)
+    declared = PostgresqlColumn(*names, default, column.postgresql is not None and column.postgresql.has_sequence)
     return replace(column, postgresql=None if declared == PostgresqlColumn() else declared)
 
 

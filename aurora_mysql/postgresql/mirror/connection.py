@@ -9,7 +9,7 @@ import select
 import socket
 import struct
 import threading
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -30,7 +30,6 @@ _ROLE_SWITCH_ERROR = re.compile(
 _LOCK_RETRY_S = 0.001
 _MAX_UNANSWERED = 32
 _MAX_CANCELLERS = 8
-_BEGIN = messages.encode_query("BEGIN")
 _SAVEPOINT = messages.encode_query("SAVEPOINT request")
 _REFUSE_TABLES = messages.encode_query("SELECT pg_catalog.mirror_refuse_tables()")
 _RELEASE = messages.encode_query("RELEASE request")
@@ -87,6 +86,8 @@ class MirrorConnection:
         #: Set while guarded requests may call users' functions, which must not use tables.
         self.checks_functions = False
         self.on_call: Handler = refuse_call
+        #: Returns the statements with which a guarded connection catches up with its session's transaction.
+        self.write_begin: Callable[[], str] = lambda: "BEGIN"
         self._loop = asyncio.get_running_loop()
         self._replies: ReplyFile | None = None
         #: The settings that PostgreSQL reports by itself, such as TimeZone and server_version.
@@ -253,7 +254,7 @@ class MirrorConnection:
         self._may_hold_locks = True
         if not self.in_transaction:
             self.in_transaction = True
-            self._queue(_BEGIN)
+            self._queue(messages.encode_query(self.write_begin()))
         self._queue(_PRINT_TREES if is_analysis else _SAVEPOINT)
         response = yield from self._exchange(request + messages.SYNC)
         if self.checks_functions and not is_analysis and response.error is None:

@@ -101,6 +101,8 @@ BEGIN
             proname IN ('pg_stat_get_activity', 'acldefault') AS is_filter
         FROM pg_proc, LATERAL (VALUES
             ('current_database', 'name FROM mirror_databases WHERE is_current'),
+            ('now', $b$coalesce(nullif(current_setting('endpoint.now', true), '')::timestamptz, mirror_now())$b$),
+            ('transaction_timestamp', 'now()'),
             ('pg_is_in_recovery', $b$mirror_fact('instance', 'is_reader') = 1$b$),
             ('pg_get_userbyid', $b$coalesce((SELECT rolname FROM pg_roles WHERE oid = $1), 'unknown (OID=' || $1 || ')')$b$),
             ('acldefault', 'mirror_acldefault($1, oid) FROM pg_roles WHERE oid = $2'),
@@ -115,7 +117,7 @@ BEGIN
             ('pg_get_serial_sequence', 'pg_catalog.mirror_pg_get_serial_sequence(pg_catalog.mirror_strip_database($1), $2)'),
             ('has_database_privilege', format(
                 $b$can_connect AND $%s ~* 'connect\s*(,|$)' FROM mirror_find_database($%s)$b$, pronargs, pronargs - 1))
-        ) AS replacement (name, body) WHERE proname = name
+        ) AS replacement (name, body) WHERE proname = name ORDER BY name
     LOOP
         EXECUTE format('ALTER FUNCTION %s(%s) RENAME TO mirror_%1$s', original.proname, original.arguments);
         EXECUTE format(

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 
 from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.schema import Relation
-from aurora_mysql.postgresql.statement import Session, Statement
+from aurora_mysql.postgresql.statement import Needs, Session, Statement
 from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.sql.access.privileges import check_required
-from aurora_mysql.sql.context.required_privileges import STARRED, ContextPrivileges, RequiredPrivileges
+from aurora_mysql.sql.context.required_privileges import STARRED, RequiredPrivileges
 
 #: Each privilege has a bit in `requiredPerms`, and a field with its columns.
 _PRIVILEGES = (
@@ -24,14 +23,6 @@ _PRIVILEGES = (
 #: Sets of columns add this to attribute numbers, because those of system columns are negative.
 _ATTRIBUTE_OFFSET = 7
 _STAR = re.compile(rb'(?:(?:(?:"[^"]*")+|[\w$\x80-\xff]+)\s*\.\s*)*\*')
-
-
-@dataclass(slots=True)
-class Needs:
-    """The privileges that a plan requires, and the account and catalog for which they were last found to be granted."""
-
-    contexts: Sequence[ContextPrivileges]
-    allowed_for: object = None
 
 
 def collect_privileges(statement: Statement) -> Needs:

@@ -13,13 +13,12 @@ from aurora_mysql.errors import StalePlanError
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.schema import Relation
 from aurora_mysql.postgresql.query.privileges import (
-    Needs,
     check_privileges,
     find_accesses,
     get_source_name,
     list_columns,
 )
-from aurora_mysql.postgresql.statement import Session, Statement
+from aurora_mysql.postgresql.statement import Needs, Session, Statement
 from aurora_mysql.sql.bind.output import SelectSql
 from aurora_mysql.sql.bind.select import translate_select
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges

@@ -1,30 +1,21 @@
-"""The time of a transaction. It comes from the mirror, so that every use of now() gives the same value."""
+"""The transaction's time as the text of a column's default."""
 
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Mapping
-from weakref import WeakKeyDictionary
 
-from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql import types
-from aurora_mysql.postgresql.rows.wire import format_timestamp
+from aurora_mysql.postgresql.bind.value_types import find_zone
+from aurora_mysql.postgresql.rows.storage import format_timestamp
 from aurora_mysql.postgresql.statement import Session
 
-_TIMES: WeakKeyDictionary[Transaction, tuple[object, dict[int, str]]] = WeakKeyDictionary()
 
-
-async def read_clock(session: Session) -> Mapping[int, str]:
-    """Return the text of now() as a timestamptz, a timestamp and a date, by type."""
-    tx, source = session.ctx.transaction, (session.settings["TimeZone"], session.database.name)
-    assert tx is not None
-    known_source, times = _TIMES.get(tx, (None, {}))
-    if known_source != source:
-        # The query cannot fail, so it needs no savepoint in an open transaction.
-        ask = session.mirror.run_script if session.mirror.in_transaction else session.mirror.query
-        ((text,),) = (await ask("SELECT CURRENT_TIMESTAMP")).decode_rows()
-        now = dt.datetime.fromisoformat(str(text))
-        local = format_timestamp(now.replace(tzinfo=None))
-        times = {types.TIMESTAMPTZ: format_timestamp(now), types.TIMESTAMP: local, types.DATE: str(now.date())}
-        _TIMES[tx] = source, times
-    return times
+async def format_now(session: Session, type_oid: int) -> str:
+    """Return now() as a timestamptz, a timestamp or a date."""
+    if type_oid == types.TIMESTAMPTZ:
+        return format_timestamp(session.now) + "+00"
+    if (zone := find_zone(session.settings["TimeZone"])) is not None:
+        local = format_timestamp(session.now.replace(tzinfo=dt.UTC).astimezone(zone).replace(tzinfo=None))
+    else:
+        local = str((await session.mirror.query("SELECT pg_catalog.now()::pg_catalog.timestamp")).decode_rows()[0][0])
+    return local if type_oid == types.TIMESTAMP else local.partition(" ")[0]

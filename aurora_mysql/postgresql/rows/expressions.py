@@ -1,34 +1,39 @@
-"""Evaluate expressions over rows: in Python if they and their values are usual, otherwise in the mirror."""
+"""Evaluate expressions over rows: in the row executor if they and their values are usual, otherwise in the mirror."""
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core._native import PostgresqlCodec
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.postgresql.bind.queries import start_binding
+from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, find_zone, make_codec
 from aurora_mysql.postgresql.errors import unsupported
-from aurora_mysql.postgresql.messages import encode_row
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.evaluator import Evaluator
-from aurora_mysql.postgresql.rows.clock import read_clock
-from aurora_mysql.postgresql.rows.compiler import Arguments, Compiler, Compute, Readers
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
-from aurora_mysql.postgresql.rows.wire import UnusualValueError, get_encoder
 from aurora_mysql.postgresql.statement import RowBatch, Session, Statement
-from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.bound_tree.query_tree import Select
+from aurora_mysql.sql.bound_tree.tree import Parameter, RestartInDuckDB, Run
+from aurora_mysql.sql.lower_rows.attempt import Attempt
+from aurora_mysql.sql.lower_rows.program import NeedsDuckDB, RowProgram
 
 _In = TypeVar("_In")
 _Out = TypeVar("_Out")
 Texts = list[str | None]
+#: The functions that read the texts of columns from a row, by range table index and attribute number.
+Readers = Mapping[tuple[int, int], Callable[[Row], str | None]]
 
 #: A longer statement is planned, and longer values are converted, on a worker thread.
 MAX_INLINE_CHARS = 20_000
-_MAX_INLINE_EXPRESSIONS = 1_000
+#: Longer lists of expressions become several programs.
+_EXPRESSIONS_PER_PROGRAM = 500
 
 
 async def map_rows(session: Session, function: Callable[[_In], _Out], rows: Sequence[_In]) -> list[_Out]:
@@ -46,10 +51,10 @@ async def map_rows(session: Session, function: Callable[[_In], _Out], rows: Sequ
 class Scope:
     """A statement, and the table at `index` of its range table, whose stored rows its expressions read."""
 
-    def __init__(self, statement: Statement, builtins: Builtins, index: int) -> None:
+    def __init__(self, statement: Statement, builtins: Builtins, time_zone: str, index: int) -> None:
         assert statement.tree is not None
         self.statement, self.tree, self.builtins, self.index = statement, statement.tree, builtins, index
-        self.source = statement.source
+        self.time_zone = time_zone
         relation = statement.schema.relations.get(self.tree["rtable"][index - 1]["relid"])
         if relation is None or not isinstance(relation.source, Table):
             raise unsupported("writing to a view or a system catalog", "Write to a table.")
@@ -72,30 +77,69 @@ def _read_column(codec: ColumnCodec, position: int, row: Row) -> str | None:
     return codec.format(row[position])
 
 
-class Expressions:
-    """A list of expressions. `readers` and `other_readers` give their columns; only the mirror takes the latter's."""
+class _Part(NamedTuple):
+    """A program for some expressions. `parameters` reads the client's values, and `row` other inputs and results."""
 
-    def __init__(
-        self, scope: Scope, nodes: Sequence[Node], readers: Readers | None = None, other_readers: Readers | None = None
-    ) -> None:
+    program: RowProgram
+    parameters: PostgresqlCodec
+    row: PostgresqlCodec
+    readers: Sequence[Callable[[Row], str | None]]
+    #: False if only the mirror can print one of the results for a client.
+    can_encode: bool
+
+
+def _compile(scope: Scope, nodes: Sequence[Node], readers: Readers) -> _Part:
+    level = start_binding(scope.statement, scope.builtins, find_zone(scope.time_zone))
+    binding, inputs = level.binding, dict[tuple[int, int], Bound]()
+    for node in walk(nodes):
+        if node["node"] in ("SUBLINK", "AGGREF"):
+            raise NeedsDuckDB
+        if node["node"] == "VAR" and (key := (node["varno"], node["varattno"])) not in inputs:
+            if key not in readers:
+                raise NeedsDuckDB
+            own = binding.find_type(node["vartype"], node["vartypmod"])
+            inputs[key] = Bound(Parameter(own.sql_type, index=binding.first_input + len(inputs)), own)
+            level.columns[key[0]] = partial(lambda index, number: inputs[index, number], key[0])
+    items = level.bind_all(nodes)
+    program = binding.compile(Select(items=tuple(item.expr for item in items)), len(inputs))
+    types = [{"one": one.type.describe(is_printed=False)} for one in inputs.values()]
+    row = make_codec(types, [item.type.describe() for item in items], binding.zone)
+    parameters = make_codec(binding.parameters, zone=binding.zone)
+    return _Part(program, parameters, row, [readers[key] for key in inputs], all(map(_is_printable, items)))
+
+
+def _is_printable(item: Bound) -> bool:
+    try:
+        return bool(item.type.describe_result())
+    except NoOpcode:
+        return False
+
+
+class Expressions:
+    """A list of expressions. `readers` give the columns that are not those of the scope's table."""
+
+    def __init__(self, scope: Scope, nodes: Sequence[Node], readers: Readers | None = None) -> None:
         self._statement, self._nodes = scope.statement, nodes
-        self._readers = {**scope.readers, **(readers or {}), **(other_readers or {})}
-        compiler = Compiler(scope.builtins, scope.source, {**scope.readers, **(readers or {})})
+        self._readers = {**scope.readers, **(readers or {})}
+        groups = (nodes[at : at + _EXPRESSIONS_PER_PROGRAM] for at in range(0, len(nodes), _EXPRESSIONS_PER_PROGRAM))
         try:
-            self._functions: list[Compute] | None = [compiler.compile(node) for node in nodes]
-        except UnusualValueError:
-            self._functions = None
-        self._uses_clock = compiler.uses_clock
+            self._parts: list[_Part] | None = [_compile(scope, group, self._readers) for group in groups]
+        except (NeedsDuckDB, RecursionError):
+            self._parts = None
 
     @cached_property
     def _evaluator(self) -> Evaluator:
         return Evaluator(self._statement, self._nodes)
 
     async def evaluate(self, session: Session, params: Parameters, rows: Sequence[Row]) -> list[Texts]:
+        results: list[Texts] = [[] for _ in rows]
         try:
-            return await self._compute(session, params, rows)
-        except UnusualValueError:
+            await self._compute(
+                session, params, rows, lambda part, at, row: results[at].extend(_require(part.row.format(row)))
+            )
+        except RestartInDuckDB:
             return await self._evaluator.evaluate(session, params, await self._read_inputs(session, rows))
+        return results
 
     async def filter(self, session: Session, params: Parameters, rows: Sequence[Row]) -> list[Row]:
         """Return the rows for which the only expression is true, or all rows if there is none."""
@@ -108,35 +152,37 @@ class Expressions:
         self, session: Session, params: Parameters, rows: Sequence[Row], formats: Sequence[int]
     ) -> RowBatch:
         """Return the messages for expressions that are the statement's result columns."""
-
-        def encode_texts(texts: Texts) -> bytes:
-            return encode_row([None if text is None else encoders[at](text) for at, text in enumerate(texts)])
-
-        zone, fields = session.settings["TimeZone"], self._statement.fields or ()
+        data: list[bytes] = []
         try:
-            encoders = [get_encoder(field.type_oid, formats[at], zone) for at, field in enumerate(fields)]
-            data = await map_rows(session, encode_texts, await self._compute(session, params, rows))
-        except UnusualValueError:
+            _require(self._parts if self._parts and len(self._parts) == 1 and self._parts[0].can_encode else None)
+            await self._compute(
+                session, params, rows, lambda part, _, row: data.append(_require(part.row.encode([row], formats)))
+            )
+        except RestartInDuckDB:
             return await self._evaluator.encode(session, params, await self._read_inputs(session, rows), formats)
         return RowBatch(b"".join(data), len(rows))
 
-    async def _compute(self, session: Session, params: Parameters, rows: Sequence[Row]) -> list[Texts]:
-        functions = self._functions
-        if functions is None:
-            raise UnusualValueError
-        args = Arguments(params, await read_clock(session) if self._uses_clock else {}, {})
-        if len(rows) == 1 and len(functions) <= _MAX_INLINE_EXPRESSIONS:
-            return [[function(rows[0], args) for function in functions]]
-
-        def compute(row: Row) -> Texts:
-            return [function(row, args) for function in functions]
-
-        if len(functions) > _MAX_INLINE_EXPRESSIONS:
-            return [await asyncio.to_thread(compute, row) for row in rows]
-        return await map_rows(session, compute, rows)
+    async def _compute(
+        self, session: Session, params: Parameters, rows: Sequence[Row], take: Callable[[_Part, int, Row], None]
+    ) -> None:
+        """Pass each part's results for each row to `take`. Raises RestartInDuckDB if the mirror must compute them."""
+        run, time_slice = Run(session.ctx, None, ()), TimeSlice(session.ctx)
+        for part in _require(self._parts):
+            values = *_require(part.parameters.decode(params)), session.now
+            for at, row in enumerate(rows):
+                if time_slice.is_over():
+                    await time_slice.yield_now()
+                inputs = _require(part.row.decode([read(row) for read in part.readers]))
+                take(part, at, Attempt(part.program, run, values + inputs).finish_now().rows[0])
 
     async def _read_inputs(self, session: Session, rows: Sequence[Row]) -> list[Texts]:
         if not self._readers.keys() >= set(self._evaluator.inputs):
             raise unsupported("a whole-row value or a system column", "Name the table's columns.")
         readers = [self._readers[column] for column in self._evaluator.inputs]
         return await map_rows(session, lambda row: [read(row) for read in readers], rows)
+
+
+def _require(result: _Out | None) -> _Out:
+    if result is None:
+        raise RestartInDuckDB
+    return result

@@ -8,9 +8,9 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
 
 from aurora_mysql.postgresql import types
-from aurora_mysql.postgresql.messages import HEADER, TEXT, Field, encode_row
-from aurora_mysql.postgresql.mirror.builtins import load_builtins
-from aurora_mysql.postgresql.rows import wire
+from aurora_mysql.postgresql.bind.value_types import NoOpcode, find_type, find_zone, make_codec
+from aurora_mysql.postgresql.messages import HEADER, Field
+from aurora_mysql.postgresql.mirror.builtins import Builtins, load_builtins
 from aurora_mysql.postgresql.rows.expressions import map_rows
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session
 from aurora_mysql.util.closing_stream import close
@@ -68,21 +68,34 @@ def decode_texts(batch: RowBatch) -> list[list[str | None]]:
     return [[None if value is None else value.decode() for value in row] for row in rows]
 
 
+async def _try_encode(
+    session: Session,
+    builtins: Builtins,
+    fields: Sequence[Field],
+    rows: Sequence[Sequence[str | None]],
+    formats: Sequence[int],
+) -> list[bytes] | None:
+    try:
+        outputs = [find_type(builtins, field.type_oid, field.typmod).describe_result() for field in fields]
+    except NoOpcode:
+        return None
+    codec = make_codec([{"one": one} for one in outputs], outputs, find_zone(session.settings["TimeZone"]))
+
+    def encode(texts: Sequence[str | None]) -> bytes:
+        values = codec.decode(texts)
+        return (values is not None and codec.encode([values], formats)) or b""
+
+    messages = await map_rows(session, encode, rows)
+    return messages if all(messages) else None
+
+
 async def encode_texts(
     session: Session, fields: Sequence[Field], rows: Sequence[Sequence[str | None]], formats: Sequence[int]
 ) -> RowBatch:
     """Return the messages for rows of PostgreSQL's texts, in which a timestamptz may have any time zone."""
-    zone = session.settings["TimeZone"]
-
-    def encode_value(field: Field, format_code: int, text: str | None) -> bytes | None:
-        if text is None or (format_code == TEXT and field.type_oid not in (types.TIMESTAMPTZ, *types.FLOATS)):
-            return None if text is None else text.encode()
-        return wire.get_encoder(field.type_oid, format_code, zone)(str(wire.read_value(field.type_oid, text)))
-
-    try:
-        data = await map_rows(session, lambda row: encode_row(list(map(encode_value, fields, formats, row))), rows)
-    except wire.UnusualValueError:
-        builtins = await load_builtins(session.mirror, (await session.database.refresh(session.ctx)).added)
+    builtins = await load_builtins(session.mirror, (await session.database.refresh(session.ctx)).added)
+    data = await _try_encode(session, builtins, fields, rows, formats)
+    if data is None:
         items = ", ".join(f"(r->>{at})::{builtins.get_type(field.type_oid).sql}" for at, field in enumerate(fields))
         sql, data = f"SELECT {items} FROM pg_catalog.jsonb_array_elements($1) r", []
         for start in range(0, len(rows), _GROUP_ROWS):

@@ -17,7 +17,6 @@ from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.schema import Attribute
-from aurora_mysql.postgresql.rows.wire import format_timestamp
 
 _MAX_TIMESTAMP_S = 2**31
 _JSON_TOKEN = re.compile(r'"(?>(?:[^"\\]++|\\.)*)"|-?\d[-+.\deE]*')
@@ -98,6 +97,10 @@ def _format_boolean(value: int) -> str:
     if value not in (0, 1):
         raise ValueError("a boolean other than 0 and 1")
     return "t" if value else "f"
+
+
+def format_timestamp(value: dt.datetime) -> str:
+    return str(value).rstrip("0") if value.microsecond else str(value)
 
 
 def _format_date(value: Any) -> str:

@@ -7,8 +7,9 @@ import logging
 import socket
 import ssl
 from collections.abc import Callable
-from typing import cast
+from typing import Any, cast
 
+from aurora_mysql.core._native import TlsSession
 from aurora_mysql.postgresql.errors import PgError, protocol_violation
 from aurora_mysql.postgresql.messages import HEADER
 from aurora_mysql.session.mysql.auth import MAX_CLEAR_PASSWORD_BYTES
@@ -36,6 +37,7 @@ class Channel(asyncio.Protocol):
         #: The times at which the current wait for the client's data, or for the client to read, began.
         self.read_since_s: float | None = None
         self.paused_since_s: float | None = None
+        self._earlier_idle_s = 0.0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
@@ -111,6 +113,37 @@ class Channel(asyncio.Protocol):
     def peek(self) -> bytes:
         return bytes(self._input[:1])
 
+    async def wait_for_input(self) -> None:
+        if not self._input:
+            await self._fill(1)
+
+    def peek_all(self, max_bytes: int) -> bytes:
+        """Return the unread data, or nothing if there is too much."""
+        return bytes(self._input) if len(self._input) <= max_bytes else b""
+
+    def find_lendable_socket(self) -> tuple[Any, TlsSession | None] | None:
+        """Return the socket and its TLS state, unless the connection has unsent data or needs Python."""
+        transport, tls = self.transport, self.tls
+        if self.is_closed or self._output or transport.is_closing() or transport.get_write_buffer_size():
+            return None
+        if (tls is not None and tls.native is None) or (own := transport.get_extra_info("socket")) is None:
+            return None
+        return own, None if tls is None else tls.native
+
+    def pause_for_lending(self) -> None:
+        """Stop reading. The core has taken the unread data."""
+        self._input.clear()
+        self.transport.pause_reading()
+
+    def resume_after_lending(self, unread: bytes, unsent: bytes, idle_s: float, *, is_broken: bool) -> None:
+        """Take over the core's buffers. The client has been idle for `idle_s`."""
+        self._input[:0], self._earlier_idle_s = unread, 0.0 if unread else idle_s
+        if is_broken:
+            self.transport.abort()
+        elif not self.transport.is_closing():
+            self.transport.resume_reading()
+            self.transport.write(unsent)
+
     def send_now(self, message: bytes) -> None:
         """Write a message to an idle client."""
         self.send(message)
@@ -141,7 +174,8 @@ class Channel(asyncio.Protocol):
         return size
 
     async def _fill(self, size: int) -> None:
-        self._wanted_bytes, self.read_since_s = size, self._server.loop.time()
+        self._wanted_bytes, self.read_since_s = size, self._server.loop.time() - self._earlier_idle_s
+        self._earlier_idle_s = 0.0
         if not self.transport.is_closing():
             self.transport.resume_reading()
         while len(self._input) < size:

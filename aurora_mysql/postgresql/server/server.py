@@ -21,6 +21,7 @@ from aurora_mysql.postgresql.server.mirror_keeper import MirrorKeeper
 from aurora_mysql.postgresql.server.startup import CancelRequest, LoginRequest, read_request
 from aurora_mysql.postgresql.session.cache import StatementCache
 from aurora_mysql.postgresql.session.functions import answer_call
+from aurora_mysql.postgresql.session.native_statements import NativeCaches
 from aurora_mysql.postgresql.session.notifications import NotificationHub
 from aurora_mysql.postgresql.session.recording import convert_exception
 from aurora_mysql.postgresql.session.session import ClientSession
@@ -56,6 +57,8 @@ class PostgresqlServer:
         self._forward_cancel = forward_cancel
         self._mirror = MirrorKeeper(executor, in_memory=is_encrypted)
         self._cache, self._hub = StatementCache(), NotificationHub()
+        self._native_caches = NativeCaches(self._services)
+        executor.engine.native.core.keep_key_changes()
         self._tasks: set[asyncio.Task[None]] = set()
         #: The clients that have not logged in, oldest first.
         self._logins: dict[Channel, None] = {}
@@ -144,7 +147,7 @@ class PostgresqlServer:
                 raise
             events.report_login(ctx)
             cleanup.callback(events.report_disconnect, ctx)
-            await connection.serve(session)
+            await connection.serve(session, self._native_caches)
 
     def _check_limits(self, user: User, connection_id: int) -> None:
         if self._server.is_draining:

@@ -1,16 +1,14 @@
-"""Have the mirror analyse a statement, and replace literals by parameters so that one analysis serves many texts."""
+"""Have the mirror analyse a statement."""
 
 from __future__ import annotations
 
 import asyncio
 import re
 from collections.abc import Sequence
-from functools import lru_cache, partial
-from typing import NamedTuple
+from functools import partial
 
-from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import PgError, unsupported
-from aurora_mysql.postgresql.lexer import read_keyword, tokenize
+from aurora_mysql.postgresql.lexer import read_keyword
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Response
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
@@ -23,26 +21,21 @@ MAX_TREE_CHARS = 64 << 20
 _THREAD_THRESHOLD_CHARS = 16 << 10
 #: A tree and its plan take about this many bytes for each character of the printed tree.
 _BYTES_PER_CHAR = 8
-_MAX_TEMPLATE_CHARS = 2048
 #: Searching a longer text for relative times would stall the event loop.
 _MAX_CACHED_CHARS = 1 << 20
-_MAX_INT4_DIGITS = 9
 _SET_CONFIG_OID = 2078
 _SUBQUERY_KIND = 1
 #: regclass, regtype and regrole, and their arrays.
 _OBJECT_TYPE_OIDS = (2205, 2206, 4096, 2210, 2211, 4097)
-_SHORT_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE")
-_QUERY_KEYWORDS = (*_SHORT_KEYWORDS, "WITH", "VALUES", "TABLE", "(")
+_QUERY_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "VALUES", "TABLE", "(")
+#: ORMs number their savepoints, so these statements never repeat. No keyword has such a name.
+_SAVEPOINT_COMMAND = re.compile(
+    r"(?:(?:RELEASE |ROLLBACK TO )?SAVEPOINT|RELEASE|ROLLBACK TO) "
+    r'(?:"[\w-]{1,63}"|[a-z]\w*_[0-9]\w*|[a-z]{1,2}[0-9]+);?',
+    re.IGNORECASE | re.ASCII,
+)
 #: The analysis turns these words in a date or time literal into the current time.
 _RELATIVE_TIME = re.compile(r"\b(?:now|today|tomorrow|yesterday)\b(?!\()", re.IGNORECASE)
-_INTEGER = re.compile(rf"\b([0-9]{{1,{_MAX_INT4_DIGITS}}})\b")
-_PLAIN_STRING = re.compile(r"'[^']*(?:''[^']*)*'")
-
-
-class Template(NamedTuple):
-    sql: str
-    param_types: tuple[int, ...]
-    params: list[str]
 
 
 async def analyse(
@@ -52,6 +45,8 @@ async def analyse(
     sql = (
         await asyncio.to_thread(database.rewrite, sql) if len(sql) > _THREAD_THRESHOLD_CHARS else database.rewrite(sql)
     )
+    if _SAVEPOINT_COMMAND.fullmatch(sql) and not param_types:
+        return _build_entry(database, Statement(sql, read_keyword(sql), None, (), None, schema), len(sql))
     keyword, response = read_keyword(sql), await mirror.analyse(sql, param_types)
     statement = Statement(sql, keyword, None, response.param_types, response.fields, schema)
     size_chars = len(sql)
@@ -130,46 +125,3 @@ async def _expand_views(mirror: MirrorConnection, statement: Statement) -> int:
 
 def is_cacheable(sql: str) -> bool:
     return len(sql) <= _MAX_CACHED_CHARS and _RELATIVE_TIME.search(sql) is None
-
-
-def make_template(sql: str) -> Template | None:
-    """Return the template of a short statement. Texts that differ only in the digits of integers are tokenized once."""
-    if len(sql) > _MAX_TEMPLATE_CHARS:
-        return None
-    parts = _INTEGER.split(sql)
-    known = None if "'" in sql else _replace_zeros("0".join(parts[::2]))
-    if known is not None and len(known.params) == len(parts) // 2:
-        return Template(known.sql, known.param_types, parts[1::2])
-    return _replace_literals(sql) if len(parts) > 1 or "'" in sql else None
-
-
-@lru_cache(maxsize=1024)
-def _replace_zeros(sql: str) -> Template | None:
-    """Return the template of a text whose integers are 0, if `_INTEGER` finds exactly the tokenizer's numbers."""
-    numbers = [token.start for token in tokenize(sql) if token.kind == "number" and token.text.isdigit()]
-    return _replace_literals(sql) if numbers == [match.start() for match in _INTEGER.finditer(sql)] else None
-
-
-def _replace_literals(sql: str) -> Template | None:
-    """Replace the literals that get the same type as parameters: small integers and plain strings."""
-    if read_keyword(sql) not in _SHORT_KEYWORDS:
-        return None
-    parts, param_types, params, copied = [], [], [], 0
-    for kind, text, start in tokenize(sql):
-        if kind == "number" and text.isdigit() and len(text) <= _MAX_INT4_DIGITS:
-            param_types.append(types.INT4)
-            params.append(text)
-        elif kind == "string" and _PLAIN_STRING.fullmatch(text):
-            param_types.append(0)
-            params.append(text[1:-1].replace("''", "'"))
-        elif kind == "parameter":
-            return None
-        elif text.upper() in ("BY", "DISTINCT"):
-            break  # from here on, an integer may be the position of a column
-        else:
-            continue
-        parts += [sql[copied:start], f" ${len(params)} "]
-        copied = start + len(text)
-    if not params or "$" in sql[copied:]:
-        return None
-    return Template("".join(parts) + sql[copied:], tuple(param_types), params)

@@ -24,6 +24,7 @@ class CachedStatement:
     """An analysed statement.
 
     Attributes:
+        text, declared_types, settings_key: the parts of its key in the cache.
         table_oids: the engine's tables and views that it reads or writes.
         has_object_constants: the analysis has looked up a name in a string, as in 'name'::regclass.
         calls_functions: it may call a function that is not built in.
@@ -38,8 +39,12 @@ class CachedStatement:
     changes_settings: bool
     calls_functions: bool
     plan: Plan | None = None
-    #: None until the planner of short statements has been asked.
-    is_short: bool | None = None
+    #: For a statement without tables, whether the row executor has been tried.
+    is_planned: bool = False
+    text: str = ""
+    declared_types: tuple[int, ...] = ()
+    settings_key: str = ""
+    executions: int = 0
 
     @property
     def reads_tables(self) -> bool:
@@ -54,6 +59,9 @@ class StatementCache:
         self._entries: OrderedDict[CacheKey, CachedStatement] = OrderedDict()
         self._schemas: WeakKeyDictionary[MirrorDatabase, MirrorSchema] = WeakKeyDictionary()
         self._size_bytes = 0
+
+    def __contains__(self, key: CacheKey) -> bool:
+        return key in self._entries
 
     def get(self, key: CacheKey, schema: MirrorSchema) -> CachedStatement | None:
         """Return the statement for `schema`, which must be the newest one of its database."""

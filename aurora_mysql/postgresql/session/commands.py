@@ -173,17 +173,17 @@ async def _evaluate(session: SessionState, arguments: Sequence[str], type_oids: 
 async def _deallocate(command: _Command) -> Outcome:
     session, name = command.session, command.tokens[-1].name
     if command.words[-1] == "ALL":
-        session.prepared.clear()
+        session.unprepare(*session.prepared)
         return Outcome("DEALLOCATE ALL")
     session.get_prepared(name)
-    del session.prepared[name]
+    session.unprepare(name)
     return Outcome("DEALLOCATE")
 
 
 async def _discard(command: _Command) -> Outcome:
     if command.words[1] == "ALL":
         command.session.transaction.refuse_block("DISCARD ALL")
-        command.session.prepared.clear()
+        command.session.unprepare(*command.session.prepared)
         await command.session.transaction.change_settings("RESET ALL")
         await command.session.portals.close_all(-1)
         command.session.transaction.notifications.stop_listening()

@@ -90,6 +90,10 @@ class Notifications:
             if not self._hub.listeners[key]:
                 del self._hub.listeners[key]
 
+    @property
+    def has_messages(self) -> bool:
+        return bool(self._inbox)
+
     def take_messages(self) -> bytes:
         data = b"".join(self._inbox)
         self._inbox.clear()

@@ -42,6 +42,7 @@ class Portal:
     formats: Sequence[int]
     depth: int = 0
     is_held: bool = False
+    statement_name: str = ""
     tag: str | None = None
     stream: AsyncIterator[RowBatch] | None = None
     batches: deque[RowBatch] = field(default_factory=deque)
@@ -123,6 +124,15 @@ class Portals:
         for name in [name for name, portal in self._by_name.items() if not portal.is_held]:
             await self.close(name)
         await self.buffer_streams()
+
+    @property
+    def has_streams(self) -> bool:
+        return any(portal.stream is not None for portal in self._by_name.values())
+
+    def drop_unnamed(self) -> bool:
+        """Drop the unnamed portal, which must have no stream. Return whether there are other portals."""
+        self._by_name.pop("", None)
+        return bool(self._by_name)
 
     def find_fields(self, name: str) -> tuple[Field, ...] | None:
         return self._by_name[name].prepared.fields if name in self._by_name else None

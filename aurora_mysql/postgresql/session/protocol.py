@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError, protocol_violation, unsupported
 from aurora_mysql.postgresql.lexer import split_statements
 from aurora_mysql.postgresql.messages import BINARY, TEXT, Reader, encode
 from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.session.cache import CachedStatement
 from aurora_mysql.postgresql.session.portals import Portal
 from aurora_mysql.postgresql.session.recording import Recording, convert_exception
 from aurora_mysql.postgresql.session.session import ClientSession
@@ -29,6 +30,8 @@ class MessageHandler:
         self._skips_until_sync = False
         #: True if the client has sent nothing since the last ReadyForQuery.
         self.is_ready = False
+        #: Receives each statement that has run, and the name of its prepared statement if it has one.
+        self.on_executed: Callable[[CachedStatement, str | None], None] = lambda *_: None
 
     async def handle(self, kind: bytes, body: bytes) -> None:
         """Answer one message. Raises an error that ends the session."""
@@ -60,9 +63,16 @@ class MessageHandler:
             self._reported = parameters.copy()
         if not self._transaction.is_block:
             self._client.send(self._transaction.notifications.take_messages())
-        self.is_ready, self._session.is_in_batch = True, False
+        self.is_ready, self._session.is_in_batch, self._session.lock_error = True, False, 0
         self._client.send(encode(b"Z", self._transaction.status))
         await self._client.flush()
+
+    async def fail_request(self, error: PgError) -> None:
+        """Report the failure of a request whose messages the core has read."""
+        await self._fail(error)
+        if self.is_ready:
+            await self.send_ready()
+        self._skips_until_sync = not self.is_ready
 
     async def _fail(self, error: PgError) -> None:
         if error.is_fatal:
@@ -77,7 +87,7 @@ class MessageHandler:
 
     async def _query(self, reader: Reader) -> None:
         statements = await self._split(reader.read_string())
-        self._session.prepared.pop("", None)
+        self._session.unprepare("")
         self._session.is_in_batch |= len(statements) > 1
         for offset, sql in statements:
             try:
@@ -117,6 +127,7 @@ class MessageHandler:
             if is_last and not self._transaction.is_block:
                 await self._transaction.commit()
             self._client.send(completion)
+            self.on_executed(entry, None)
 
     async def _parse(self, reader: Reader) -> None:
         name, sql, declared_types = reader.read_name(), reader.read_string(), reader.read_ints(4)
@@ -140,7 +151,7 @@ class MessageHandler:
         ]
         formats = () if prepared.fields is None else _expand_formats(result_codes, len(prepared.fields))
         await self._session.portals.add(
-            portal_name, Portal(prepared, params, formats, len(self._transaction.savepoints))
+            portal_name, Portal(prepared, params, formats, len(self._transaction.savepoints), statement_name=name)
         )
         self._client.send(encode(b"2"))
 
@@ -165,6 +176,8 @@ class MessageHandler:
                 entry = await session.revalidate(portal.prepared)
                 recording.shape = entry.shape
                 portal.start(await session.run(entry, portal.params, portal.formats))
+                is_prepared = session.prepared.get(portal.statement_name) is portal.prepared
+                self.on_executed(entry, portal.statement_name if is_prepared else None)
             elif portal.prepared.fields is None:
                 raise PgError("55000", f'portal "{name}" cannot be run')
             self._client.send(await self._send_rows(portal, max_rows, recording))
@@ -191,7 +204,7 @@ class MessageHandler:
         if is_portal:
             await self._session.portals.close(name)
         else:
-            self._session.prepared.pop(name, None)
+            self._session.unprepare(name)
         self._client.send(encode(b"3"))
 
     async def _flush(self, reader: Reader) -> None:

@@ -6,6 +6,7 @@ import itertools
 from collections.abc import AsyncIterator, Sequence
 
 from aurora_mysql.postgresql import messages
+from aurora_mysql.postgresql.mirror.clock import pin_clock
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters, Response, encode_portal
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session, Statement
 from aurora_mysql.util.closing_stream import ClosingStream
@@ -35,7 +36,8 @@ async def relay(
     async def close_portal() -> None:
         await mirror.close_portal(name)
 
-    first = await fetch(encode_portal(statement.sql, params, statement.param_types, formats, name), _FIRST_BATCH_ROWS)
+    sql = statement.sql if statement.tree is None else pin_clock(statement.sql)
+    first = await fetch(encode_portal(sql, params, statement.param_types, formats, name), _FIRST_BATCH_ROWS)
     tag = "SELECT" if statement.tree is not None else first.tag or statement.keyword
     if not first.tag:
         return Outcome(tag, ClosingStream(stream(first), close_portal))

@@ -4,23 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from aurora_mysql.core._native import make_postgresql_template
 from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.copy.planner import plan_copy
 from aurora_mysql.postgresql.ddl.block import run_block
 from aurora_mysql.postgresql.ddl.planner import plan_ddl
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import tokenize
 from aurora_mysql.postgresql.mirror.connection import Parameters
-from aurora_mysql.postgresql.query.planner import plan_query
+from aurora_mysql.postgresql.rows.query_plan import QueryPlan, plan_query, plan_rows
 from aurora_mysql.postgresql.rows.results import read_all
+from aurora_mysql.postgresql.rows.row_query import MAX_BOUND_CHARS
 from aurora_mysql.postgresql.session import cursors
-from aurora_mysql.postgresql.session.analysis import make_template
 from aurora_mysql.postgresql.session.cache import CachedStatement
 from aurora_mysql.postgresql.session.commands import run_command
 from aurora_mysql.postgresql.session.relay import relay
 from aurora_mysql.postgresql.session.state import ENDING_KEYWORDS, SessionState
-from aurora_mysql.postgresql.short.planner import plan_short
-from aurora_mysql.postgresql.statement import Outcome, Plan, RowBatch, Statement
+from aurora_mysql.postgresql.statement import Outcome, Plan, RowBatch, RowPlan, Statement
 from aurora_mysql.postgresql.tree import SELECT
 from aurora_mysql.postgresql.write.locking_query import plan_locking_query
 from aurora_mysql.postgresql.write.planner import plan_write
@@ -29,6 +30,7 @@ from aurora_mysql.postgresql.write.truncate import plan_truncate
 from aurora_mysql.sql.executor.planning import MAX_REPLANS
 from aurora_mysql.util.closing_stream import close
 
+_INTERRUPTED = 1317
 _DDL_KEYWORDS = ("CREATE", "ALTER", "DROP", "COMMENT")
 _CURSOR_COMMANDS = {"DECLARE": cursors.declare, "FETCH": cursors.fetch, "MOVE": cursors.fetch}
 _UTILITY_PLANNERS = {"COPY": plan_copy, "TRUNCATE": plan_truncate}
@@ -37,14 +39,20 @@ _UTILITY_PLANNERS = {"COPY": plan_copy, "TRUNCATE": plan_truncate}
 class ClientSession(SessionState):
     #: The number of statements that are running, each as a part of the one before.
     _depth = 0
+    #: The number of the error with which the next statement's lock wait has ended in the core.
+    lock_error = 0
 
     async def look_up_text(self, sql: str) -> tuple[CachedStatement, Parameters]:
         """Return the statement of a simple query. Short statements that differ only in their literals share one."""
-        if (template := make_template(sql)) is not None:
+        template = make_postgresql_template(sql) if len(sql) <= MAX_BOUND_CHARS else None
+        if template is not None and not self.is_analysed(sql):
+            text, param_types, params = template
             try:
-                entry = await self.look_up(template.sql, template.param_types)
-                if entry.reads_tables and await self._try_plan_short(entry):
-                    return entry, template.params
+                entry = await self.look_up(text, tuple(param_types))
+                # The unit in CAST('1' AS interval hour) applies only to a literal.
+                is_same = types.INTERVAL not in entry.statement.param_types
+                if is_same and isinstance(plan := await self._find_plan(entry), RowPlan) and plan.is_short:
+                    return entry, params
             except PgError as error:
                 # A parameter is not valid everywhere. The client's own text decides whether there is an error.
                 if error.is_fatal or self.ctx.kill_query:
@@ -60,6 +68,9 @@ class ClientSession(SessionState):
 
     async def run(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         keyword, postponed = entry.statement.keyword, self.transaction.postponed_keys
+        if errno := self.lock_error:
+            self.lock_error, self.ctx.kill_query = 0, self.ctx.kill_query or errno == _INTERRUPTED
+            raise mysql_error(errno)
         if keyword not in ENDING_KEYWORDS:
             self.check_cancelled()
             if keyword not in ("FETCH", "MOVE", "CLOSE"):
@@ -97,10 +108,10 @@ class ClientSession(SessionState):
         self.mirror.checks_functions = bool(added and added.functions and (entry.calls_functions or is_write))
         if entry.reads_tables or statement.keyword in _UTILITY_PLANNERS:
             await self.transaction.enter_engine()
-            entry.plan = entry.plan or await self._plan(entry)
+            entry.plan = entry.plan or await self._plan(statement)
             return await entry.plan.run(self, params, formats)
         if statement.tree is not None:
-            return await self._run_in_mirror(entry, params, formats)
+            return await self._run_without_tables(entry, params, formats)
         if statement.keyword in _DDL_KEYWORDS:
             command = " ".join(token.keyword for token in statement.tokens[:2])
             self.transaction.refuse_read_only(statement.keyword)
@@ -111,25 +122,30 @@ class ClientSession(SessionState):
             return await run_block(self, statement)
         return await run_command(self, statement, formats)
 
-    async def _plan(self, entry: CachedStatement) -> Plan:
-        statement = entry.statement
+    async def _plan(self, statement: Statement) -> Plan:
         if statement.tree is None:
             return await _UTILITY_PLANNERS[statement.keyword](self, statement)
-        if (plan := await self._try_plan_short(entry) or plan_substatement(statement)) is not None:
+        if (plan := plan_substatement(statement)) is not None:
             return plan
         if statement.tree["commandType"] != SELECT:
             return await plan_write(self, statement)
         return await (plan_locking_query if statement.tree["rowMarks"] else plan_query)(self, statement)
 
-    async def _try_plan_short(self, entry: CachedStatement) -> Plan | None:
-        if entry.is_short is None:
-            entry.plan = await plan_short(self, entry.statement)
-            entry.is_short = entry.plan is not None
-        return entry.plan if entry.is_short else None
+    async def _find_plan(self, entry: CachedStatement) -> Plan | None:
+        """Return the plan of a query or a write. A query without tables has one only if it doesn't need the mirror."""
+        if entry.reads_tables:
+            entry.plan = entry.plan or await self._plan(entry.statement)
+        elif not entry.is_planned:
+            rows = await plan_rows(self, entry.statement)
+            entry.is_planned, entry.plan = True, QueryPlan(entry.statement, rows) if rows and rows.command else None
+        return entry.plan
 
-    async def _run_in_mirror(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
+    async def _run_without_tables(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         if self.transaction.keeps_snapshot:
             await self.transaction.enter_engine()  # the first query fixes the snapshot, whatever it reads
+        query = plan.rows if isinstance(plan := await self._find_plan(entry), QueryPlan) else None
+        if query is not None and (rows := await query.encode(self, params, formats)) is not None:
+            return Outcome("SELECT", rows)
         mirror = self.own_mirror if entry.changes_settings else self.mirror
         outcome = await relay(self, mirror, entry.statement, params, formats)
         if entry.changes_settings:

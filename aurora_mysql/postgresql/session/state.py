@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from itertools import islice
@@ -12,6 +13,7 @@ from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.lexer import read_keyword, tokenize
+from aurora_mysql.postgresql.mirror.clock import write_begin
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase, MirrorDatabases
 from aurora_mysql.postgresql.sequences import SessionSequences
@@ -71,6 +73,12 @@ class SessionState(ABC):
         )
         self.transaction.on_draft_end, self.transaction.check_deferred = self._leave_private, self._check_deferred
         self.prepared: dict[str, PreparedStatement] = {}
+        #: Receives the names of the prepared statements that no longer exist.
+        self.on_unprepared: Callable[[Sequence[str]], None] = lambda _: None
+
+    @property
+    def now(self) -> dt.datetime:
+        return self.transaction.now
 
     @property
     def catalog(self) -> Catalog:
@@ -95,6 +103,7 @@ class SessionState(ABC):
                 database.release()
                 raise
             self.mirror.is_guarded, self.mirror.on_call, self._copied_settings = True, self.own_mirror.on_call, ""
+            self.mirror.write_begin = lambda: write_begin(self.now)
         if (sql := self.settings.write_copy()) != self._copied_settings:
             await self.mirror.query(sql)
             self._copied_settings = sql
@@ -132,6 +141,7 @@ class SessionState(ABC):
                 entry = await analysis.analyse(self.mirror, self.database, schema, sql, param_types)
             except StalePlanError:
                 continue
+            entry.text, entry.declared_types, entry.settings_key = sql, param_types, key[1]
             if schema.catalog is self.catalog and analysis.is_cacheable(sql):
                 self._cache.add(key, entry)
             return entry
@@ -165,12 +175,20 @@ class SessionState(ABC):
 
     async def prepare(self, name: str, sql: str, declared_types: tuple[int, ...]) -> None:
         if not name:
-            self.prepared.pop(name, None)
+            self.unprepare(name)
         elif name in self.prepared:
             raise PgError("42P05", f'prepared statement "{name}" already exists')
         elif len(self.prepared) >= MAX_PREPARED_STATEMENTS or self._count_prepared_chars() > MAX_PREPARED_CHARS:
             raise PgError("54000", "the session has too many prepared statements", hint="Deallocate some of them.")
         self.prepared[name] = self.describe(await self.analyse(sql, declared_types), declared_types)
+
+    def unprepare(self, *names: str) -> None:
+        for name in names:
+            self.prepared.pop(name, None)
+        self.on_unprepared(names)
+
+    def is_analysed(self, sql: str) -> bool:
+        return (self.database, self.settings.cache_key, sql, ()) in self._cache
 
     def get_prepared(self, name: str) -> PreparedStatement:
         if name not in self.prepared:

@@ -1,11 +1,13 @@
 """A session's transaction, which consists of one in the engine and one in the mirror.
 
-The mirror's transaction supplies now(), SET LOCAL and the rollback of SET. The engine's begins with the first statement
+The mirror's transaction supplies SET LOCAL and the rollback of SET. Each of the two begins with the first statement
 that needs it. Outside a block, both end at Sync or at the end of a simple query.
 """
 
 from __future__ import annotations
 
+import datetime as dt
+import time
 from collections.abc import Awaitable, Callable, Mapping
 from typing import NamedTuple
 
@@ -15,6 +17,7 @@ from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.postgresql.mirror.clock import write_begin
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.postgresql.mirror.names import name_constraint
 from aurora_mysql.postgresql.session.advisory_locks import AdvisoryLocks
@@ -28,6 +31,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.transactions import statements as engine_control
 
 MAX_SAVEPOINTS = 10_000
+_EPOCH = dt.datetime(1970, 1, 1)
 
 
 class _Savepoint(NamedTuple):
@@ -66,6 +70,46 @@ class SessionTransaction:
         self.check_deferred: Callable[[], Awaitable[None]] | None = None
         #: Called after the end of a transaction that has had a draft.
         self.on_draft_end: Callable[[], None] = lambda: None
+        self._started_us: int | None = None
+        mirror.write_begin = self._write_begin
+
+    @property
+    def now(self) -> dt.datetime:
+        """The start of the transaction, in UTC."""
+        self._started_us = self._started_us or time.time_ns() // 1000
+        return _EPOCH + dt.timedelta(microseconds=self._started_us)
+
+    def _write_begin(self) -> str:
+        return ";".join([write_begin(self.now), *(f"SAVEPOINT s{index}" for index in range(len(self.savepoints)))])
+
+    @property
+    def isolation(self) -> str:
+        return "REPEATABLE-READ" if self.keeps_snapshot else "READ-COMMITTED"
+
+    @property
+    def may_enter_core(self) -> bool:
+        """True if the core can continue the transaction. It would begin the engine's one without the savepoints."""
+        ctx = self._ctx
+        if self.is_failed or ctx.draft is not None or self._portals.has_streams:
+            return False
+        return ctx.transaction is not None or not (self.savepoints or self._uses_engine)
+
+    def prepare_for_core(self) -> tuple[bool, int | None, bool]:
+        """Return `is_block`, the transaction's start, and whether only the engine has a transaction to end."""
+        if self._ctx.transaction is not None:
+            self._ctx.transaction.read_only = self.is_read_only
+        others = (
+            self._portals.drop_unnamed(),
+            self._mirror.in_transaction,
+            self.savepoints,
+            self.postponed_keys,
+            self.deferrals,
+        )
+        has_effects = self.notifications.mark() or self.notifications.has_messages or self.advisory_locks.mark()
+        return self.is_block, self._started_us, not (any(others) or has_effects)
+
+    def continue_after_core(self, is_block: bool, started_us: int | None) -> None:
+        self.is_block, self._started_us, self._uses_engine = is_block, started_us, self._ctx.transaction is not None
 
     @property
     def status(self) -> bytes:
@@ -76,22 +120,21 @@ class SessionTransaction:
         return self._settings["transaction_isolation"] in ("repeatable read", "serializable")
 
     @property
-    def _is_read_only(self) -> bool:
+    def is_read_only(self) -> bool:
         return self._settings["transaction_read_only"] == "on" or engine_control.read_only_of(self._services, self._ctx)
 
     async def enter_engine(self) -> Transaction:
         """Begin the engine's transaction, unless it is open."""
         ctx = self._ctx
         if ctx.transaction is None:
-            isolation = "REPEATABLE-READ" if self.keeps_snapshot else "READ-COMMITTED"
-            transaction = ctx.transaction = self._services.engine.begin(ctx, isolation=isolation)
+            transaction = ctx.transaction = self._services.engine.begin(ctx, isolation=self.isolation)
             self._uses_engine = True
             await start_snapshot(transaction)
             for index in range(len(self.savepoints)):
                 transaction.savepoint(f"s{index}")
         if ctx.draft is not None:
             await ctx.draft.renew_view()
-        ctx.transaction.read_only = self._is_read_only
+        ctx.transaction.read_only = self.is_read_only
         return ctx.transaction
 
     async def enter_draft(self) -> SchemaDraft:
@@ -100,7 +143,7 @@ class SessionTransaction:
         return self._ctx.draft
 
     def refuse_read_only(self, command: str) -> None:
-        if self._is_read_only or not self._services.engine.is_writer:
+        if self.is_read_only or not self._services.engine.is_writer:
             raise PgError("25006", f"cannot execute {command} in a read-only transaction")
 
     def require_writer(self, command: str) -> None:
@@ -114,8 +157,7 @@ class SessionTransaction:
     async def begin(self) -> None:
         if self.is_block:
             self.warn("25001", "there is already a transaction in progress")
-        self.is_block = True
-        await self._enter_mirror()
+        self.is_block, self._started_us = True, self._started_us or time.time_ns() // 1000
 
     async def change_settings(self, sql: str) -> None:
         """Run SET or RESET in the mirror. A savepoint around the statement would break SET TRANSACTION."""
@@ -185,7 +227,7 @@ class SessionTransaction:
             raise PgError("54000", f"a transaction may have {MAX_SAVEPOINTS} savepoints at most")
         if self._ctx.transaction is not None:
             self._ctx.transaction.savepoint(f"s{index}")
-        await self._mirror.post(f"SAVEPOINT s{index}")
+        await self._pass_on(f"SAVEPOINT s{index}")
         schema_changes = 0 if self._ctx.draft is None else self._ctx.draft.mark()
         marks = self.notifications.mark(), self.advisory_locks.mark(), len(self.postponed_keys)
         self.savepoints.append(_Savepoint(name, schema_changes, *marks, self.deferrals))
@@ -194,7 +236,7 @@ class SessionTransaction:
         index = self._find_savepoint(name, "RELEASE SAVEPOINT")
         if self._ctx.transaction is not None:
             self._ctx.transaction.release_savepoint(f"s{index}")
-        await self._mirror.post(f"RELEASE s{index}")
+        await self._pass_on(f"RELEASE s{index}")
         del self.savepoints[index:]
         self._portals.release_savepoints(index)
 
@@ -207,7 +249,7 @@ class SessionTransaction:
             await self._ctx.transaction.unlock_rows_since(f"s{index}")
         elif self._uses_engine:
             raise PgError("40P01", "a deadlock has rolled back the whole transaction", hint="Run ROLLBACK.")
-        await self._mirror.post(f"ROLLBACK TO s{index}")
+        await self._pass_on(f"ROLLBACK TO s{index}")
         if self._settings.is_provisional:
             await self._settings.reload()
         del self.savepoints[index + 1 :]
@@ -244,13 +286,18 @@ class SessionTransaction:
                 return index
         raise PgError("3B001", f'savepoint "{name}" does not exist')
 
+    async def _pass_on(self, sql: str) -> None:
+        if self._mirror.in_transaction:
+            await self._mirror.post(sql)
+
     async def _enter_mirror(self) -> None:
         if not self._mirror.in_transaction:
             self._mirror.in_transaction = True
-            await self._mirror.post("BEGIN")
+            await self._mirror.post(self._write_begin())
 
     async def _end(self, command: str) -> None:
         self.is_block = self.is_failed = self._uses_engine = False
+        self._started_us = None
         self.savepoints.clear()
         self.postponed_keys.clear()
         self.deferrals = {}

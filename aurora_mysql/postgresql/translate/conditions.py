@@ -50,11 +50,11 @@ def _translate_logic(scope: Scope, node: Node) -> Value:
     if node["boolop"] == "not":
         return _combine(scope, "NOT ", scope.translate(node["args"][0]))
     word, decisive = (" AND ", "f") if node["boolop"] == "and" else (" OR ", "t")
-    args = _translate_until(scope, _list_operands(node), lambda text: text == decisive)
+    args = _translate_until(scope, list_operands(node), lambda text: text == decisive)
     return args[-1] if args[-1].text == decisive else _combine(scope, *separate(args, word))
 
 
-def _list_operands(node: Node) -> list[Node]:
+def list_operands(node: Node) -> list[Node]:
     """Flatten a chain of AND or OR. PostgreSQL nests one level for each row in an IN list."""
     operands, pending = [], [node]
     while pending:

@@ -34,6 +34,8 @@ from aurora_mysql.sql.bind.output import SelectSql
 CALL_FUNCTION = "pg_call"
 #: Tests set this variable to check that native functions are only an optimization.
 MIRROR_ONLY_VARIABLE = "AURORA_MYSQL_POSTGRESQL_MIRROR_ONLY"
+#: Tests set this variable to send the queries of small tables to DuckDB, as if they were large.
+DUCKDB_ONLY_VARIABLE = "AURORA_MYSQL_POSTGRESQL_DUCKDB_ONLY"
 _UTC_ZONES = ("UTC", "Etc/UTC", "GMT", "Etc/GMT")
 _IDS = itertools.count()
 

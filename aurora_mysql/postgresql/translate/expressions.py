@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_name
-from aurora_mysql.postgresql.mirror.builtins import qualify_operator
+from aurora_mysql.postgresql.mirror.builtins import Function, qualify_operator
+from aurora_mysql.postgresql.mirror.clock import pin_clock
 from aurora_mysql.postgresql.translate.comparisons import translate_membership
 from aurora_mysql.postgresql.translate.constants import DECODED_TYPES, decode_constant, find_literal
 from aurora_mysql.postgresql.translate.native import Operation, cast_value, translate_natively
@@ -94,11 +95,16 @@ def apply_collation(scope: Scope, node: Node, args: Sequence[Value]) -> Sequence
     return [compose(a.type_oid, a, ' COLLATE "C"') if get_type(a.type_oid).is_collatable else a for a in args]
 
 
+def has_effects(function: Function) -> bool:
+    """Return whether the number of calls of a built-in function matters, which over rows differs from PostgreSQL's."""
+    return function.is_volatile and function.name not in _GENERATORS and "." not in function.name
+
+
 def format_call(scope: Scope, node: Node) -> tuple[list[Value], list[str | Value]]:
     """Return the arguments of a FUNCEXPR, and the call for the mirror."""
     function, nodes = scope.translation.builtins.get_function(node["funcid"]), node["args"] or []
     is_one_row = scope.grouping is not None and not (scope.query["groupClause"] or scope.query["groupingSets"])
-    if function.is_volatile and function.name not in _GENERATORS and "." not in function.name and not is_one_row:
+    if has_effects(function) and not is_one_row:
         raise unsupported(f"the function {function.name}() over rows", "Call it in a query without tables.")
     args = scope.translate_all(nodes)
     items: list[str | Value] = []
@@ -160,9 +166,13 @@ def _translate_array_cast(scope: Scope, node: Node) -> Value:
     return compose(node["resulttype"], f"SELECT a::{name} FROM (SELECT ", array, f" OFFSET 0) s (a) WHERE {condition}")
 
 
-def _translate_collate(scope: Scope, node: Node) -> Value:
+def check_collation(node: Node) -> None:
     if node.get("collOid", node.get("collation")) not in (_DEFAULT_COLLATION, *_C_COLLATIONS):
         raise unsupported("this collation", 'Text compares by code point, as with COLLATE "C".')
+
+
+def _translate_collate(scope: Scope, node: Node) -> Value:
+    check_collation(node)
     return scope.translate(node["arg"])
 
 
@@ -192,7 +202,9 @@ HANDLERS: dict[str, Handler] = {
     "CONST": _translate_constant,
     "OPEXPR": lambda scope, node: apply_operator(scope, node, scope.translate_all(node["args"]), node["opresulttype"]),
     "NAMEDARGEXPR": lambda scope, node: scope.translate(node["arg"]),
-    "SQLVALUEFUNCTION": lambda _, node: compose(node["type"], _KEYWORD_FUNCTIONS[node["op"]].format(node["typmod"])),
+    "SQLVALUEFUNCTION": lambda _, node: compose(
+        node["type"], pin_clock(_KEYWORD_FUNCTIONS[node["op"]].format(node["typmod"]))
+    ),
     "SCALARARRAYOPEXPR": _translate_array_comparison,
     "RELABELTYPE": _translate_cast,
     "COERCEVIAIO": _translate_cast,

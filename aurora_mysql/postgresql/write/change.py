@@ -6,14 +6,15 @@ from collections.abc import Sequence
 from functools import partial
 from operator import itemgetter
 
+from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
-from aurora_mysql.postgresql.rows.compiler import is_row_independent
 from aurora_mysql.postgresql.rows.expressions import Expressions, map_rows
 from aurora_mysql.postgresql.statement import Outcome, Session
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
-from aurora_mysql.postgresql.tree import UPDATE
+from aurora_mysql.postgresql.tree import UPDATE, is_row_independent
+from aurora_mysql.postgresql.write.command import build_change
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.matches import MatchFinder
 from aurora_mysql.postgresql.write.target import Assignments, Target
@@ -26,7 +27,7 @@ class ChangePlan:
 
     def __init__(self, target: Target) -> None:
         scope, tree = target.scope, target.scope.tree
-        self._target, self._statement, self._needs = target, scope.statement, collect_privileges(scope.statement)
+        self._target, self._statement, self.needs = target, scope.statement, collect_privileges(scope.statement)
         self._command = "UPDATE" if tree["commandType"] == UPDATE else "DELETE"
         self._assignments = Assignments(target, tree["targetList"] or ())
         nodes, self._width = self._assignments.nodes, len(target.table.columns)
@@ -40,19 +41,23 @@ class ChangePlan:
             if n["varno"] != scope.index
         }
         readers = {column: itemgetter(at) for at, column in enumerate(joined, self._width)}
-        self._returning = Expressions(scope, returned, other_readers=readers)
+        self._returning = Expressions(scope, returned, readers)
         self._values_start = self._width + len(joined)
-        mode = target.choose_lock_mode(self._assignments.positions) if self._command == "UPDATE" else "X"
+        self._mode = mode = target.choose_lock_mode(self._assignments.positions) if self._command == "UPDATE" else "X"
         self._finder = MatchFinder(target, [*joined.values(), *(nodes if reads_other_rows else ())], mode)
+        self.is_short = self._finder.rows is not None
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
-        check_write(session, self._command, self._needs)
+        check_write(session, self._command, self.needs)
         change = self._update if self._command == "UPDATE" else self._delete
         rows = await run_write(session, self._statement.schema, partial(change, session, params))
         outcome = Outcome(f"{self._command} {len(rows)}")
         if self._statement.fields is not None:
             outcome.rows = await self._returning.encode(session, params, rows, formats)
         return outcome
+
+    def build_command(self, session: Session) -> PostgresqlCommand:
+        return build_change(session, self._target, self._assignments if self._command == "UPDATE" else None, self._mode)
 
     async def _update(self, session: Session, params: Parameters, tx: Transaction) -> list[Row]:
         target, matches = self._target, await self._finder.find_and_lock(session, tx, params)

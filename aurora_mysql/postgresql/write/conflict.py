@@ -21,17 +21,17 @@ class OnConflict:
     """Finds the row that a new one conflicts with, and updates it if the clause says DO UPDATE."""
 
     def __init__(self, target: Target, node: Node) -> None:
-        self._target, self._arbiters, scope = target, _infer_arbiters(target, node), target.scope
+        self._target, self.arbiters, scope = target, _infer_arbiters(target, node), target.scope
         self.updates = bool(node["onConflictSet"])
-        self._assignments = Assignments(target, node["onConflictSet"] or ())
+        self.assignments = Assignments(target, node["onConflictSet"] or ())
         excluded, where = scope.make_readers(node["exclRelIndex"], len(target.table.columns)), node["onConflictWhere"]
         self._condition = Expressions(scope, [where] if where else [], excluded)
-        self._values = Expressions(scope, self._assignments.nodes, excluded)
+        self._values = Expressions(scope, self.assignments.nodes, excluded)
 
     async def find(self, writer: RowWriter, row: Row) -> Row | None:
         """Lock the new row's values in the arbiter indexes, and return the row that has one of them."""
         target, tx, (_, mark) = self._target, writer.tx, writer.tx.statement_mark()
-        for index in self._arbiters:
+        for index in self.arbiters:
             values = target.get_index_values(index, row)
             found = await writer.run("claim", [(target.unique.index(index), int(not self.updates), *row)])
             if not found:
@@ -57,7 +57,7 @@ class OnConflict:
         if not rows:
             return None
         (texts,) = await self._values.evaluate(session, params, rows)
-        return await self._assignments.apply(session, writer, old, texts)
+        return await self.assignments.apply(session, writer, old, texts)
 
 
 def _infer_arbiters(target: Target, node: Node) -> list[Index]:

@@ -8,11 +8,16 @@ from typing import Any
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.bind.functions import generate_uuid
+from aurora_mysql.postgresql.bind.scope import Binding
+from aurora_mysql.postgresql.bind.values import read_clock
+from aurora_mysql.postgresql.mirror.clock import pin_clock
 from aurora_mysql.postgresql.mirror.definitions import CURRENT_TIME, RANDOM_UUID
-from aurora_mysql.postgresql.rows.clock import read_clock
+from aurora_mysql.postgresql.rows.clock import format_now
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
-from aurora_mysql.postgresql.rows.wire import INTEGER_BYTES
 from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
 from aurora_mysql.sql.write.requests import DEFAULT
 
 _CLOCK_DEFAULT = re.compile(r"\(?(?:(curdate|current_date)|now|current_timestamp)(?:\(\d?\))?\)?", re.IGNORECASE)
@@ -51,6 +56,22 @@ def _find_clock_type(codec: ColumnCodec) -> int | None:
     return codec.attribute.type_oid if CURRENT_TIME.fullmatch(_get_expression(codec)) else None
 
 
+def _is_random_uuid(codec: ColumnCodec) -> bool:
+    is_uuid = not codec.attribute.domain_oid and codec.attribute.type_oid == types.UUID
+    return is_uuid and RANDOM_UUID.fullmatch(_get_expression(codec)) is not None
+
+
+def bind_default(binding: Binding, codec: ColumnCodec) -> Expr | None:
+    """Return a column's default for the core, or None if the row writer has it. Raises NeedsDuckDB."""
+    if codec.column.auto_increment or not has_own_default(codec):
+        return None
+    if (clock_type := _find_clock_type(codec)) is not None:
+        return read_clock(binding, clock_type).expr
+    if not _is_random_uuid(codec):
+        raise NeedsDuckDB
+    return generate_uuid(binding).expr
+
+
 async def generate_defaults(session: Session, table: Table, codec: ColumnCodec, count: int) -> list[Any]:
     """Return `count` defaults of a column, which may be DEFAULT for the engine to compute.
 
@@ -59,15 +80,15 @@ async def generate_defaults(session: Session, table: Table, codec: ColumnCodec, 
     if codec.column.auto_increment:
         return await session.sequences.take(table, count)
     if (clock_type := _find_clock_type(codec)) is not None:
-        return [codec.parse((await read_clock(session))[clock_type])] * count
+        return [codec.parse(await format_now(session, clock_type))] * count
     expression, attribute = _get_expression(codec), codec.attribute
     if not expression:
         return [DEFAULT] * count
-    if not attribute.domain_oid and attribute.type_oid == types.UUID and RANDOM_UUID.fullmatch(expression):
+    if _is_random_uuid(codec):
         return [str(uuid.uuid4()) for _ in range(count)]
     if (
         not attribute.domain_oid
-        and attribute.type_oid in INTEGER_BYTES
+        and attribute.type_oid in types.INTEGERS
         and (match := _NEXT_VALUE.fullmatch(expression))
     ):
         key = table.database, "SEQUENCE", match[1].replace("''", "'")
@@ -75,9 +96,8 @@ async def generate_defaults(session: Session, table: Table, codec: ColumnCodec, 
             return await session.sequences.take(sequence, count)
     # An explicit cast would truncate a string that is too long.
     is_string = attribute.type_oid in types.STRINGS and not attribute.domain_oid
-    sql = (
-        f"SELECT ({expression})::{'text' if is_string else attribute.type_name} FROM pg_catalog.generate_series(1, $1)"
-    )
+    type_name = "text" if is_string else attribute.type_name
+    sql = f"SELECT ({pin_clock(expression)})::{type_name} FROM pg_catalog.generate_series(1, $1)"
     values: list[Any] = []
     for start in range(0, count, _BATCH_VALUES):
         response = await session.mirror.query(sql, [str(min(_BATCH_VALUES, count - start))], [types.INT4])

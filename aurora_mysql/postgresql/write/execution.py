@@ -8,8 +8,8 @@ from typing import Generic, TypeVar
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
-from aurora_mysql.postgresql.query.privileges import Needs, check_privileges
-from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.postgresql.query.privileges import check_privileges
+from aurora_mysql.postgresql.statement import Needs, Session
 from aurora_mysql.postgresql.write.violations import (
     RowViolation,
     describe_cascade,

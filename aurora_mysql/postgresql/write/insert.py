@@ -9,6 +9,7 @@ from functools import partial
 from operator import itemgetter
 from typing import Any
 
+from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import Token, tokenize
@@ -17,9 +18,9 @@ from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.expressions import MAX_INLINE_CHARS, Expressions, map_rows
 from aurora_mysql.postgresql.rows.results import open_batches, split_rows, split_values
-from aurora_mysql.postgresql.rows.wire import read_value
 from aurora_mysql.postgresql.statement import Outcome, Session
 from aurora_mysql.postgresql.tree import Node, walk
+from aurora_mysql.postgresql.write.command import build_insert
 from aurora_mysql.postgresql.write.conflict import OnConflict
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.inserter import Inserter
@@ -37,7 +38,7 @@ class InsertPlan:
 
     def __init__(self, target: Target) -> None:
         scope, tree = target.scope, target.scope.tree
-        self._target, self._statement, self._needs = target, scope.statement, collect_privileges(scope.statement)
+        self._target, self._statement, self.needs = target, scope.statement, collect_privileges(scope.statement)
         entries = tree["targetList"] or ()
         self._codecs = [scope.codecs[entry["resno"]] for entry in entries]
         sources = tree["jointree"]["fromlist"]
@@ -47,9 +48,9 @@ class InsertPlan:
         self._masks = [[self._is_given(at, node) for at, node in enumerate(row)] for row in rows]
         nodes = [node for row, mask in zip(rows, self._masks, strict=True) for at, node in enumerate(row) if mask[at]]
         self._query = _extract_query(scope.statement.sql) if "subquery" in source else None
-        columns = {(n["varno"], n["varattno"]): n for n in walk(nodes if self._query else None) if n["node"] == "VAR"}
-        readers = {key: partial(_read_result, node["vartype"], key[1] - 1) for key, node in columns.items()}
-        self._values = Expressions(scope, nodes, readers, {key: itemgetter(key[1] - 1) for key in columns})
+        columns = [(n["varno"], n["varattno"]) for n in walk(nodes if self._query else None) if n["node"] == "VAR"]
+        self._values = Expressions(scope, nodes, {key: itemgetter(key[1] - 1) for key in columns})
+        self._rows, self.is_short = rows, len(scope.statement.sql) <= MAX_INLINE_CHARS
         self._on_conflict = OnConflict(target, tree["onConflict"]) if tree["onConflict"] else None
         self._returning = Expressions(scope, [entry["expr"] for entry in tree["returningList"] or ()])
 
@@ -63,7 +64,7 @@ class InsertPlan:
         return True
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
-        check_write(session, "INSERT", self._needs)
+        check_write(session, "INSERT", self.needs)
         batches = deque() if self._query is None else await self._run_query(session, params, self._query)
 
         async def insert(tx: Transaction) -> Inserter:
@@ -83,6 +84,9 @@ class InsertPlan:
         if self._statement.fields is not None:
             outcome.rows = await self._returning.encode(session, params, inserter.written, formats)
         return outcome
+
+    def build_command(self, session: Session) -> PostgresqlCommand:
+        return build_insert(session, self._target, self._codecs, self._rows, self._on_conflict)
 
     async def _run_query(self, session: Session, params: Parameters, sql: str) -> deque[bytes]:
         """Read the whole result first, since the transaction cannot write while it has an open query."""
@@ -107,10 +111,6 @@ class InsertPlan:
 
 def _decode_row(message: bytes) -> Row:
     return tuple([None if value is None else value.decode() for value in split_values(message)])
-
-
-def _read_result(type_oid: int, position: int, row: Row) -> str | None:
-    return read_value(type_oid, row[position])
 
 
 def _extract_query(sql: str) -> str:

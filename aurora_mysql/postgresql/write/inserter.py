@@ -106,7 +106,7 @@ class Inserter(ColumnInserter):
         if not self._needs_rows:
             await self.insert_rows(rows)
             return
-        await self.prepare()
+        await self.prepare(len(rows))
         for inputs in rows:
             self._is_provisional = bool(self._before)
             (row,) = await self.run("build", [inputs])

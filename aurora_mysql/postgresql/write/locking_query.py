@@ -12,22 +12,25 @@ from contextlib import aclosing
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.bind.queries import list_targets
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.query.runner import Query
 from aurora_mysql.postgresql.rows.expressions import Expressions, Scope
-from aurora_mysql.postgresql.rows.lookup import plan_lookup
 from aurora_mysql.postgresql.rows.results import encode_texts
+from aurora_mysql.postgresql.rows.row_query import RowQuery
 from aurora_mysql.postgresql.statement import Outcome, Session, Statement
+from aurora_mysql.postgresql.write.command import build_locking_query
 from aurora_mysql.postgresql.write.execution import check_write, run_write
-from aurora_mysql.postgresql.write.matches import describe_conflict
+from aurora_mysql.postgresql.write.matches import Sighting, describe_conflict, follow_row
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.redo.record import Row
 
@@ -37,7 +40,6 @@ _MODES: tuple[LockMode, ...] = ("KS", "S", "U", "X")
 _SKIP_LOCKED, _NOWAIT = 1, 2
 #: A query with LIMIT first reads this many further rows, for those that are locked or gone.
 _SPARE_ROWS = 64
-_PLAIN_FIELDS = ("sortClause", "hasTargetSRFs")
 
 
 class _Mark(NamedTuple):
@@ -66,23 +68,31 @@ async def plan_locking_query(session: Session, statement: Statement) -> LockingQ
         marks.append(_Mark(mark["rti"], table, start, _MODES[mark["strength"] - 1], mark["waitPolicy"]))
         start += len(table.columns)
     return LockingQuery(
-        Scope(statement, await load_builtins(session.mirror, statement.schema.added), marks[0].range_index), marks
+        Scope(
+            statement,
+            await load_builtins(session.mirror, statement.schema.added),
+            session.settings["TimeZone"],
+            marks[0].range_index,
+        ),
+        marks,
     )
 
 
 class LockingQuery:
     def __init__(self, scope: Scope, marks: Sequence[_Mark]) -> None:
         self._statement, self._tree, self._marks = scope.statement, scope.tree, marks
-        self._needs = collect_privileges(scope.statement)
-        self._lookup = None if any(self._tree[name] for name in _PLAIN_FIELDS) else plan_lookup(scope)
-        targets = [entry["expr"] for entry in self._tree["targetList"] or () if not entry["resjunk"]]
-        self._columns = Expressions(scope, targets)
+        self.needs = collect_privileges(scope.statement)
+        node, indexes = {**self._tree, "rowMarks": None}, [mark.range_index for mark in marks]
+        self._rows = RowQuery.try_build(
+            scope.statement, scope.builtins, scope.time_zone, node, list_targets(node), indexes, takes_limit=True
+        )
+        self._scope, self.is_short = scope, self._rows is not None
         self._limits = [
             Expressions(scope, [node] if (node := self._tree[name]) else []) for name in ("limitOffset", "limitCount")
         ]
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
-        check_write(session, f"SELECT {_CLAUSES[_MODES.index(self._marks[0].mode)]}", self._needs)
+        check_write(session, f"SELECT {_CLAUSES[_MODES.index(self._marks[0].mode)]}", self.needs)
         offset, count = [await _evaluate_count(session, params, limit) for limit in self._limits]
         wanted = None if count is None else (offset or 0) + count
         rows = await run_write(session, self._statement.schema, lambda tx: self._lock(session, tx, params, wanted))
@@ -91,21 +101,22 @@ class LockingQuery:
             "SELECT", await encode_texts(session, fields, [row[: len(fields)] for row in rows[offset:]], formats)
         )
 
+    def build_command(self, session: Session) -> PostgresqlCommand:
+        mode, policy = self._marks[0].mode, self._marks[0].wait_policy
+        return build_locking_query(self._scope, mode, skips=policy == _SKIP_LOCKED, waits=policy != _NOWAIT)
+
     async def _lock(self, session: Session, tx: Transaction, params: Parameters, wanted: int | None) -> list[Row]:
         limit = None if wanted is None else wanted + _SPARE_ROWS
         while True:
-            candidates, locked, time_slice = (
-                await self._find(session, tx, params, limit),
-                list[Row](),
-                TimeSlice(session.ctx),
-            )
+            first_lsn, candidates = tx.engine.visible_lsn, await self._find(session, tx, params, limit)
+            seen, locked, time_slice = Sighting(first_lsn, tx.engine.visible_lsn), list[Row](), TimeSlice(session.ctx)
             latest, latest_lsn = dict[Row, Row](), 0
             for candidate in candidates:
                 if len(locked) == wanted:
                     break
                 if time_slice.is_over():
                     await time_slice.yield_now()
-                if (current := await self._lock_candidate(tx, candidate)) is None:
+                if (current := await self._lock_candidate(tx, candidate, seen)) is None:
                     continue
                 if current == self._get_stored(candidate):
                     locked.append(candidate)
@@ -121,7 +132,7 @@ class LockingQuery:
     def _get_stored(self, candidate: Row) -> Row:
         return candidate[self._marks[0].start :]
 
-    async def _lock_candidate(self, tx: Transaction, candidate: Row) -> Row | None:
+    async def _lock_candidate(self, tx: Transaction, candidate: Row, seen: Sighting) -> Row | None:
         """Return the newest stored columns, or None if a row is gone or skipped."""
         stored: Row = ()
         for mark in self._marks:
@@ -131,6 +142,8 @@ class LockingQuery:
             row = await get_for_update(
                 tx, mark.table, key, mode=mark.mode, nowait=mark.wait_policy == _NOWAIT, skip_locked=skips
             )
+            if not mark.wait_policy and tx.engine.visible_lsn > seen.last_lsn:
+                _, row = await follow_row(tx, mark.table, mark.get_row(candidate), seen, mark.mode)
             if tx.keeps_view and row != mark.get_row(candidate) and (row is not None or not skips):
                 raise describe_conflict(row)
             if row is None:
@@ -140,16 +153,19 @@ class LockingQuery:
 
     async def _find(self, session: Session, tx: Transaction, params: Parameters, limit: int | None) -> list[Row]:
         """Return the texts of the result, followed by the stored columns of each table to lock."""
-        if self._lookup is not None and (rows := await self._lookup.find(session, params)) is not None:
-            texts = await self._columns.evaluate(session, params, rows[:limit])
-            return [(*result, *row) for result, row in zip(texts, rows, strict=False)]
+        latest = not tx.keeps_view
+        if (
+            self._rows is not None
+            and (rows := await self._rows.fetch(session, params, latest=latest, limit=limit)) is not None
+        ):
+            return rows
         count = {"node": "CONST", "consttype": types.INT8, "constisnull": limit is None}
         count["constvalue"] = struct.pack("=q", min(limit or 0, 1 << 62))
         node = {**self._tree, "rowMarks": None, "limitOffset": None, "limitCount": count}
         stored = [(mark.range_index, at) for mark in self._marks for at in range(len(mark.table.columns))]
         found, size = list[Row](), SizeLimit()
         query = Query(self._statement, node, stored)
-        async with aclosing(await query.fetch(session, params, latest=not tx.keeps_view)) as batches:
+        async with aclosing(await query.fetch(session, params, latest=latest)) as batches:
             async for batch in batches:
                 size.add_rows(len(batch), len(stored))
                 size.add_text(sum(len(value) for row in batch for value in row if type(value) in (str, bytes)))

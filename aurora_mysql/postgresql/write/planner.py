@@ -38,7 +38,12 @@ async def plan_target(session: Session, statement: Statement) -> Target:
     assert statement.tree is not None
     return Target(
         session,
-        Scope(statement, await load_builtins(session.mirror, statement.schema.added), statement.tree["resultRelation"]),
+        Scope(
+            statement,
+            await load_builtins(session.mirror, statement.schema.added),
+            session.settings["TimeZone"],
+            statement.tree["resultRelation"],
+        ),
     )
 
 

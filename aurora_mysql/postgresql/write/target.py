@@ -70,7 +70,11 @@ class Target(TableWriter):
             columns = [codec.column for codec in codecs]
             # A later row of the statement may be the parent of an earlier one.
             self._plans[key] = WritePlan(
-                self, columns, checks_nulls_last=True, checks_parents_last=self.references_itself
+                self,
+                columns,
+                checks_nulls_last=True,
+                checks_parents_last=self.references_itself,
+                uses_sequence=self.table.has_sequence,
             )
         return self._plans[key]
 
@@ -130,8 +134,8 @@ class Assignments:
     def __init__(self, target: Target, entries: Sequence[Node]) -> None:
         self._target = target
         self.positions: set[int] = set()
-        self._computed: list[ColumnCodec] = []
-        self._defaulted: list[ColumnCodec] = []
+        self.computed: list[ColumnCodec] = []
+        self.defaulted: list[ColumnCodec] = []
         self.nodes: list[Node] = []
         for entry in entries:
             if not entry["resjunk"]:
@@ -142,23 +146,23 @@ class Assignments:
             raise PgError("42601", f'multiple assignments to same column "{codec.attribute.name}"')
         self.positions.add(codec.attribute.position)
         if is_default(node):
-            self._defaulted.append(codec)
+            self.defaulted.append(codec)
         else:
             refuse_generated(codec, 'column "{}" can only be updated to DEFAULT')
-            self._computed.append(codec)
+            self.computed.append(codec)
             self.nodes.append(node)
 
     async def apply(self, session: Session, writer: RowWriter, old: Row, texts: Sequence[str | None]) -> Row | None:
         """Update the locked row `old` with the values of `nodes`. Return the stored row, unless a trigger skips it."""
         target, ctx, tx, new = self._target, session.ctx, writer.tx, list(old)
         converters = target.get_converters(ctx)
-        for codec, text in zip(self._computed, texts, strict=True):
+        for codec, text in zip(self.computed, texts, strict=True):
             if is_large_json(codec.column, text):
                 value = await parse_json_in_thread(await asyncio.to_thread(codec.parse, text))
             else:
                 value = codec.parse(text)
             new[codec.attribute.position] = converters[codec.attribute.position](value, 1, ctx.warn)
-        for codec in self._defaulted:
+        for codec in self.defaulted:
             (value,) = await generate_defaults(session, target.table, codec, 1)
             if value is DEFAULT:
                 value = await target.compute_default(codec.column, tuple(new), ctx, tx, lenient=False)

@@ -20,9 +20,8 @@ from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.mirror.names import read_start
 from aurora_mysql.postgresql.mirror.schema import Relation
-from aurora_mysql.postgresql.query.privileges import Needs
 from aurora_mysql.postgresql.rows.expressions import map_rows
-from aurora_mysql.postgresql.statement import Outcome, Session, Statement
+from aurora_mysql.postgresql.statement import Needs, Outcome, Session, Statement
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.postponed import refuse_postponed
 from aurora_mysql.redo.column_rows import ColumnRows

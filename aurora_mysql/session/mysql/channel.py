@@ -123,7 +123,7 @@ class Channel(PacketChannel):
         """Let a thread of the core serve the idle connection until :meth:`take_back`. Raises OSError."""
         if (lendable := self.find_lendable_socket()) is None:
             return False
-        session.lend_socket(*lendable, link)
+        session.lend_socket(*lendable, link, b"")
         self.pause_for_lending()
         return True
 

@@ -29,7 +29,7 @@ log = logging.getLogger(__name__)
 
 BACKLOG = 1024
 #: An idle session leaves the native core after this time, which frees its second descriptor for a busy one.
-_NATIVE_IDLE_S = 5.0
+NATIVE_IDLE_S = 5.0
 
 
 class OtherSession(Protocol):
@@ -189,7 +189,7 @@ class SqlServer(ConnectionOwner):
         for connection in list(self._sessions.values()):
             if connection.handler is not None and connection.handler.native.is_in_core:
                 connection.handler.native.refresh_activity()
-                if now_s - connection.idle_since_s > _NATIVE_IDLE_S:
+                if now_s - connection.idle_since_s > NATIVE_IDLE_S:
                     connection.leave_core()
             paused_s = connection.write_paused_since_s
             if paused_s is not None and now_s - paused_s > self._get_write_timeout_s(connection):
@@ -229,6 +229,7 @@ class SqlServer(ConnectionOwner):
         self.is_draining, self.is_transferring = True, self.relays is not None
         for connection in self._sessions.values():
             connection.leave_core()
+        self.services.engine.native.take_back_all()  # those of other protocols
         await asyncio.sleep(0)  # the statements that waited for locks in the core start again
         await self.remove_unix_listener()
         for host, port in list(self._listeners):

@@ -177,7 +177,7 @@ class Assembler:
                 text,
                 constants,
                 list(map(load_collation, self._collations)),
-                _describe(self._zone),
+                describe_zone(self._zone),
                 list(map(_bind_if_pure, self._calls)),
             )
         except ValueError as error:
@@ -188,7 +188,7 @@ class Assembler:
         return RowProgram(native, tuple(self._tables.values()), tuple(self._calls), self.needs_python, size_bytes)
 
 
-def _describe(zone: tzinfo) -> bytes | int:
+def describe_zone(zone: tzinfo) -> bytes | int:
     """Return the file of a named time zone, or a fixed offset in seconds."""
     if isinstance(zone, zoneinfo.ZoneInfo):
         return _read_zone_file(zone.key)

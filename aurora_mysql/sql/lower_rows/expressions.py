@@ -52,6 +52,7 @@ class ExpressionCompiler(ABC):
         parameters: the register of each literal that is not in the register with its index.
         locks: set if the program reads the newest rows, with these locks.
         keeps_order: False if the program only takes locks, so that the order of its rows doesn't matter.
+        has_packed_lists: the register of a list parameter has its encoded values, so Python need not supply them.
     """
 
     def __init__(self, assembler: Assembler, planner: AccessPlanner) -> None:
@@ -62,7 +63,7 @@ class ExpressionCompiler(ABC):
         self.fallbacks: Mapping[Expr, tree.PythonCall] = {}
         self.parameters: dict[int, Register] = {}
         self.locks: Mapping[tree.TableSource, Lock] | None = None
-        self.keeps_order = True
+        self.keeps_order, self.has_packed_lists = True, False
         self._hoisted: dict[Expr, Register] = {}
         #: The instructions that are being emitted may run more than once.
         self.is_repeated = False
@@ -195,10 +196,14 @@ class ExpressionCompiler(ABC):
 
     def load_list(self, index: int) -> Buffer:
         """Return a buffer with the values of a list parameter."""
-        self.code.needs_python = True
-        with self.code.once():
-            buffer = self.code.make_buffer()
-            self.code.emit("Load", buffer, self.code.add_call(PythonFunction(partial(_list_parameter, index))), [])
+        code = self.code
+        with code.once():
+            buffer = code.make_buffer()
+            if self.has_packed_lists:
+                code.emit("Unpack", buffer, index)
+            else:
+                code.needs_python = True
+                code.emit("Load", buffer, code.add_call(PythonFunction(partial(_list_parameter, index))), [])
         return buffer
 
     def _compile_in_list(self, expr: tree.InList) -> Register:

@@ -105,11 +105,12 @@ def compile_query(
     fallbacks: Fallbacks | None = None,
     *,
     locks: Mapping[tree.TableSource, Lock] | None = None,
+    has_packed_lists: bool = False,
 ) -> RowProgram:
     """Return the program of a statement's query. Raises NeedsDuckDB."""
     code = Assembler(parameter_count, zone)
     compiler = QueryCompiler(code, planner)
-    compiler.fallbacks, compiler.locks = fallbacks or {}, locks
+    compiler.fallbacks, compiler.locks, compiler.has_packed_lists = fallbacks or {}, locks, has_packed_lists
     try:
         compiler.emit_query(query, lambda compile_row: code.emit("Append", RESULT, compile_row()), is_top=True)
     except RecursionError:

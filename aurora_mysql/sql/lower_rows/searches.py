@@ -111,11 +111,12 @@ def _describe_locking(compiler: ExpressionCompiler, lock: Lock, supplied: Suppli
     code.is_locking, ordered, gaps = True, describe_indexes(table).ordered[0], None
     if search.index.number == 0 and ordered.number != 0:
         gaps = {**first_scan, "index": describe_index(code, table, ordered.number, ordered.positions, is_sorted=True)}
+    is_scan = search.index.is_primary and not search.has_unique_keys
     return {
         "mode": lock.mode,
         "on_conflict": lock.on_conflict,
         "at_read_committed": lock.at_read_committed,
-        "is_semi_consistent": lock.may_be_semi_consistent and search.index.is_primary and not search.has_unique_keys,
+        "is_semi_consistent": lock.only_matches or (lock.may_be_semi_consistent and is_scan),
         "is_unique": search.has_unique_keys,
         "keeps_order": compiler.keeps_order,
         "key": describe_parts(code, table, table.key_positions, is_sorted=False),

@@ -24,6 +24,8 @@ class Lock:
     at_read_committed: bool = False
     may_be_semi_consistent: bool = False
     is_required: bool = False
+    #: As in PostgreSQL, every search waits only for the rows whose committed versions pass its conditions.
+    only_matches: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -62,6 +62,8 @@ class WritePlan:
     has_repeated_rows: bool = False
     checks_nulls_last: bool = False
     checks_parents_last: bool = False
+    uses_sequence: bool = False
+    has_documents: bool = False
     _native_plans: dict[TableDescription, _native.WritePlan] = field(default_factory=dict, init=False)
 
     def __post_init__(self) -> None:
@@ -119,5 +121,7 @@ class WritePlan:
             "has_repeated_rows": self.has_repeated_rows,
             "checks_nulls_last": self.checks_nulls_last,
             "checks_parents_last": self.checks_parents_last,
+            "uses_sequence": self.uses_sequence,
+            "has_documents": self.has_documents,
         }
         return _native.WritePlan(description.native, json.dumps(rules), programs, tuple(constants))

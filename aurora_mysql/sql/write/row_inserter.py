@@ -45,19 +45,27 @@ class RowInserter(RowWriter):
         self.native.expect_rows(count)
         self.has_expected_rows = True
 
-    async def prepare(self) -> None:
+    async def prepare(self, row_count: int) -> None:
         """Make sure that the table's counters are above its rows."""
-        if not self.writer.engine.auto_increment.is_checked(self.writer.table):
-            await check_counters(self.tx, self.writer.table)
+        engine, table = self.writer.engine, self.writer.table
+        if not engine.auto_increment.is_checked(table):
+            await check_counters(self.tx, table)
+        # The core writes only tables that the row store has, and without a key, no search asks for this one.
+        if (
+            table.key_index is None
+            and row_count < _MIN_RESERVED_VALUES
+            and (stored := engine.row_store.table(table.id))
+        ):
+            await engine.row_store.load(stored)
 
     async def insert_values(self, literals: Sequence[Sequence[Value]]) -> None:
         """Insert the plan's `new_rows` once for each list of literals."""
-        await self.prepare()
+        await self.prepare(len(literals) * len(self.plan.new_rows))
         await self.run("insert_values", literals)
 
     async def insert_rows(self, inputs: Sequence[Sequence[Value]]) -> None:
         """Insert rows that have a value or DEFAULT for each of the plan's `targets`."""
-        await self.prepare()
+        await self.prepare(len(inputs))
         if len(inputs) >= _MIN_RESERVED_VALUES and not self.writer.table.temporary:
             await escalate_locks(self.tx, self.writer.table)
             for index in self.writer.unique:

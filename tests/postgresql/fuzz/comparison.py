@@ -7,6 +7,10 @@ from typing import NamedTuple
 
 from psycopg.pq import DiagnosticField
 
+from tests.support.postgresql import WARM_EXECUTIONS
+
+_FIRST_USER_OID = 16384
+
 
 class Case(NamedTuple):
     sql: str
@@ -62,7 +66,7 @@ def _execute(connection, case):
         )
     fields = range(result.nfields)
     rows = [[result.get_value(row, at) for at in fields] for row in range(result.ntuples)]
-    columns = [(result.fname(at), result.ftype(at), result.fmod(at)) for at in fields]
+    columns = [(result.fname(at), min(result.ftype(at), _FIRST_USER_OID), result.fmod(at)) for at in fields]
     return Answer("", "", result.command_status, columns, rows if _is_sorted(case.sql) else sorted(rows, key=repr))
 
 
@@ -73,6 +77,12 @@ def observe(connection, case):
     with connection.transaction(force_rollback=True):
         answer = _execute(connection, case)
         return answer if answer.sqlstate else answer._replace(table=_execute(connection, Case("TABLE t")).rows)
+
+
+def observe_warm(connection, case, expected):
+    """Return the worst of the answers to the executions up to the first that the core may run."""
+    answers = [observe(connection, case) for _ in range(WARM_EXECUTIONS)]
+    return max(answers, key=lambda answer: list(Verdict).index(judge(answer, expected)))
 
 
 def _lacks_only_modifiers(ours, theirs):

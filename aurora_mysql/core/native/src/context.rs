@@ -104,6 +104,12 @@ pub enum Outcome {
     Written(Written),
 }
 
+impl From<Written> for Outcome {
+    fn from(written: Written) -> Self {
+        Self::Written(written)
+    }
+}
+
 #[derive(Default)]
 pub struct Written {
     pub affected_rows: u64,

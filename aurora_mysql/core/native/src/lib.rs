@@ -18,6 +18,7 @@ mod literals;
 mod locks;
 mod msgpack;
 mod packet;
+mod postgresql;
 mod python;
 mod redo;
 mod routing;

@@ -73,7 +73,7 @@ class ColumnInserter(RowInserter):
         if count < self._get_min_rows(self.tx.autocommit or changes) or not self.can_vectorize:
             return False
         loop, writer = asyncio.get_running_loop(), self.writer
-        await self.prepare()
+        await self.prepare(count)
         default_values = self._collect_defaults(inputs)
         arrays = None
         if default_values is not None:

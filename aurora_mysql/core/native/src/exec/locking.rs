@@ -179,7 +179,10 @@ impl<'a> Execution<'a, '_> {
         let (Cursor::Locking(cursor), Some(context)) = (&self.state.cursors[at], self.context) else { return Ok(true) };
         let Some((mode, row)) = cursor.mode.zip(cursor.current).filter(|_| !cursor.locks_gaps) else { return Ok(true) };
         self.state.work += LOCK_WORK;
-        acquire(context, cursor.lock, &name_row(cursor.scan.index.table, &cursor.lock.key, row.key, row.data), mode)
+        let table = cursor.scan.index.table;
+        let lsn = self.state.snapshots[self.state.find_table(table)?].as_ref().map(|snapshot| snapshot.lsn);
+        let is_locked = acquire(context, cursor.lock, &name_row(table, &cursor.lock.key, row.key, row.data), mode);
+        Ok(is_locked.inspect_err(|_| context.awaited_row_lsn.set(lsn))? && context.is_same_row(table, row.key))
     }
 
     fn read_page(&mut self, cursor: &mut LockingCursor<'a>) -> Attempt<()> {

@@ -174,6 +174,10 @@ impl<'a> State<'a> {
         &self.buffers[RESULT].rows
     }
 
+    pub fn take_result(&mut self) -> Vec<Row<'a>> {
+        std::mem::take(&mut self.buffers[RESULT].rows)
+    }
+
     pub fn count_found_rows(&self) -> u64 {
         match self.program.code.found_rows.map(|register| self.registers[register]) {
             Some(Value::Int(count)) => count as u64,
@@ -398,6 +402,11 @@ impl<'a> Execution<'a, '_> {
                 }
                 Load(buffer, call, registers) => {
                     return Ok(Some(request(call, state.collect(registers), Destination::Buffer(*buffer))));
+                }
+                Unpack(buffer, register) => {
+                    let Value::Bytes(data @ [_, ..]) = state.registers[*register] else { return Err(Declined::Value) };
+                    state.charge(data.len())?;
+                    state.buffers[*buffer].rows = state.decode(data).chunks(1).collect();
                 }
                 Sort(buffer, order) => state.sort(*buffer, order)?,
                 Scan(cursor, buffer) => state.cursors[*cursor] = Cursor::Buffer(*buffer, 0),

@@ -80,6 +80,8 @@ pub enum Instruction {
     Append(BufferId, Vec<Register>),
     /// Fills a buffer with the rows that a Python function returns.
     Load(BufferId, CallId, Vec<Register>),
+    /// Fills a buffer with the encoded values in a register. There must be at least one.
+    Unpack(BufferId, Register),
     /// Sorts stably by columns, each of which may be descending.
     Sort(BufferId, Vec<(usize, bool)>),
     /// Opens a cursor on a buffer. The cursor also sees rows that are appended later.

@@ -9,14 +9,18 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
-use super::convert::duplicate_descriptor;
+use super::collation::parse_kind;
+use super::convert::{duplicate_descriptor, to_tuple};
 use super::counters::Counters;
 use super::redo::{NetChanges, convert_written};
 use super::statement::{convert_record, convert_totals};
 use super::store::Table;
 use super::transaction::Transaction;
+use super::write_set::encode_key;
 use crate::ids::{Lsn, OwnerId, SessionId, TableId};
 use crate::session::{self, Notices};
+use crate::transaction::key_changes::Fate;
+use crate::value::Values;
 
 type WaitingRead = (SessionId, u64);
 type Tuples<'py> = Vec<Bound<'py, PyTuple>>;
@@ -92,6 +96,28 @@ impl Core {
 
     fn resume_reads(&self, reads: Vec<WaitingRead>) {
         reads.into_iter().for_each(|(id, ticket)| _ = self.0.with_session(id, |it| it.resume_read(ticket)));
+    }
+
+    fn keep_key_changes(&self) {
+        self.0.shared.latch().keeps_key_changes = true;
+    }
+
+    fn follow_row<'py>(
+        &self,
+        table: TableId,
+        key: &Bound<'py, PyTuple>,
+        key_kinds: Vec<String>,
+        seen_lsn: Lsn,
+    ) -> PyResult<(&'static str, Bound<'py, PyTuple>)> {
+        let kinds = key_kinds.iter().map(|name| parse_kind(name)).collect::<PyResult<Vec<_>>>()?;
+        let encoded = encode_key(key, &kinds)?;
+        let (name, values) = match self.0.shared.latch().key_changes.follow(table, &encoded, seen_lsn) {
+            Fate::Unmoved => ("unmoved", Vec::new()),
+            Fate::Moved(values) => ("moved", values.to_vec()),
+            Fate::Deleted => ("deleted", Vec::new()),
+            Fate::Unknown => ("unknown", Vec::new()),
+        };
+        Ok((name, to_tuple(key.py(), Values(&values))?))
     }
 
     fn get_horizon_lsn(&self) -> Lsn {

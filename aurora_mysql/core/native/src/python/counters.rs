@@ -38,6 +38,14 @@ impl Counters {
         self.0.update(table, |counter| counter.record_explicit(value, initial));
     }
 
+    fn record_stored(&self, table: TableId, value: u64) {
+        self.0.update(table, |counter| counter.record_stored(value));
+    }
+
+    fn get_highest_stored(&self, table: TableId) -> u64 {
+        self.0.lock().get(&table).map_or(0, |counter| counter.highest_stored)
+    }
+
     fn release(&self, table: TableId, first: u64, end: u64) {
         self.0.update(table, |counter| counter.release(first..end));
     }

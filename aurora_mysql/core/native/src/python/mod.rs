@@ -11,6 +11,7 @@ mod journal;
 mod literals;
 mod locks;
 mod plan;
+mod postgresql;
 mod redo;
 mod routing;
 mod rows;
@@ -56,6 +57,7 @@ mod _native {
         literals::split_literals,
         locks::Locks,
         plan::{Plan, Program},
+        postgresql::{PostgresqlCodec, PostgresqlCommand, make_postgresql_template},
         redo::{NetChange, decode_changes, encode_change},
         routing::{
             Relay, SharedState, StateCopy, ends_lost_transaction, ends_transaction, is_kill, is_query, is_worth_reader,

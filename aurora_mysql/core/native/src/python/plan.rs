@@ -18,6 +18,14 @@ pub fn to_value_error(error: impl ToString) -> PyErr {
     PyValueError::new_err(error.to_string())
 }
 
+/// Reads the file of a named time zone, or an offset in seconds.
+pub fn parse_zone(zone: &Bound<PyAny>) -> PyResult<Zone> {
+    Ok(match zone.cast::<PyBytes>() {
+        Ok(data) => Zone::Named(tz::TimeZone::from_tz_data(data.as_bytes()).map_err(to_value_error)?),
+        Err(_) => Zone::Fixed { offset_s: zone.extract()? },
+    })
+}
+
 /// If the function raises an exception, the core declines the statement, and Python meets it again and reports it.
 fn wrap_function(function: Py<PyAny>) -> machine::PureFunction {
     Box::new(move |arguments| {
@@ -39,10 +47,7 @@ impl Program {
         zone: &Bound<PyAny>,
         functions: Vec<Option<Py<PyAny>>>,
     ) -> PyResult<Self> {
-        let zone = match zone.cast::<PyBytes>() {
-            Ok(data) => Zone::Named(tz::TimeZone::from_tz_data(data.as_bytes()).map_err(to_value_error)?),
-            Err(_) => Zone::Fixed { offset_s: zone.extract()? },
-        };
+        let zone = parse_zone(zone)?;
         let code = serde_json::from_str(json).map_err(to_value_error)?;
         let collations = collations.iter().map(|collation| collation.get().0.clone()).collect();
         let functions = functions.into_iter().map(|function| function.map(wrap_function)).collect();

@@ -8,15 +8,17 @@ use pyo3::types::{PyBytes, PyTuple};
 
 use super::convert::{duplicate_descriptor, untag};
 use super::core::Core;
-use super::statement::{PreparedText, StatementCache, convert_record};
+use super::statement::{PreparedText, Statement, StatementCache, convert_record};
 use super::tls::TlsSession;
 use super::transaction::{Transaction, parse_isolation};
 use crate::context::{Declined, SessionFlags};
 use crate::ids::{Lsn, OwnerId, SessionId};
+use crate::postgresql::messages::{Request, measure_request};
 use crate::session::connection::{Connection, Departure};
 use crate::session::link::{Consistency, Gate, Link};
+use crate::session::postgresql::Status;
 use crate::session::prepared::Change;
-use crate::session::protocol::STATUS_AUTOCOMMIT;
+use crate::session::protocol::{Frame, STATUS_AUTOCOMMIT};
 use crate::session::runner::{Effects, Settings, Wait};
 use crate::socket::Socket;
 
@@ -121,6 +123,39 @@ impl Session {
         (runner.prepared.last_id, runner.prepared.room) = (last_statement_id, statement_room);
     }
 
+    fn enter_postgresql(&self, is_block: bool, started_us: Option<i64>, may_end: bool) {
+        self.lock().runner.postgresql.get_or_insert_default().status =
+            Status { is_block, started_us, may_end, is_ready: true };
+    }
+
+    fn set_postgresql_statement(&self, name: &[u8], statement: Option<&Statement>) {
+        let mut connection = self.lock();
+        let prepared = &mut connection.runner.postgresql.get_or_insert_default().prepared;
+        let replaced = match statement {
+            Some(statement) => prepared.insert(name.to_vec(), statement.0.clone()),
+            None => prepared.remove(name),
+        };
+        drop((connection, replaced)); // The lock first, because this can run Python code.
+    }
+
+    fn knows_postgresql_request(&self, input: &[u8]) -> bool {
+        let runner = &self.lock().runner;
+        let Frame::Command(command) = measure_request(input, runner.settings.max_command_bytes) else { return false };
+        Request::parse(command).and_then(|request| runner.find_postgresql(request.subject)).is_some()
+    }
+
+    fn take_postgresql_state<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyTuple>> {
+        let mut connection = self.lock();
+        let session = connection.runner.postgresql.get_or_insert_default();
+        let (Status { is_block, started_us, is_ready, .. }, unnamed) =
+            (session.status, session.prepared.get(&b""[..]).cloned());
+        let (has_new_unnamed, last_ids) =
+            (std::mem::take(&mut session.has_new_unnamed), std::mem::take(&mut session.last_ids));
+        drop(connection);
+        let unnamed = unnamed.map(|statement| untag(py, &statement.tag));
+        (is_block, started_us, is_ready, has_new_unnamed, unnamed, last_ids).into_pyobject(py)
+    }
+
     fn bind_prepared(&self, id: u32, text: &PreparedText, types: &[u8]) {
         self.lock().runner.prepared.bind(id, text.0.clone(), types);
     }
@@ -165,7 +200,13 @@ impl Session {
         if let Some(Wait::Lock { owner, .. }) = self.lock().runner.wait { Some(owner.id) } else { None }
     }
 
-    fn lend_socket(&self, socket: &Bound<PyAny>, tls: Option<&TlsSession>, link: Option<LinkOptions>) -> PyResult<()> {
+    fn lend_socket(
+        &self,
+        socket: &Bound<PyAny>,
+        tls: Option<&TlsSession>,
+        link: Option<LinkOptions>,
+        unread: &[u8],
+    ) -> PyResult<()> {
         let (descriptor, worker) =
             (duplicate_descriptor(socket)?, self.core.workers.get_or_start(self.id, &self.core)?);
         let mut connection = self.lock();
@@ -182,7 +223,11 @@ impl Session {
             request: (0, Lsn(0)),
             gate: Gate::Open,
         });
-        Ok(connection.attach(Socket { descriptor, tls: tls.map(|tls| tls.0.clone()) }, worker, link)?)
+        connection.attach(Socket { descriptor, tls: tls.map(|tls| tls.0.clone()) }, worker, link)?;
+        if !unread.is_empty() {
+            connection.add_input(unread);
+        }
+        Ok(())
     }
 
     fn get_activity<'py>(&self, py: Python<'py>) -> PyResult<(f64, Option<Bound<'py, PyTuple>>)> {

@@ -8,8 +8,11 @@ use pyo3::types::{PyString, PyTuple};
 
 use super::convert::{encode_row, to_tuple, untag};
 use super::plan::Plan;
+use super::postgresql::PostgresqlCommand;
 use super::transaction::parse_isolation;
 use crate::literals::Query;
+use crate::postgresql::literals::make_key;
+use crate::session::postgresql::Interface;
 use crate::session::statement::{self, Action, Preparation, Setting, add_variant};
 use crate::session::statistics::{Measurement, Record, Source, Totals};
 use crate::session::template::Template;
@@ -69,10 +72,32 @@ impl Statement {
         Ok(Self(Arc::new(statement::Statement {
             action,
             template,
+            interface: Interface::default(),
             header,
             warning_count,
             tag,
             totals,
+            is_replicated_read: false.into(),
+        })))
+    }
+
+    #[staticmethod]
+    fn for_postgresql(
+        action: &Bound<PyAny>,
+        tag: Py<PyAny>,
+        command_tag: String,
+        parameters: Vec<u8>,
+        fields: Option<Vec<Vec<u8>>>,
+    ) -> PyResult<Self> {
+        let command = action.cast::<PostgresqlCommand>().map(|command| Action::RunPostgresql(command.get().0.clone()));
+        Ok(Self(Arc::new(statement::Statement {
+            action: command.or_else(|_| parse_action(action))?,
+            template: Template::default(),
+            interface: Interface { tag: command_tag, parameters, fields },
+            header: None,
+            warning_count: 0,
+            tag: Arc::new(tag),
+            totals: Default::default(),
             is_replicated_read: false.into(),
         })))
     }
@@ -113,6 +138,12 @@ impl StatementCache {
         let replaced = std::mem::replace(variants, add_variant(variants, &statement.0));
         drop((by_key, replaced));
         Ok(())
+    }
+
+    fn add_postgresql(&self, sql: &str, types: Vec<u32>, statement: &Statement) {
+        let replaced =
+            self.0.by_key.write().unwrap().insert(make_key(sql.into(), &types), [statement.0.clone()].into());
+        drop(replaced);
     }
 
     fn add_preparation(&self, sql: &str, text: &PreparedText, parameter_count: usize, response: &[u8], tag: Py<PyAny>) {

@@ -162,6 +162,10 @@ impl Transaction {
         self.lock().savepoints.truncate(count);
     }
 
+    fn publish_key_changes(&self) {
+        self.handle.lock().unwrap().publish_key_changes(&self.core.shared, None);
+    }
+
     fn deactivate(&self) {
         self.lock().is_active = false;
         self.core.shared.latch().views.remove(&self.id);

@@ -58,16 +58,52 @@ pub struct Command {
 }
 
 /// Runs an operation of a writer that has nobody to ask, and so never pauses.
-fn complete(operation: impl Future<Output = write::Outcome>) -> Attempt<()> {
+pub fn complete<T>(operation: impl Future<Output = write::Outcome<T>>) -> Attempt<T> {
     match std::pin::pin!(operation).poll(&mut task::Context::from_waker(Waker::noop())) {
-        Poll::Ready(Ok(())) => Ok(()),
+        Poll::Ready(Ok(result)) => Ok(result),
         Poll::Ready(Err(Stop::Declined(reason))) => Err(reason),
         Poll::Ready(Err(Stop::Skipped)) | Poll::Pending => Err(Declined::Constraint),
     }
 }
 
-fn to_input(values: Row) -> Input {
+pub fn to_input(values: Row) -> Input {
     Input { values, ..Input::default() }
+}
+
+/// Lends the thread's arena to one statement.
+pub fn with_arena<T>(run: impl FnOnce(&Bump) -> T) -> T {
+    ARENA.with_borrow_mut(|arena| {
+        let result = run(arena);
+        if arena.allocated_bytes() > MAX_IDLE_ARENA_BYTES {
+            *arena = Bump::new();
+        }
+        arena.reset();
+        result
+    })
+}
+
+/// Runs a program. `exec/locking.rs` explains why a locking one may need several passes.
+pub fn find_rows<'a>(
+    program: &'a Program,
+    context: &'a Context<'a>,
+    arena: &'a Bump,
+    literals: Row<'a>,
+) -> Attempt<State<'a>> {
+    require(!program.should_skip(), Declined::ManyRows)?;
+    let open = if program.code.is_locking { Context::read_latest } else { Context::read };
+    for pass in 0..MAX_PASSES {
+        let snapshots = program.code.tables.iter().map(|&table| open(context, table).map(Some));
+        let mut state = State::new(program, arena, literals, snapshots.collect::<Attempt<_>>()?);
+        context.has_new_locks.set(false);
+        let request = Execution { state: &mut state, flags: context.flags, context: Some(context) }.run()?;
+        require(request.is_none(), Declined::Value)?;
+        let first_lsn = state.snapshots.iter().flatten().map(|snapshot| snapshot.lsn).min();
+        let is_stable = !program.code.is_locking || (pass > 0 && !context.has_new_locks.get());
+        if is_stable || first_lsn.is_none_or(|lsn| lsn == context.get_visible_lsn()) {
+            return Ok(state);
+        }
+    }
+    Err(Declined::LockWait)
 }
 
 impl Command {
@@ -81,14 +117,7 @@ impl Command {
     ) -> Attempt<Outcome> {
         require(self.accepts(literals), Declined::Value)?;
         let start = response.len();
-        let outcome = ARENA.with_borrow_mut(|arena| {
-            let outcome = self.run(context, arena, literals, response, sequence);
-            if arena.allocated_bytes() > MAX_IDLE_ARENA_BYTES {
-                *arena = Bump::new();
-            }
-            arena.reset();
-            outcome
-        });
+        let outcome = with_arena(|arena| self.run(context, arena, literals, response, sequence));
         outcome.inspect_err(|_| response.truncate(start))
     }
 
@@ -121,7 +150,7 @@ impl Command {
         if let &Action::Insert { row_width, tail } = action {
             return self.insert(context, arena, literals, row_width, tail).map(Outcome::Written);
         }
-        let state = self.find_rows(context, arena, literals)?;
+        let state = find_rows(self.program.as_deref().ok_or(Declined::NotCompiled)?, context, arena, literals)?;
         let rows = state.get_result();
         if let Action::Select(output) = action {
             output.append_rows(rows, *max_byte, response, sequence)?;
@@ -133,7 +162,7 @@ impl Command {
             let mut writer = Writer::new(context, None, plan, to_input(literals), arena, &mut progress);
             for input in rows.iter().copied().map(to_input) {
                 if let Action::Update = action {
-                    complete(writer.update(input))
+                    complete(writer.update(input)).map(drop)
                 } else {
                     complete(writer.delete(input))
                 }?;
@@ -146,26 +175,6 @@ impl Command {
             Action::Update => describe_update(matched, affected_rows, context.flags.counts_found_rows, *warnings),
             _ => Written { affected_rows, ..Written::default() },
         }))
-    }
-
-    /// Runs the program. `exec/locking.rs` explains why a locking one may need several passes.
-    fn find_rows<'a>(&'a self, context: &'a Context<'a>, arena: &'a Bump, literals: Row<'a>) -> Attempt<State<'a>> {
-        let program = self.program.as_deref().ok_or(Declined::NotCompiled)?;
-        require(!program.should_skip(), Declined::ManyRows)?;
-        let open = if program.code.is_locking { Context::read_latest } else { Context::read };
-        for pass in 0..MAX_PASSES {
-            let snapshots = program.code.tables.iter().map(|&table| open(context, table).map(Some));
-            let mut state = State::new(program, arena, literals, snapshots.collect::<Attempt<_>>()?);
-            context.has_new_locks.set(false);
-            let request = Execution { state: &mut state, flags: context.flags, context: Some(context) }.run()?;
-            require(request.is_none(), Declined::Value)?;
-            let first_lsn = state.snapshots.iter().flatten().map(|snapshot| snapshot.lsn).min();
-            let is_stable = !program.code.is_locking || (pass > 0 && !context.has_new_locks.get());
-            if is_stable || first_lsn.is_none_or(|lsn| lsn == context.get_visible_lsn()) {
-                return Ok(state);
-            }
-        }
-        Err(Declined::LockWait)
     }
 
     fn insert<'a>(

@@ -14,6 +14,7 @@ use crate::context::{Attempt, Declined};
 use crate::ids::{Lsn, SessionId};
 use crate::locks::Waker;
 use crate::packet::HEADER_BYTES;
+use crate::postgresql::messages::measure_request;
 use crate::socket::Socket;
 use crate::transaction::Handle;
 
@@ -50,6 +51,8 @@ pub struct Connection {
     wait_error: Option<WaitError>,
     /// A command stays here until it has its response.
     input: Vec<u8>,
+    /// The length of a PostgreSQL session's running request, which later messages don't change.
+    request_bytes: Option<usize>,
     /// The LSN of a visible commit, until its transaction has ended and its response is sent.
     committed_lsn: Option<Lsn>,
     unsent: Vec<u8>,
@@ -68,6 +71,7 @@ impl Connection {
             declined: None,
             wait_error: None,
             input: Vec::new(),
+            request_bytes: None,
             committed_lsn: None,
             unsent: Vec::new(),
         }
@@ -106,6 +110,12 @@ impl Connection {
         Ok(())
     }
 
+    /// Adds what the event loop has read before it lent the socket, and has the worker run it.
+    pub fn add_input(&mut self, data: &[u8]) {
+        self.input.extend_from_slice(data);
+        self.socket.iter().for_each(|(_, worker)| worker.schedule([self.id]));
+    }
+
     /// Reads from the socket. `buffer` is scratch space.
     pub fn receive(&mut self, core: &Core, buffer: &mut [u8]) {
         let (true, Some((socket, _))) = (self.is_watched, &self.socket) else { return };
@@ -133,7 +143,8 @@ impl Connection {
     fn prepare_routed(&mut self, core: &Core) -> Attempt<bool> {
         let Some(link) = &mut self.link else { return Ok(true) };
         link.unwrap_command(&mut self.runner, &mut self.input)?;
-        Ok(self.input.is_empty() || link.check_freshness(core, self.id, &self.runner, first_command(&self.input))?)
+        Ok(self.input.is_empty()
+            || link.check_freshness(core, self.id, &self.runner, first_command(&self.input, self.request_bytes))?)
     }
 
     /// Runs the next command if it can run, and returns whether it waits for a lock or for redo. `response` is scratch space.
@@ -171,10 +182,19 @@ impl Connection {
                 return false;
             }
         }
-        let result = match read_frame(&self.input, self.runner.settings.max_command_bytes) {
+        let max_bytes = self.runner.settings.max_command_bytes;
+        let frame = match self.request_bytes {
+            Some(length) => Frame::Command(&self.input[..length]),
+            None if self.runner.postgresql.is_some() => measure_request(&self.input, max_bytes),
+            None => read_frame(&self.input, max_bytes),
+        };
+        let result = match frame {
             Frame::Incomplete => return true,
             Frame::Unusual => Err(Declined::NotCompiled),
-            Frame::Command(command) => self.runner.run(core, command, response, waker),
+            Frame::Command(command) => {
+                self.request_bytes = self.runner.postgresql.is_some().then_some(command.len());
+                self.runner.run(core, command, response, waker)
+            }
         };
         match (result, &self.runner.wait) {
             (Err(reason), _) => self.declined = Some(reason),
@@ -202,7 +222,7 @@ impl Connection {
 
     fn end_commit(&mut self, core: &Core, lsn: Lsn) -> Vec<u8> {
         let mut response = Vec::with_capacity(64);
-        self.runner.finish_commit(core, first_command(&self.input), &mut response, lsn);
+        self.runner.finish_commit(core, first_command(&self.input, self.request_bytes), &mut response, lsn);
         self.remove_command();
         response
     }
@@ -221,7 +241,7 @@ impl Connection {
     /// Returns the record of the statement that waits for a lock or its commit, if there is one.
     pub fn describe_waiting(&self) -> Option<Record> {
         let (Wait::Commit { statement, .. } | Wait::Lock { statement, .. }) = self.runner.wait.as_ref()?;
-        Some(self.runner.describe(statement, first_command(&self.input), self.runner.measure(0, 0)))
+        Some(self.runner.describe(statement, first_command(&self.input, self.request_bytes), self.runner.measure(0, 0)))
     }
 
     /// Gives up the socket. A command is undone unless its commit is in flight.
@@ -241,7 +261,11 @@ impl Connection {
         };
         let error = self.wait_error.take().or(self.runner.abandon_lock_wait(core));
         let error = error.or((is_killed && is_interruptible).then_some(WaitError::Killed));
-        let failed = error.zip(self.describe_waiting()).inspect(|_| self.remove_command());
+        let failed = error.zip(self.describe_waiting());
+        // Python answers the earlier messages of a PostgreSQL request before it reports the error.
+        if failed.is_some() && self.runner.postgresql.is_none() {
+            self.remove_command();
+        }
         if let (Some(_), Some(handle)) = (&failed, &self.runner.transaction) {
             let mut transaction = handle.lock().unwrap();
             transaction.is_new &= transaction.options.is_autocommit; // A failed statement has begun its transaction.
@@ -253,10 +277,14 @@ impl Connection {
             let mut response = Vec::new();
             let measurement = self.runner.acknowledge(&statement, &written, &mut response);
             self.runner.effects.statements += 1;
-            commit = Some((response, self.runner.describe(&statement, first_command(&self.input), measurement)));
+            commit = Some((
+                response,
+                self.runner.describe(&statement, first_command(&self.input, self.request_bytes), measurement),
+            ));
             self.remove_command();
         }
         let input = std::mem::take(&mut self.input);
+        self.request_bytes = None;
         Departure {
             effects: std::mem::take(&mut self.runner.effects),
             transaction,
@@ -286,7 +314,8 @@ impl Connection {
     }
 
     fn remove_command(&mut self) {
-        self.input.drain(..HEADER_BYTES + first_command(&self.input).len());
+        let length = self.request_bytes.take().unwrap_or_else(|| HEADER_BYTES + first_command(&self.input, None).len());
+        self.input.drain(..length);
         self.link.iter_mut().for_each(Link::remove_command);
     }
 
@@ -303,7 +332,10 @@ impl Connection {
     }
 }
 
-fn first_command(input: &[u8]) -> &[u8] {
+fn first_command(input: &[u8], request_bytes: Option<usize>) -> &[u8] {
+    if let Some(length) = request_bytes {
+        return &input[..length];
+    }
     let Frame::Command(command) = read_frame(input, usize::MAX) else { unreachable!("a running command is complete") };
     command
 }

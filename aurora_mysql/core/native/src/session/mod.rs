@@ -7,6 +7,7 @@ pub mod commits;
 pub mod connection;
 pub mod freshness;
 pub mod link;
+pub mod postgresql;
 pub mod prepared;
 pub mod protocol;
 pub mod runner;

@@ -8,6 +8,7 @@ use bumpalo::Bump;
 
 use super::Core;
 use super::command::Command;
+use super::postgresql;
 use super::prepared::PreparedStatements;
 use super::protocol::{
     COM_PING, COM_QUERY, COM_STMT_CLOSE, COM_STMT_EXECUTE, COM_STMT_PREPARE, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
@@ -78,6 +79,8 @@ pub struct Runner {
     id: SessionId,
     pub settings: Settings,
     pub prepared: PreparedStatements,
+    /// Set if the session uses PostgreSQL's protocol.
+    pub postgresql: Option<postgresql::Session>,
     pub transaction: Option<Handle>,
     pub wait: Option<Wait>,
     pub effects: Effects,
@@ -99,6 +102,7 @@ impl Runner {
             id,
             settings,
             prepared,
+            postgresql: None,
             transaction: None,
             wait: None,
             effects,
@@ -174,6 +178,7 @@ impl Runner {
     /// Ends the transaction after its commit has become visible, and appends the response.
     pub fn finish_commit(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>, lsn: Lsn) {
         if let Some(Wait::Commit { statement, written, .. }) = self.wait.take() {
+            self.transaction.iter().for_each(|it| it.lock().unwrap().publish_key_changes(&core.shared, Some(lsn)));
             self.end_transaction(core);
             self.effects.commit_lsn = lsn;
             self.finish(core, &statement, command, Outcome::Written(written), out);
@@ -192,6 +197,9 @@ impl Runner {
         require(resumed.is_some() || !self.settings.flags.has_old_catalog, Declined::NotCompiled)?;
         if !core.may_serve() {
             return Err(Declined::InstanceState);
+        }
+        if self.postgresql.is_some() {
+            return self.attempt_postgresql(core, command, resumed.is_some(), out, waker);
         }
         let (query, arena) = (command.strip_prefix(&[COM_QUERY]).and_then(Query::parse), Bump::new());
         let found = match (command, &query) {
@@ -215,6 +223,18 @@ impl Runner {
             }
             action => self.control_transaction(core, action).map(|()| Outcome::Written(Written::default()))?,
         };
+        self.conclude(core, &statement, command, outcome, out)
+    }
+
+    /// Answers a statement that has run, or has it wait for its commit.
+    pub(super) fn conclude(
+        &mut self,
+        core: &Core,
+        statement: &Arc<Statement>,
+        command: &[u8],
+        outcome: Outcome,
+        out: &mut Vec<u8>,
+    ) -> Attempt<()> {
         if let Some(handle) = &self.transaction {
             let mut transaction = handle.lock().unwrap();
             let ends = transaction.options.is_autocommit || matches!(statement.action, Action::Commit);
@@ -230,7 +250,7 @@ impl Runner {
                 self.end_transaction(core);
             }
         }
-        self.finish(core, &statement, command, outcome, out);
+        self.finish(core, statement, command, outcome, out);
         Ok(())
     }
 
@@ -252,7 +272,7 @@ impl Runner {
     }
 
     /// Runs BEGIN, COMMIT or ROLLBACK, but leaves a transaction with rows to commit open.
-    fn control_transaction(&mut self, core: &Core, action: &Action) -> Attempt<()> {
+    pub(super) fn control_transaction(&mut self, core: &Core, action: &Action) -> Attempt<()> {
         if let Some(transaction) = self.transaction.as_ref().map(|handle| handle.lock().unwrap()) {
             match (action, transaction.writes.is_empty()) {
                 (Action::Commit, false) => return Ok(()),
@@ -334,7 +354,7 @@ impl Runner {
         Ok(())
     }
 
-    fn begin(&self, core: &Core, is_autocommit: bool, is_read_only: bool) -> Handle {
+    pub(super) fn begin(&self, core: &Core, is_autocommit: bool, is_read_only: bool) -> Handle {
         let (isolation, is_read_only) = (self.settings.isolation, self.settings.is_read_only || is_read_only);
         let owner = Owner { session: self.id, id: core.shared.allocate_owner_id() };
         Transaction::create(owner, Options { isolation, is_read_only, is_autocommit }, self.started)
@@ -447,6 +467,9 @@ impl Runner {
 
     /// Appends the OK packet of a statement without rows, and applies the statement's effects on the session.
     pub fn acknowledge(&mut self, statement: &Statement, written: &Written, out: &mut Vec<u8>) -> Measurement {
+        if let Some(counts) = self.postgresql.as_mut().map(|session| session.complete(out)) {
+            return self.measure(counts.sent, counts.written);
+        }
         append_ok(out, self.status(), statement.warning_count, written);
         self.effects.warned = (statement.warning_count > 0).then(|| statement.tag.clone());
         self.effects.row_count = written.affected_rows as i64;
@@ -465,6 +488,7 @@ impl Runner {
             read_parameters(body, &self.prepared.get(u32::from_le_bytes(*id))?.types)
         };
         let source = match command.strip_prefix(&[COM_STMT_EXECUTE]).and_then(read) {
+            _ if self.postgresql.is_some() => postgresql::describe_request(command),
             Some(values) => {
                 let mut row = Vec::new();
                 values.iter().for_each(|value| value.write(&mut row));

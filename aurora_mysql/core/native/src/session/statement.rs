@@ -6,9 +6,11 @@ use std::sync::{Arc, Mutex, RwLock};
 use foldhash::HashMap;
 
 use super::command::Command;
+use super::postgresql::Interface;
 use super::statistics::Totals;
 use super::template::Template;
 use crate::context::Tag;
+use crate::postgresql;
 use crate::transaction::Isolation;
 
 /// The most plans of one text. They differ in the values or the kinds of its parameters.
@@ -24,6 +26,7 @@ pub enum Action {
     Release,
     Set(Setting),
     Run(Arc<Command>),
+    RunPostgresql(Arc<postgresql::command::Command>),
 }
 
 #[derive(Clone, Copy)]
@@ -37,6 +40,8 @@ pub enum Setting {
 pub struct Statement {
     pub action: Action,
     pub template: Template,
+    /// Empty for a MySQL statement.
+    pub interface: Interface,
     /// The packets with a query's column count and definitions, and the sequence number after them.
     pub header: Option<(Vec<u8>, u8)>,
     /// The number of warnings about the statement's syntax, which Python finds in the tag.

@@ -7,6 +7,7 @@ use crate::literals::SHORT_DECIMAL_DIGITS;
 use crate::value::{Value, Values};
 
 /// The fields of `Template` in `core/types.py`.
+#[derive(Default)]
 pub struct Template {
     /// The encoded parameters with which the statement was planned.
     pub sample: Vec<u8>,

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Arc, MutexGuard};
 
+use super::key_changes::Fate;
 use super::shared::{Shared, State};
 use super::write_set::RowChange;
 use super::{Handle, Isolation, Options, Transaction};
@@ -50,15 +51,18 @@ impl Transaction {
         for (table, values) in log.kept_ids.into_iter().rev() {
             shared.counters.update(table, |counter| counter.release(values));
         }
-        let Some(mark) = log.earlier_locks else { return };
-        shared.change(|state| {
-            for entry in state.locks.list_held(self.owner.id, mark..usize::MAX) {
-                if matches!(entry.name.kind(), Kind::Row | Kind::Unique) {
-                    state.locks.release(self.owner.id, &entry.name, mark);
-                }
-            }
-        });
+        log.earlier_locks.inspect(|&mark| release_row_locks(shared, self.owner, mark));
     }
+}
+
+fn release_row_locks(shared: &Shared, owner: Owner, mark: usize) {
+    shared.change(|state| {
+        for entry in state.locks.list_held(owner.id, mark..usize::MAX) {
+            if matches!(entry.name.kind(), Kind::Row | Kind::Unique) {
+                state.locks.release(owner.id, &entry.name, mark);
+            }
+        }
+    });
 }
 
 /// The outcome of a request for a lock that doesn't wait.
@@ -89,12 +93,15 @@ pub struct Context<'a> {
     pub is_queued: Cell<bool>,
     /// The statement has locked a row, a gap or a table that the transaction didn't have.
     pub has_new_locks: Cell<bool>,
+    /// The LSN of the row that this attempt waits for, and the same of an earlier attempt if the statement cares.
+    pub awaited_row_lsn: Cell<Option<Lsn>>,
+    pub seen_lsn: Cell<Option<Lsn>>,
 }
 
 impl<'a> Context<'a> {
     pub fn new(shared: &'a Shared, handle: &'a Handle, flags: SessionFlags, waker: Option<Waker>) -> Self {
         let Transaction { owner, options, .. } = *handle.lock().unwrap();
-        let (read_lsn, intentions, is_queued, has_new_locks) = Default::default();
+        let (read_lsn, intentions, is_queued, has_new_locks, awaited_row_lsn, seen_lsn) = Default::default();
         let is_assisted = false;
         Self {
             shared,
@@ -108,6 +115,8 @@ impl<'a> Context<'a> {
             intentions,
             is_queued,
             has_new_locks,
+            awaited_row_lsn,
+            seen_lsn,
         }
     }
 
@@ -227,6 +236,21 @@ impl<'a> Context<'a> {
         require(!self.is_queued.get(), Declined::LockWait)
     }
 
+    pub fn mark_locks(&self) -> usize {
+        self.shared.latch().locks.mark(self.owner.id)
+    }
+
+    pub fn release_row_locks(&self, mark: usize) {
+        release_row_locks(self.shared, self.owner, mark);
+    }
+
+    /// Returns false if a row is not the one that had its key before the statement waited for it.
+    pub fn is_same_row(&self, table: TableId, key: &[u8]) -> bool {
+        let is_same =
+            |lsn| matches!(self.shared.latch().key_changes.follow(table, key, lsn), Fate::Unmoved | Fate::Unknown);
+        self.seen_lsn.get().is_none_or(is_same)
+    }
+
     /// Gives a lock the weaker `mode`, or releases it.
     pub fn weaken(&self, name: &Name, mode: Option<Mode>) {
         self.shared.change(|state| match mode {
@@ -289,21 +313,29 @@ impl<'a> Context<'a> {
     }
 
     /// Reserves `count` consecutive values of the table's counter and returns the first, unless Python must do that.
-    pub fn generate_ids(&self, table: TableId, count: u64) -> Option<u64> {
+    pub fn generate_ids(&self, table: TableId, count: u64, is_sequence: bool) -> Option<u64> {
         let mut transaction = self.transaction();
         let log = &mut transaction.statement;
         let is_kept = log.kept_ids.front().is_some_and(|(id, ids)| *id == table && ids.end - ids.start == count);
-        let ids = if is_kept { log.kept_ids.pop_front()?.1 } else { self.shared.counters.reserve(table, count)? };
+        let ids = if is_kept {
+            log.kept_ids.pop_front()?.1
+        } else {
+            self.shared.counters.reserve(table, count, is_sequence)?
+        };
         log.generated_ids.extend((!self.is_assisted).then(|| (table, ids.clone())));
         transaction.uses_counters = true;
         Some(ids.start)
+    }
+
+    pub fn record_stored_id(&self, table: TableId, value: u64) {
+        self.shared.counters.update(table, |counter| counter.record_stored(value));
     }
 
     /// Moves the table's counter above a stored value. Returns false if Python must do that.
     pub fn record_id(&self, table: TableId, value: u64) -> bool {
         let mut transaction = self.transaction();
         // Ids that were generated before this value could not be given back if the statement declined later.
-        if !transaction.statement.generated_ids.is_empty() || self.shared.counters.reserve(table, 0).is_none() {
+        if !transaction.statement.generated_ids.is_empty() || self.shared.counters.reserve(table, 0, true).is_none() {
             return false;
         }
         transaction.uses_counters = true;

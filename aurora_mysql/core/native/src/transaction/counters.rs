@@ -13,6 +13,8 @@ pub struct Counter {
     /// Python has compared the counter with the table's rows. Until then the core may not use it.
     pub is_checked: bool,
     highest_explicit: u64,
+    /// The largest value that was stored without moving `next`, which only the ids of a sequence don't skip.
+    pub highest_stored: u64,
 }
 
 impl Counter {
@@ -22,6 +24,10 @@ impl Counter {
         if value >= if self.next == 0 { initial } else { self.next } {
             self.next = value.saturating_add(1);
         }
+    }
+
+    pub fn record_stored(&mut self, value: u64) {
+        self.highest_stored = self.highest_stored.max(value);
     }
 
     /// Takes back unused values, unless the counter has moved or one of them was stored since.
@@ -45,10 +51,11 @@ impl Counters {
     }
 
     /// Reserves values for the core. Returns `None` if the counter is unchecked or exhausted.
-    pub fn reserve(&self, table: TableId, count: u64) -> Option<Range<u64>> {
+    pub fn reserve(&self, table: TableId, count: u64, is_sequence: bool) -> Option<Range<u64>> {
         let mut counters = self.lock();
         let counter = counters.get_mut(&table).filter(|counter| counter.is_checked && counter.next > 0)?;
-        let values = counter.next..counter.next.checked_add(count)?;
+        let first = if is_sequence { counter.next } else { counter.next.max(counter.highest_stored.checked_add(1)?) };
+        let values = first..first.checked_add(count)?;
         counter.next = values.end;
         Some(values)
     }

@@ -7,6 +7,7 @@
 
 pub mod context;
 pub mod counters;
+pub mod key_changes;
 #[cfg(test)]
 mod model_test;
 pub mod shared;
@@ -153,6 +154,15 @@ impl Transaction {
             && self.writes.written_bytes <= MAX_ENDED_BYTES
             && !self.writes.list_tables().any(needs_python)
             && (self.options.is_autocommit || shared.latch().locks.mark(self.owner.id) <= 2 * SLICE)
+    }
+
+    /// Must follow the commit and precede `end`. Without an `lsn`, the commit has just become visible.
+    pub fn publish_key_changes(&mut self, shared: &Shared, lsn: Option<Lsn>) {
+        if !self.writes.key_changes.is_empty() {
+            let state = &mut *shared.latch();
+            let changes = self.writes.key_changes.drain(..).filter(|_| state.keeps_key_changes);
+            state.key_changes.add(lsn.unwrap_or(state.visible_lsn), changes.map(|(_, change)| change));
+        }
     }
 
     /// Ends the read view, and releases up to `limit` locks. Returns true if no lock remains.

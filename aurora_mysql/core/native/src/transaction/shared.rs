@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use super::Handle;
 use super::counters::Counters;
+use super::key_changes::KeyChanges;
 use crate::context::{Attempt, Declined, TableSnapshot};
 use crate::ids::{Lsn, OwnerId, TableId};
 use crate::locks::mode::Mode;
@@ -33,6 +34,9 @@ pub struct State {
     /// The number of reads of each table that Python has not collected.
     pub hits: HashMap<TableId, u64>,
     pub locks: LockManager,
+    pub key_changes: KeyChanges,
+    /// A PostgreSQL session may ask for `key_changes`.
+    pub keeps_key_changes: bool,
     pub transactions: BTreeMap<OwnerId, Handle>,
     pub views: BTreeMap<OwnerId, View>,
     /// The watched views that have ended since the last wake-up.

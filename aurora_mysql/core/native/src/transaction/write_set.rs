@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 
+use super::key_changes::KeyChange;
 use crate::context::Tag;
 use crate::ids::TableId;
 use crate::inline_key::InlineKey;
@@ -165,6 +166,8 @@ pub struct WriteSet {
     /// The tables in the order of their first writes. A table stays here when its changes are undone.
     order: Vec<TableId>,
     undo_log: Vec<(TableId, Undo)>,
+    /// Each with the mark before its write.
+    pub key_changes: Vec<(usize, KeyChange)>,
     /// The size of all images that were ever written.
     pub written_bytes: usize,
 }
@@ -202,6 +205,9 @@ impl WriteSet {
         let undo = match writes.by_key.get(key) {
             Some(&slot) => {
                 let (row, is_deleted) = writes.replace(slot, change.row, change.is_deleted);
+                if is_deleted && !change.is_deleted {
+                    self.key_changes.push((self.mark(), KeyChange { table, key: key.to_vec(), successor: None }));
+                }
                 Undo::Replaced(slot, row, is_deleted)
             }
             None => {
@@ -247,6 +253,7 @@ impl WriteSet {
     /// Undoes up to `limit` of the changes after `mark`, newest first, and calls `on_removed` with each inserted row
     /// that is gone. Returns true if the write set is back at `mark`.
     pub fn roll_back(&mut self, mark: usize, limit: usize, mut on_removed: impl FnMut(TableId, Bytes)) -> bool {
+        self.key_changes.truncate(self.key_changes.partition_point(|(at, _)| *at < mark));
         for _ in 0..limit {
             let Some((table, undo)) = self.undo_log.get(mark..).and_then(<[_]>::last) else { return true };
             let (table, writes) = (*table, self.tables.get_mut(table).expect("a written table has an entry"));

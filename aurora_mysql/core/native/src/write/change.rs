@@ -32,12 +32,13 @@ impl<'a> Writer<'a> {
         Ok(current.filter(|_| !self.plan.rules.has_repeated_rows || self.progress.visited.insert(key)))
     }
 
-    pub async fn update(&mut self, input: Input<'a>) -> Outcome {
-        let Some(old) = self.find_target(input).await? else { return Ok(()) };
+    /// Returns the row as it is stored, unless it is skipped.
+    pub async fn update(&mut self, input: Input<'a>) -> Outcome<Option<Row<'a>>> {
+        let Some(old) = self.find_target(input).await? else { return Ok(None) };
         self.progress.matched += 1;
         let stored = unless_skipped(self.update_target(input, old).await)?;
         self.progress.affected += u64::from(stored.is_some_and(|stored| !is_same(old, stored)));
-        Ok(())
+        Ok(stored)
     }
 
     async fn update_target(&mut self, input: Input<'a>, old: Row<'a>) -> Outcome<Row<'a>> {

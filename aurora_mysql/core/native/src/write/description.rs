@@ -195,6 +195,10 @@ pub struct Rules {
     pub checks_nulls_last: bool,
     /// The caller checks the parents of inserted rows when all of them are written.
     pub checks_parents_last: bool,
+    /// As with PostgreSQL's sequences, stored ids don't advance the counter, and generated ones don't skip them.
+    pub uses_sequence: bool,
+    /// The input rows have JSON documents in their stored form.
+    pub has_documents: bool,
 }
 
 #[derive(Deserialize)]

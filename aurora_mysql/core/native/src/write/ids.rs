@@ -30,7 +30,7 @@ impl<'a> Writer<'a> {
         let count = Some(std::mem::take(&mut ids.expected_rows)).filter(|&rows| rows > 0).unwrap_or(ids.last_block);
         // For a table that isn't loaded, Python looks for all ids of a block in one query.
         let is_plain = ids.step.is_none() && (self.exchange.is_none() || count == 1 || self.is_loaded(table));
-        let first = match is_plain.then(|| self.context.generate_ids(table.identity.id, count)).flatten() {
+        let first = match is_plain.then(|| self.context.generate_ids(table.identity.id, count, false)).flatten() {
             Some(first) => first.into(),
             None => read_id(self.ask_for_id("reserve_ids", count).await?),
         };
@@ -58,7 +58,9 @@ impl<'a> Writer<'a> {
     /// Makes the table's counter continue above an id that was stored.
     pub(super) async fn raise_counter(&mut self, id: i128) -> Outcome {
         let Ok(stored @ 1..) = u64::try_from(id.min(u64::MAX.into())) else { return Ok(()) };
-        if self.progress.ids.step.is_some() || !self.context.record_id(self.table.identity.id, stored) {
+        if self.plan.rules.uses_sequence {
+            self.context.record_stored_id(self.table.identity.id, stored);
+        } else if self.progress.ids.step.is_some() || !self.context.record_id(self.table.identity.id, stored) {
             self.ask_for_id("advance_counter", stored).await?;
         }
         Ok(())
@@ -67,7 +69,7 @@ impl<'a> Writer<'a> {
     /// Returns a new hidden key. It comes from the AUTO_INCREMENT counter unless a column uses that.
     pub(super) async fn generate_hidden_key(&mut self) -> Outcome<Value<'a>> {
         let table = self.table;
-        match table.auto_increment.is_none().then(|| self.context.generate_ids(table.identity.id, 1)).flatten() {
+        match table.auto_increment.is_none().then(|| self.context.generate_ids(table.identity.id, 1, false)).flatten() {
             Some(key) => Ok(to_value(key)),
             None => self.ask_for_id("generate_hidden_keys", 1).await,
         }

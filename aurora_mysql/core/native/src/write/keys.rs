@@ -17,6 +17,7 @@ use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
 use crate::store::scan::KeyRange;
 use crate::transaction::context::Grant;
+use crate::transaction::key_changes::KeyChange;
 use crate::transaction::write_set::RowChange;
 use crate::value::{Value, encode_values};
 
@@ -265,15 +266,24 @@ impl<'a> Writer<'a> {
 
     /// Replaces the locked row `old` with `new`, whose values are locked. Either may be absent.
     pub(super) async fn write(&mut self, table: &'a Table, mut old: Option<Row<'a>>, new: Option<Row<'a>>) -> Outcome {
-        let key = &table.identity.key;
+        let (identity, mut moved) = (&table.identity, None);
         if let Some((before, after)) = old.zip(new)
-            && key.parts.iter().any(|part| before[part.position] != after[part.position])
-            && !key::are_equal(self.identify(table, key, before).await?, self.identify(table, key, after).await?)
+            && identity.key.parts.iter().any(|part| before[part.position] != after[part.position])
+            && let from = self.identify(table, &identity.key, before).await?
+            && let to = self.identify(table, &identity.key, after).await?
+            && !key::are_equal(from, to)
         {
+            let successor = Some((encode_identity(identity, to), encode_values(self.pick_key(&identity.key, after))));
+            let change = KeyChange { table: identity.id, key: encode_identity(identity, from), successor };
             self.try_write(table, old.take(), None).await?;
+            moved = Some((self.mark_writes(), change));
         }
         while let Some(insertion) = self.try_write(table, old, new).await? {
             self.wait_for_gaps(insertion, &mut Claims::new()).await?;
+        }
+        if moved.is_some() {
+            // The move follows the deletion of a row that had the new key.
+            self.context.transaction().writes.key_changes.extend(moved);
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ mod ids;
 mod insert;
 mod keys;
 pub mod operation;
+mod postgresql;
 pub mod progress;
 mod storage;
 mod values;

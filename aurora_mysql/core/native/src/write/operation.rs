@@ -51,7 +51,7 @@ impl<'a> Writer<'a> {
         match operation {
             Operation::Insert => self.insert(&self.plan.rules.given, input).await?,
             Operation::InsertValues => self.insert_values(input).await?,
-            Operation::Update => self.update(input).await?,
+            Operation::Update => _ = self.update(input).await?,
             Operation::Delete => self.delete(input).await?,
             Operation::Build => return Ok(Some(self.build(&self.plan.rules.given, input).await?.values)),
             Operation::Add => self.add(NewRow { values: row, generated_id: None }, input).await?,

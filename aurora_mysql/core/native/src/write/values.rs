@@ -62,7 +62,9 @@ impl<'a> Writer<'a> {
         let defers_nulls = plan.rules.checks_nulls_last || self.has_trigger(Timing::Before, event);
         for &Assignment { position, ref source, call } in assignments {
             let (value, is_json) = match source {
-                &Source::Input(at) if input.get_mark(at) != Mark::Default => (input.get_plain(at), false),
+                &Source::Input(at) if input.get_mark(at) != Mark::Default => {
+                    (input.get_plain(at), plan.rules.has_documents)
+                }
                 Source::Default | Source::Input(_) => {
                     self.assign_default(position, row, event).await?;
                     (None, false)

@@ -17,6 +17,7 @@ use serde::Deserialize;
 
 pub use self::dates::Zone;
 use crate::context::SessionResults;
+use crate::postgresql;
 use crate::value::Value;
 
 pub struct Environment<'a> {
@@ -46,6 +47,7 @@ pub enum Function {
     Json(json::Function),
     Spatial(spatial::Function),
     Session(SessionValue),
+    Postgresql(postgresql::functions::Function),
 }
 
 #[derive(Clone, Copy, Deserialize)]
@@ -79,6 +81,7 @@ impl Function {
             Self::Date(function) => dates::call(function, arguments, environment),
             Self::Json(function) => json::call(function, arguments, environment),
             Self::Spatial(function) => spatial::call(function, arguments, environment),
+            Self::Postgresql(function) => postgresql::functions::call(function, arguments, environment),
             Self::Session(SessionValue::FoundRows) => Some(Value::Int(environment.results.found_rows?.into())),
             Self::Session(SessionValue::LastInsertId) => Some(Value::Int(environment.results.last_insert_id?.into())),
         }

@@ -53,7 +53,7 @@ pub fn count_chars(text: &[u8]) -> usize {
 }
 
 /// Returns the position of the byte that follows `count` characters.
-fn find_offset(text: &[u8], count: usize) -> usize {
+pub fn find_offset(text: &[u8], count: usize) -> usize {
     (0..text.len()).filter(|&at| starts_char(text[at])).nth(count).unwrap_or(text.len())
 }
 

@@ -1,0 +1,68 @@
+//! The steps of PostgreSQL's writes that differ from MySQL's, for statements that the core runs by itself.
+
+use super::insert::NewRow;
+use super::keys::Claims;
+use super::{Input, Mark, Outcome, Writer};
+use crate::context::Declined;
+use crate::exec::Row;
+use crate::locks::mode::Mode;
+use crate::value::Value;
+
+impl<'a> Writer<'a> {
+    /// Declines unless the session may write the table, even if the statement has no rows.
+    pub async fn lock_own_table(&mut self) -> Outcome {
+        self.lock_table(self.table.identity.id, Mode::Exclusive).await.map(drop)
+    }
+
+    /// Builds a row whose values at `defaults` stand for DEFAULT. If `id` is among them, it is the counter's next value.
+    pub async fn build_numbered(
+        &mut self,
+        values: Row<'a>,
+        defaults: &[usize],
+        id: Option<usize>,
+    ) -> Outcome<NewRow<'a>> {
+        let (values, mut generated_id) = (self.arena.alloc_slice_copy(values), None);
+        let marks = self.arena.alloc_slice_fill_copy(values.len(), Mark::Plain);
+        for &at in defaults {
+            if id == Some(at) {
+                let number = self.context.generate_ids(self.table.identity.id, 1, self.plan.rules.uses_sequence);
+                values[at] = Value::Int(*generated_id.insert(number.ok_or(Declined::InstanceState)?.into()));
+            } else {
+                marks[at] = Mark::Default;
+            }
+        }
+        let built = self.build(&self.plan.rules.given, Input { values, marks, number: 0 }).await?;
+        Ok(NewRow { generated_id, ..built })
+    }
+
+    /// Locks a row's values in some unique indexes, and returns the first row that has one of them.
+    ///
+    /// That row stays locked only if the statement `updates` it.
+    pub async fn find_arbiter_row(
+        &mut self,
+        row: Row<'a>,
+        arbiters: &[usize],
+        updates: bool,
+    ) -> Outcome<Option<Row<'a>>> {
+        let (table, mark) = (self.table, (!updates && !arbiters.is_empty()).then(|| self.context.mark_locks()));
+        for unique in arbiters.iter().map(|&number| &table.unique[number]) {
+            let values = self.pick_key(&unique.key, row);
+            if let Some(existing) = self.claim(table, unique, values, !updates, &mut Claims::new()).await? {
+                mark.inspect(|&mark| self.context.release_row_locks(mark));
+                return Ok(Some(existing));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Deletes locked rows, and then deals with their children, so that a row can go together with its children.
+    pub async fn delete_all(&mut self, rows: &[Row<'a>]) -> Outcome {
+        for &values in rows {
+            self.remove(Input { values, ..Input::default() }).await?;
+        }
+        for &row in rows {
+            self.cascade(self.table, row, None).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,56 @@
+"""Bind the aggregates that the row executor computes exactly as PostgreSQL does."""
+
+from __future__ import annotations
+
+from aurora_mysql.postgresql.bind.comparisons import NULL, TRUE, make_sort_key
+from aurora_mysql.postgresql.bind.scope import Scope
+from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode
+from aurora_mysql.postgresql.bind.values import cast
+from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm
+from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
+
+#: Whether each of these returns the greatest value.
+_EXTREMES = {"min": False, "max": True, "bool_and": False, "bool_or": True, "every": False}
+
+
+def bind_aggregate(scope: Scope, node: Node) -> Bound:
+    try:
+        return _bind(scope, node)
+    except NoOpcode:
+        raise NeedsDuckDB from None
+
+
+def _bind(scope: Scope, node: Node) -> Bound:
+    binding, args = scope.binding, scope.bind_all([entry["expr"] for entry in node["args"] or ()])
+    name, result = binding.builtins.get_function(node["aggfnoid"]).name, binding.find_type(node["aggtype"])
+    if node["agglevelsup"] or node["aggorder"] or node["aggdirectargs"] or len(args) > 1:
+        raise NoOpcode
+    value = args[0] if args else Bound(TRUE, result)
+    if node["aggfilter"]:
+        branches = scope.bind(node["aggfilter"]).expr, value.expr, NULL
+        value = Bound(tree.Case(value.type.sql_type, branches), value.type)
+    distinct = (make_sort_key(value),) if node["aggdistinct"] else ()
+
+    def add(function: str, *order: OrderTerm) -> Expr:
+        own = result.sql_type
+        aggregate = tree.Aggregate(
+            own, (value.expr,), block=scope.block, function=function, distinct=distinct, order=order
+        )
+        scope.aggregates.append(aggregate)
+        return aggregate
+
+    if name == "count":
+        return Bound(add("count"), result)
+    # Of equal numerics and floats, PostgreSQL returns the last, which may be printed differently.
+    if name in _EXTREMES and (value.type.family != "numeric" or value.column is not None):
+        key = make_sort_key(value)
+        return Bound(add("first", OrderTerm(key, key, _EXTREMES[name])), result._replace(typmod=value.type.typmod))
+    if name == "sum" and value.type.family in ("int", "numeric", "double"):
+        total = Bound(add("sum"), result)
+        return cast(total, result, {"postgresql": {"integer": "int8"}}) if result.family == "int" else total
+    if name == "avg" and value.type.family in ("int", "numeric"):
+        operands = add("sum"), add("count")
+        return Bound(tree.Call(result.sql_type, operands, opcode={"postgresql": "divide_numerics"}), result)
+    raise NoOpcode

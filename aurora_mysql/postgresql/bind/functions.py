@@ -1,0 +1,199 @@
+"""The functions, operators and casts that the row executor computes exactly as PostgreSQL does.
+
+An opcode declines the arguments for which it would differ, and those for which PostgreSQL reports an error.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import struct
+from collections.abc import Sequence
+
+from aurora_mysql.postgresql import types
+from aurora_mysql.postgresql.bind.comparisons import OPERATORS, compare, negate
+from aurora_mysql.postgresql.bind.scope import Binding, Handler, Scope
+from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, ValueType
+from aurora_mysql.postgresql.bind.values import cast, check_label, convert_time, read_clock
+from aurora_mysql.postgresql.mirror.column_types import COLLATION
+from aurora_mysql.postgresql.translate.constants import decode_constant
+from aurora_mysql.postgresql.translate.expressions import check_collation
+from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree import types as sql_types
+from aurora_mysql.sql.bound_tree.tree import Expr, Opcode
+
+_DAY_US = 86_400_000_000
+_TIMES = ("date", "timestamp", "timestamptz")
+_CASTS = ("int2", "int4", "int8", "numeric", "float4", "float8", "text", "varchar", "bpchar", *_TIMES)
+#: The families whose text the core prints and reads as PostgreSQL does.
+_PRINTED = ("text", "bool", "int", "numeric", "real", "double", "uuid", "enum", "json", "jsonb", *_TIMES)
+_SPACE = tree.Constant(sql_types.STRING, value=" ")
+#: Names, signatures and their opcode.
+_TABLE: list[tuple[str, str, Opcode]] = [
+    ("+", "int int, numeric numeric, double double", {"arithmetic": {"add": "signed"}}),
+    ("-", "int int, numeric numeric, double double", {"arithmetic": {"subtract": "signed"}}),
+    ("*", "int int, numeric numeric", {"arithmetic": {"multiply": "signed"}}),
+    ("*", "double double", {"postgresql": "multiply_floats"}),
+    ("/", "int int", {"arithmetic": {"integer_divide": "signed"}}),
+    ("/", "numeric numeric", {"postgresql": "divide_numerics"}),
+    ("/", "double double", {"postgresql": "divide_floats"}),
+    ("% mod", "int int, numeric numeric", {"arithmetic": "modulo"}),
+    ("-", "int, numeric, real, double", {"arithmetic": "negate"}),
+    ("abs", "int, numeric, real, double", {"arithmetic": {"abs": "signed"}}),
+    ("&", "int int", {"arithmetic": "bit_and"}),
+    ("|", "int int", {"arithmetic": "bit_or"}),
+    ("||", "text text", {"string": "concat"}),
+    ("length char_length", "text, char", {"string": "char_length"}),
+    ("length octet_length", "bytea", {"string": "length"}),
+    ("lower", "text", {"string": "lower"}),
+    ("upper", "text", {"string": "upper"}),
+    ("replace", "text text text", {"string": "replace"}),
+    ("->", "jsonb text", {"postgresql": {"member": False}}),
+    ("->>", "jsonb text", {"postgresql": {"member": True}}),
+]
+_OPCODES = {
+    (name, signature): opcode
+    for names, signatures, opcode in _TABLE
+    for name in names.split()
+    for signature in signatures.split(", ")
+}
+
+
+def generate_uuid(binding: Binding) -> Bound:
+    own = binding.find_type(types.UUID)
+    volatile = tree.Random(sql_types.DOUBLE)  # with this operand, each row gets a value of its own
+    return Bound(tree.Call(own.sql_type, (volatile,), opcode={"postgresql": "random_uuid"}), own)
+
+
+def _call(name: str, args: Sequence[Bound], result: ValueType) -> Bound:
+    opcode = _OPCODES.get((name, " ".join(arg.type.family for arg in args)))
+    if opcode is None:
+        raise NoOpcode
+    value = Bound(tree.Call(result.sql_type, tuple(arg.expr for arg in args), opcode=opcode), result)
+    return (
+        cast(value, result, {"postgresql": {"integer": result.name}})
+        if result.oid in (types.INT2, types.INT4)
+        else value
+    )
+
+
+def _trim_end(text: Expr) -> Expr:
+    return tree.Cast(text.type, (text, _SPACE), opcode={"string": {"trim": [False, True]}})
+
+
+def _convert(binding: Binding, value: Bound, target: ValueType) -> Bound:
+    """Return the cast that a function without modifiers makes."""
+    source = value.type
+    match source.family, target.family:
+        case "int", "int" if _count_bits(source) <= _count_bits(target):
+            return cast(value, target)
+        case "int" | "numeric" | "real" | "double" | "bool", "int":
+            return cast(value, target, {"postgresql": {"integer": target.name}})
+        case "int", "numeric":
+            return cast(value, target, {"convert": {"decimal": [sql_types.MAX_DIGITS, 0]}})
+        case "int" | "numeric", "real" | "double":
+            return cast(value, target, {"postgresql": {"recast": [source.name, target.name]}})
+        case ("real", "double") | ("char", "text"):
+            return cast(value, target)
+        case one, other if one in _TIMES and other in _TIMES:
+            return convert_time(binding, value, target.oid)
+    raise NoOpcode
+
+
+def _count_bits(integer: ValueType) -> int:
+    return {types.INT2: 16, types.INT4: 32, types.INT8: 64}[integer.oid]
+
+
+def _apply_modifier(value: Bound, target: ValueType, nodes: Sequence[Node]) -> Bound:
+    """Return the cast to a length or a precision. `nodes` are the modifier, and whether the cast is explicit."""
+    if value.type.family != target.family or any(node["node"] != "CONST" or node["constisnull"] for node in nodes):
+        raise NoOpcode
+    typmod, *is_explicit = map(decode_constant, nodes)
+    target = target._replace(typmod=int(str(typmod)))
+    if target.family in ("text", "char") and (length := types.decode_length(target.typmod)):
+        fitted = cast(value, target, {"postgresql": {"fit_text": [length, is_explicit == ["t"]]}})
+        return Bound(_trim_end(fitted.expr), target) if target.family == "char" else fitted
+    if target.family == "numeric" and (digits := types.decode_precision(target.typmod)) and 0 <= digits[1] <= 30:
+        return cast(value, target, {"convert": {"decimal": digits}})
+    if target.family in _TIMES[1:] and 0 <= target.typmod <= 6:
+        return cast(value, target, {"postgresql": {"fit_timestamp": target.typmod}})
+    raise NoOpcode
+
+
+def _bind_function(scope: Scope, node: Node) -> Bound:
+    binding, nodes = scope.binding, node["args"] or []
+    function, result = binding.builtins.functions.get(node["funcid"]), binding.find_type(node["funcresulttype"])
+    name = "" if function is None or node["funcretset"] else function.name
+    if name in ("now", "transaction_timestamp"):
+        return read_clock(binding, types.TIMESTAMPTZ)
+    if name == "gen_random_uuid":
+        return generate_uuid(binding)
+    if name in _CASTS and nodes:
+        value = scope.bind(nodes[0])
+        return _apply_modifier(value, result, nodes[1:]) if nodes[1:] else _convert(binding, value, result)
+    return _call(name, scope.bind_all(nodes), result)
+
+
+def _match_pattern(name: str, text: Bound, pattern: Bound) -> Expr:
+    if (text.type.family, pattern.type.family) != ("text", "text"):
+        raise NoOpcode
+    operands, opcode = (text.expr, pattern.expr), {"string": {"like": name.endswith("*")}}
+    if name == "~~":
+        return tree.PrefixMatch(sql_types.BOOL, operands, opcode=opcode, collation=COLLATION)
+    matches = tree.Call(sql_types.BOOL, operands, opcode=opcode)
+    return negate(matches) if name.startswith("!") else matches
+
+
+def _add_interval(binding: Binding, time: Bound, interval: Node, sign: int) -> Bound:
+    time_us, days, months = struct.unpack("=qii", interval["constvalue"])
+    has_calendar_units = bool(days or months) and time.type.family == "timestamptz"
+    if time.type.family not in _TIMES[1:] or (has_calendar_units and binding.zone is not dt.UTC):
+        raise NoOpcode
+    expr = time.expr
+    for opcode, amount in (("add_months", months), ("add_microseconds", days * _DAY_US + time_us)):
+        operands = expr, tree.Constant(sql_types.INT, value=sign * amount)
+        expr = tree.Call(time.type.sql_type, operands, opcode={"date": {opcode: 1}})
+    return Bound(expr, time.type)
+
+
+def _bind_operator(scope: Scope, node: Node) -> Bound:
+    binding, last = scope.binding, node["args"][-1]
+    name, result = binding.builtins.operators[node["opno"]], binding.find_type(node["opresulttype"])
+    is_interval = last.get("consttype") == types.INTERVAL and not last["constisnull"]
+    if name in ("+", "-") and is_interval and len(node["args"]) == 2:
+        return _add_interval(binding, scope.bind(node["args"][0]), last, -1 if name == "-" else 1)
+    args = scope.bind_all(node["args"])
+    if name in OPERATORS:
+        return Bound(compare(name, *args), result)
+    return Bound(_match_pattern(name, *args), result) if name.strip("!*") == "~~" else _call(name, args, result)
+
+
+def _bind_relabel(scope: Scope, node: Node) -> Bound:
+    value, target = scope.bind(node["arg"]), scope.binding.find_type(node["resulttype"], node["resulttypmod"])
+    if value.type.family == "text" and target.family == "char" and target.typmod < 0:
+        return Bound(_trim_end(value.expr), target)
+    if value.type.oid != target.oid and (value.type.family, target.family) != ("text", "text"):
+        raise NoOpcode
+    return cast(value, value.type if value.type.oid == target.oid else target)
+
+
+def _bind_text_cast(scope: Scope, node: Node) -> Bound:
+    value, target = scope.bind(node["arg"]), scope.binding.find_type(node["resulttype"])
+    families = {value.type.family, target.family}
+    if not families.issubset(_PRINTED) or ("timestamptz" in families and scope.binding.zone is None):
+        raise NoOpcode
+    return check_label(cast(value, target, {"postgresql": {"recast": [value.type.name, target.name]}}))
+
+
+def _bind_collate(scope: Scope, node: Node) -> Bound:
+    check_collation(node)
+    return scope.bind(node["arg"])
+
+
+HANDLERS: dict[str, Handler] = {
+    "FUNCEXPR": _bind_function,
+    "OPEXPR": _bind_operator,
+    "RELABELTYPE": _bind_relabel,
+    "COERCEVIAIO": _bind_text_cast,
+    "COLLATEEXPR": _bind_collate,
+}

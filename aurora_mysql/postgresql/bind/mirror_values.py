@@ -1,0 +1,103 @@
+"""Have the mirror compute the expressions for which the row executor has no opcode, from values that it has found."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from aurora_mysql.postgresql.bind.scope import Scope
+from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, make_codec
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.query.evaluator import Evaluator, TextRows
+from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.postgresql.translate.expressions import has_effects
+from aurora_mysql.postgresql.tree import Node, get_type, walk
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
+from aurora_mysql.sql.result import Value
+
+_INPUT_NODES = ("VAR", "AGGREF", "SUBLINK")
+#: These nodes define the CASETESTEXPR in one of their fields.
+_OWN_OPERANDS = {"CASEEXPR": "args", "ARRAYCOERCEEXPR": "elemexpr"}
+
+
+class Inputs(list[Value]):
+    """The inputs of one execution of a program, together with what the mirror needs."""
+
+    def __init__(self, values: Sequence[Value], session: Session, params: Parameters) -> None:
+        super().__init__(values)
+        self.session, self.params = session, params
+
+
+class MirrorValues:
+    """Expressions over `inputs`, which are the parts of them that read rows. Raises NeedsDuckDB."""
+
+    def __init__(self, scope: Scope, nodes: Sequence[Node]) -> None:
+        self._scope = scope
+        self.inputs: list[Bound] = []
+        self.nodes: list[Node] = [self._replace_inputs(node, has_operand=False) for node in nodes]
+        self.evaluator = Evaluator(scope.binding.statement, self.nodes)
+        self._codec = make_codec(outputs=[one.type.describe() for one in self.inputs])
+
+    def _replace_inputs(self, item: Any, *, has_operand: bool) -> Any:
+        if isinstance(item, list):
+            return [self._replace_inputs(member, has_operand=has_operand) for member in item]
+        if not isinstance(item, dict):
+            return item
+        kind = item["node"]
+        if kind in _INPUT_NODES or item.get("paramkind") or (kind == "CASETESTEXPR" and not has_operand):
+            self.inputs.append(value := self._bind_input(item))
+            return make_input(len(self.inputs), value.type.oid)
+        if item.get("funcretset") or kind in ("GROUPINGFUNC", "WINDOWFUNC"):
+            raise NeedsDuckDB
+        if "funcid" in item and has_effects(self._scope.binding.builtins.get_function(item["funcid"])):
+            raise NeedsDuckDB
+        own = _OWN_OPERANDS.get(kind) if item.get("arg") else None
+        return {name: self._replace_inputs(one, has_operand=has_operand or name == own) for name, one in item.items()}
+
+    def _bind_input(self, node: Node) -> Bound:
+        """Bind a node unless that would come back here."""
+        try:
+            return (
+                self._scope.bind(node)
+                if node["node"] != "VAR"
+                else self._scope.binding.handlers["VAR"](self._scope, node)
+            )
+        except NoOpcode:
+            raise NeedsDuckDB from None
+
+    def format(self, rows: Sequence[Row]) -> TextRows | None:
+        """Return the evaluator's input, or None if a value is not valid in PostgreSQL."""
+        texts = [text for row in rows if (text := self._codec.format(row)) is not None]
+        return texts if len(texts) == len(rows) else None
+
+
+def make_input(number: int, type_oid: int) -> Node:
+    """Return the node for one of an evaluator's inputs, counted from 1."""
+    return {"node": "VAR", "varno": 1, "varattno": number, "varlevelsup": 0, "vartype": type_oid}
+
+
+def ask_mirror(scope: Scope, node: Node) -> Bound:
+    """Bind an expression whose value the program requests for each row. It must have no effects."""
+    if node["node"] in _INPUT_NODES or node.get("paramkind"):
+        raise NeedsDuckDB
+    binding = scope.binding
+    own, values = binding.find_type(get_type(node)), MirrorValues(scope, [node])
+    functions = (binding.builtins.functions.get(one["funcid"]) for one in walk(values.nodes) if "funcid" in one)
+    if any(function is None or function.is_volatile for function in functions):
+        raise NeedsDuckDB
+    codec = make_codec([{"one": own.describe(is_printed=False)}])
+
+    async def compute(run: Run, *arguments: Value) -> Value:
+        inputs = run.params
+        assert isinstance(inputs, Inputs)
+        if (rows := values.format([arguments])) is not None:
+            (texts,) = await values.evaluator.evaluate(inputs.session, inputs.params, rows)
+            if (result := codec.decode(texts)) is not None:
+                return result[0]
+        raise RestartInDuckDB
+
+    operands = tuple(one.expr for one in values.inputs)
+    return Bound(tree.PythonCall(own.sql_type, operands, function=PythonFunction(compute, may_wait=True)), own)

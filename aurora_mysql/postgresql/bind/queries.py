@@ -1,0 +1,233 @@
+"""Bind QUERY nodes and subqueries. DuckDB runs the forms that are missing here, such as windows and set operations."""
+
+from __future__ import annotations
+
+import datetime as dt
+import os
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.postgresql.bind import conditions, functions, values
+from aurora_mysql.postgresql.bind.aggregates import bind_aggregate
+from aurora_mysql.postgresql.bind.comparisons import FALSE, NULL, TRUE, make_sort_key, negate, test_null
+from aurora_mysql.postgresql.bind.scope import Binding, Handler, Scope
+from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode
+from aurora_mysql.postgresql.mirror.builtins import Builtins
+from aurora_mysql.postgresql.statement import Statement
+from aurora_mysql.postgresql.translate.context import DUCKDB_ONLY_VARIABLE
+from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
+from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Groups, Join, Select, list_sources
+from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Source, TableSource
+from aurora_mysql.sql.bound_tree.types import BOOL, INT, from_column_type
+from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
+from aurora_mysql.sql.plan.dependencies import VOLATILE
+
+_OTHER_FORMS = (
+    "hasWindowFuncs", "hasTargetSRFs", "hasDistinctOn", "hasRecursive", "hasModifyingCTE", "groupingSets",
+    "setOperations", "rowMarks",
+)  # fmt: skip
+#: RTEKind, JoinType, SubLinkType and LimitOption.
+_RELATION, _SUBQUERY, _CTE = 0, 1, 6
+_INNER, _FULL, _RIGHT = 0, 2, 3
+_EXISTS, _ALL, _ANY, _SCALAR = 0, 1, 2, 4
+_WITH_TIES = 1
+#: This bounds the time of binding, also where CTEs name each other repeatedly.
+_MAX_TABLES = 64
+
+
+def start_binding(statement: Statement, builtins: Builtins, zone: dt.tzinfo | None) -> Scope:
+    """Return the scope around a statement, which has no columns."""
+    if os.environ.get(DUCKDB_ONLY_VARIABLE):
+        raise NeedsDuckDB
+    return Scope(Binding(statement, builtins, zone, _HANDLERS))
+
+
+def list_targets(query: Node, clause: str = "targetList") -> list[Node]:
+    return [entry["expr"] for entry in query.get(clause) or () if not entry["resjunk"]]
+
+
+def list_stored(source: TableSource) -> list[Expr]:
+    """Return the columns of a stored row."""
+    columns = enumerate(source.table.columns)
+    return [ColumnRef(from_column_type(column.type), source=source, position=at) for at, column in columns]
+
+
+def add_row(scope: Scope, index: int, relation_oid: int, row: Sequence[Expr]) -> None:
+    """Have the range table entry at `index` stand for a stored row of a table."""
+    relation = scope.binding.statement.schema.relations[relation_oid]
+    table = relation.source
+    assert isinstance(table, Table)
+
+    def read(number: int) -> Bound:
+        attribute = relation.attributes[number]
+        return values.read_stored(scope.binding, table.columns[attribute.position], attribute, row[attribute.position])
+
+    scope.columns[index] = read
+
+
+def enter_query(parent: Scope, query: Node) -> tuple[Scope, Select]:
+    """Bind FROM and WHERE. Return the scope of the other clauses, and the query for :func:`finish_query`."""
+    if any(query.get(name) for name in _OTHER_FORMS) or query["limitOption"] == _WITH_TIES:
+        raise NeedsDuckDB
+    scope, sources = Scope(parent.binding, query, parent), None
+    for item in query["jointree"]["fromlist"] or ():
+        added = _bind_item(scope, item)
+        sources = added if sources is None else Join(sources, added)
+    select = Select(block=scope.block, sources=sources, where=scope.bind_conditions(query["jointree"]["quals"]))
+    ordered = [one for one in list_sources(sources) if isinstance(one, DerivedSource) and _is_ordered(one.query)]
+    numbers = [ColumnRef(INT, source=source, position=ROW_NUMBER) for source in ordered]
+    return scope, replace(select, input_order=tuple(OrderTerm(number, number) for number in numbers))
+
+
+def _is_ordered(query: tree.Query) -> bool:
+    return isinstance(query, Select) and bool(query.order or query.input_order)
+
+
+def finish_query(scope: Scope, select: Select, items: Sequence[Expr]) -> Select:
+    """Bind the other clauses. `items` must be bound already, because they may have aggregates."""
+    query = scope.query
+    targets = {entry.get("ressortgroupref"): entry["expr"] for entry in query["targetList"] or ()}
+
+    def bind_keys(name: str) -> Iterator[tuple[Node, Expr]]:
+        return ((one, make_sort_key(scope.bind(targets[one["tleSortGroupRef"]]))) for one in query[name] or ())
+
+    order = tuple(term for clause, key in bind_keys("sortClause") for term in _list_order(scope, clause, key))
+    keys, distinct = (
+        tuple(OrderTerm(key, key) for _, key in bind_keys(name)) for name in ("groupClause", "distinctClause")
+    )
+    having, offset = scope.bind_conditions(query["havingQual"]), _bind_count(scope, query["limitOffset"])
+    if not (keys or scope.aggregates) and (having or query["hasAggs"]):
+        raise NeedsDuckDB
+    return replace(
+        select,
+        groups=Groups(keys, tuple(scope.aggregates)) if keys or scope.aggregates else None,
+        having=having,
+        items=tuple(items),
+        distinct=distinct,
+        order=order,
+        offset=offset and tree.Coalesce(INT, (offset, FALSE)),
+        limit=_bind_count(scope, query["limitCount"]),
+    )
+
+
+def bind_query(parent: Scope, query: Node) -> tuple[Select, list[Bound]]:
+    scope, select = enter_query(parent, query)
+    try:
+        items = scope.bind_all(list_targets(query))
+        return finish_query(scope, select, [item.expr for item in items]), items
+    except NoOpcode:
+        raise NeedsDuckDB from None
+
+
+def _list_order(scope: Scope, clause: Node, key: Expr) -> Iterator[OrderTerm]:
+    operator = scope.binding.builtins.operators[clause["sortop"]]
+    if operator not in ("<", ">"):
+        raise NeedsDuckDB
+    # The row executor sorts NULL first.
+    if clause["nulls_first"] == (operator == ">") and _may_be_null(scope, key):
+        is_null = test_null(key)
+        yield OrderTerm(is_null, is_null, clause["nulls_first"])
+    yield OrderTerm(key, key, operator == ">")
+
+
+def _may_be_null(scope: Scope, key: Expr) -> bool:
+    if not isinstance(key, ColumnRef) or not isinstance(key.source, TableSource):
+        return True
+    return key.source in scope.nullable or key.source.table.columns[key.position].nullable
+
+
+def _bind_count(scope: Scope, node: Node | None) -> Expr | None:
+    if node is None:
+        return None
+    if any(find_outer_nodes(node)):
+        raise NeedsDuckDB
+    return tree.Cast(INT, (scope.bind(node).expr,), opcode={"postgresql": "not_negative"})
+
+
+def _bind_item(scope: Scope, node: Node) -> Join | Source:
+    if node["node"] == "JOINEXPR":
+        if node["jointype"] == _FULL:
+            raise NeedsDuckDB
+        left, right = _bind_item(scope, node["larg"]), _bind_item(scope, node["rarg"])
+        kept, optional = (right, left) if node["jointype"] == _RIGHT else (left, right)
+        scope.nullable.update(list_sources(optional) if node["jointype"] != _INNER else ())
+        return Join(kept, optional, scope.bind_conditions(node["quals"]), is_outer=node["jointype"] != _INNER)
+    index = node["rtindex"]
+    entry = scope.query["rtable"][index - 1]
+    if entry["rtekind"] == _RELATION:
+        return _bind_table(scope, index, entry)
+    if entry["rtekind"] == _SUBQUERY:
+        source, columns = _derive(*bind_query(scope, entry["subquery"]))
+    elif entry["rtekind"] == _CTE:
+        owner = scope.get_ancestor(entry["ctelevelsup"])
+        cte = next(cte for cte in owner.query["cteList"] if cte["ctename"] == entry["ctename"])
+        source, columns = _derive(*bind_query(owner, cte["ctequery"]))
+        if VOLATILE in scope.binding.planner.dependencies.find(source.query):
+            raise NeedsDuckDB  # each reference would compute its own values
+    else:
+        raise NeedsDuckDB
+    scope.columns[index] = lambda number: columns[number - 1]
+    return source
+
+
+def _bind_table(scope: Scope, index: int, entry: Node) -> TableSource:
+    binding = scope.binding
+    relation = binding.statement.schema.relations.get(entry["relid"])
+    if (
+        relation is None
+        or not isinstance(relation.source, Table)
+        or entry["tablesample"]
+        or len(binding.tables) > _MAX_TABLES
+    ):
+        raise NeedsDuckDB
+    source = scope.tables[index] = TableSource(relation.name, relation.source)
+    binding.tables.append(source)
+    add_row(scope, index, relation.oid, list_stored(source))
+    return source
+
+
+def _derive(select: Select, items: Sequence[Bound]) -> tuple[DerivedSource, list[Bound]]:
+    source = DerivedSource("", select, len(items))
+    return source, [
+        Bound(ColumnRef(one.expr.type, source=source, position=at), one.type) for at, one in enumerate(items)
+    ]
+
+
+def _bind_sublink(scope: Scope, node: Node) -> Bound:
+    kind, (select, items) = node["subLinkType"], bind_query(scope, node["subselect"])
+    if kind == _EXISTS:
+        return conditions.make_condition(scope, tree.Exists(BOOL, query=select))
+    if kind == _SCALAR:
+        return Bound(tree.Scalar(items[0].expr.type, query=select), items[0].type)
+    if kind not in (_ALL, _ANY):
+        raise NeedsDuckDB
+    source, columns = _derive(select, items)
+    with scope.using_operands(columns):
+        test = scope.bind(node["testexpr"]).expr
+    if VOLATILE in scope.binding.planner.dependencies.find_all((test, select)):
+        raise NeedsDuckDB
+    decisive = test if kind == _ANY else negate(test)
+    is_found, is_unknown = (
+        tree.Exists(BOOL, query=Select(sources=source, where=(one,))) for one in (decisive, test_null(test))
+    )
+    result = tree.Case(BOOL, (is_found, TRUE, is_unknown, NULL, FALSE))
+    if kind == _ALL:
+        return conditions.make_condition(scope, negate(result))
+    if isinstance(test, tree.Comparison) and test.operator == "=" and test.operands[1] is columns[0].expr:
+        searched = tree.InQuery(
+            BOOL, (result, is_found), subject=test.operands[0], values=select, collation=test.collation
+        )
+        return conditions.make_condition(scope, searched)
+    return conditions.make_condition(scope, result)
+
+
+_HANDLERS: dict[str, Handler] = {
+    **values.HANDLERS,
+    **functions.HANDLERS,
+    **conditions.HANDLERS,
+    "AGGREF": bind_aggregate,
+    "SUBLINK": _bind_sublink,
+}

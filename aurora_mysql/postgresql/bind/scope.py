@@ -1,0 +1,122 @@
+"""The state of binding one statement, and of each of its query levels."""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+
+from aurora_mysql.postgresql.bind.value_types import UNREAD, Bound, NoOpcode, ValueType, find_type
+from aurora_mysql.postgresql.mirror.builtins import Builtins
+from aurora_mysql.postgresql.statement import Statement
+from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree import types as sql_types
+from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
+from aurora_mysql.sql.lower_rows.assembler import Data
+from aurora_mysql.sql.lower_rows.program import RowProgram
+from aurora_mysql.sql.lower_rows.queries import compile_query
+from aurora_mysql.sql.plan.joins import AccessPlanner
+from aurora_mysql.sql.plan.locks import Lock
+
+Handler = Callable[["Scope", Node], Bound]
+
+
+@dataclass(eq=False)
+class Binding:
+    """The programs of one statement take the client's values, then the transaction's time, and then other inputs.
+
+    Attributes:
+        zone: the session's time zone, unless only the mirror knows its rules.
+        ask_mirror: binds an expression for which the row executor has no opcode.
+        parameters: how the core reads each of the client's values.
+    """
+
+    statement: Statement
+    builtins: Builtins
+    zone: dt.tzinfo | None
+    handlers: Mapping[str, Handler]
+    ask_mirror: Handler | None = None
+    parameters: list[Data] = field(default_factory=list)
+    tables: list[TableSource] = field(default_factory=list)
+    planner: AccessPlanner = field(default_factory=AccessPlanner)
+
+    def __post_init__(self) -> None:
+        self.parameters = [UNREAD] * len(self.statement.param_types)
+        self.clock = tree.Parameter(sql_types.datetime(6), index=len(self.parameters))
+        self.first_input = len(self.parameters) + 1
+
+    def find_type(self, oid: int, typmod: int = -1) -> ValueType:
+        return find_type(self.builtins, oid, typmod)
+
+    @contextmanager
+    def without_mirror(self) -> Iterator[None]:
+        ask_mirror, self.ask_mirror = self.ask_mirror, None
+        try:
+            yield
+        finally:
+            self.ask_mirror = ask_mirror
+
+    def compile(
+        self, query: Query, input_count: int = 0, locks: Mapping[TableSource, Lock] | None = None
+    ) -> RowProgram:
+        """Return the program of a query. Raises NeedsDuckDB."""
+        count, zone = self.first_input + input_count, self.zone or dt.UTC
+        return compile_query(query, self.planner, count, zone, locks=locks, has_packed_lists=True)
+
+
+@dataclass(eq=False)
+class Scope:
+    """One query level.
+
+    Attributes:
+        columns: by range table index, the function that binds a column by its attribute number.
+        nullable: the sources on the optional side of an outer join.
+        operands: the operand of the enclosing CASE, or the columns that a subquery's comparison refers to.
+    """
+
+    binding: Binding
+    query: Node = field(default_factory=dict)
+    parent: Scope | None = None
+    columns: dict[int, Callable[[int], Bound]] = field(default_factory=dict)
+    tables: dict[int, TableSource] = field(default_factory=dict)
+    nullable: set[tree.Source] = field(default_factory=set)
+    block: tree.Block = field(default_factory=tree.Block)
+    aggregates: list[tree.Aggregate] = field(default_factory=list)
+    operands: Sequence[Bound] = ()
+    #: The nodes that are bound already, by their ids. Each entry keeps its node alive.
+    _bound: dict[int, tuple[Node, Bound]] = field(default_factory=dict)
+
+    def get_ancestor(self, levels: int) -> Scope:
+        if levels and self.parent is None:
+            raise NoOpcode
+        return self.parent.get_ancestor(levels - 1) if levels and self.parent else self
+
+    def bind(self, node: Node) -> Bound:
+        """Return an expression. Raises NeedsDuckDB."""
+        if (known := self._bound.get(id(node))) is None:
+            try:
+                if node["node"] not in self.binding.handlers:
+                    raise NoOpcode
+                bound = self.binding.handlers[node["node"]](self, node)
+            except NoOpcode:
+                if self.binding.ask_mirror is None:
+                    raise
+                bound = self.binding.ask_mirror(self, node)
+            known = self._bound[id(node)] = node, bound
+        return known[1]
+
+    def bind_all(self, nodes: Sequence[Node] | None) -> list[Bound]:
+        return [self.bind(node) for node in nodes or ()]
+
+    def bind_conditions(self, node: Node | None) -> tuple[Expr, ...]:
+        return () if node is None else (self.bind(node).expr,)
+
+    @contextmanager
+    def using_operands(self, operands: Sequence[Bound]) -> Iterator[None]:
+        outer, self.operands = self.operands, operands
+        try:
+            yield
+        finally:
+            self.operands = outer
