@@ -7,6 +7,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+#: The schema of each session's temporary objects.
+TEMPORARY_SCHEMA = "pg_temporary"
+
+
+def is_temporary_name(name: str) -> bool:
+    """Return whether a table's name in MySQL, or an object's identity, is one in the temporary schema."""
+    return name.startswith(f"{TEMPORARY_SCHEMA}.")
+
 
 @dataclass(frozen=True, slots=True)
 class PostgresqlColumn:

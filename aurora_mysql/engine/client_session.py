@@ -14,7 +14,7 @@ from aurora_mysql.redo.record import TableChange
 
 
 class Draft(Protocol):
-    """The uncommitted schema changes of a transaction. `SchemaDraft` implements it."""
+    """Definitions that other sessions don't see. `SchemaDraft` and `PrivateCatalog` implement it."""
 
     @property
     def catalog(self) -> Catalog: ...
@@ -32,9 +32,13 @@ class ClientSession(LockingSession, Protocol):
     busy_tables: list[tuple[str, str]]
     temporary: TemporaryTables
     schema_changes: Sequence[TableChange]
+    yields_to_clients: bool
 
     @property
     def draft(self) -> Draft | None: ...
+
+    @property
+    def private_catalog(self) -> Draft | None: ...
 
 
 @dataclass(eq=False)
@@ -58,6 +62,8 @@ class NoSession:
     temporary: TemporaryTables = field(default_factory=TemporaryTables)
     schema_changes: Sequence[TableChange] = ()
     draft: Draft | None = None
+    private_catalog: Draft | None = None
+    yields_to_clients: bool = False
 
 
 def note_duckdb_reason(session: ClientSession, reason: DuckDbReason) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
@@ -10,9 +12,12 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.locks.manager import LockOwner
 from aurora_mysql.engine.state import EngineState
-from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 
 _RESOURCE = ("schema",)
+#: Later requests for a table queue behind an exclusive one, so a change that yields to them asks only briefly.
+_BRIEF_WAIT_S, _PAUSE_S = 0.05, 0.5
+_LOCK_WAIT_TIMEOUT = 1205
 _Name = tuple[str, str]
 
 
@@ -182,7 +187,16 @@ class DdlLock:
             # A request for the metadata lock would stop the table's clients until a running ALTER TABLE ends.
             await locks.acquire(owner, ("schema", table.id), "S", timeout_s)
             locks.release(owner, ("schema", table.id))
-        await locks.acquire(owner, ("m", table.id), "X", timeout_s)
+        end_s = time.monotonic() + timeout_s
+        while ctx.yields_to_clients and end_s - time.monotonic() > _BRIEF_WAIT_S:
+            try:
+                await locks.acquire(owner, ("m", table.id), "X", _BRIEF_WAIT_S)
+                return
+            except MySQLError as error:
+                if error.errno != _LOCK_WAIT_TIMEOUT:
+                    raise
+            await asyncio.sleep(_PAUSE_S)
+        await locks.acquire(owner, ("m", table.id), "X", max(end_s - time.monotonic(), _BRIEF_WAIT_S))
 
     def _require_current(self, table: Table) -> None:
         if self._engine.catalog.tables_by_id.get(table.id) is not table:

@@ -14,7 +14,7 @@ import logging
 from collections.abc import Iterable, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from aurora_mysql.catalog.duckdb_schema import (
     create_table_statements,
@@ -26,6 +26,7 @@ from aurora_mysql.catalog.duckdb_schema import (
 from aurora_mysql.catalog.model import DELTA_KINDS, INTERNAL_DATABASE, Catalog, CatalogDelta, StoredIn, Table
 from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.locks.manager import Resource
+from aurora_mysql.engine.private_catalog import PrivateCatalog, merge_deltas
 from aurora_mysql.engine.transaction.queries import query_stream
 from aurora_mysql.engine.transaction.read_view import take_view
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -48,6 +49,7 @@ class Step(NamedTuple):
         replaced: the definitions that `delta` has replaced.
         text, time: the schema statement and its start, or '' if replicas have nothing to repeat.
         copied: a table whose rows, with the transaction's changes so far, were copied to its draft.
+        follows_private: this step or an earlier one has changed a definition that stays private.
     """
 
     delta: CatalogDelta
@@ -55,6 +57,7 @@ class Step(NamedTuple):
     text: str = ""
     time: dt.datetime | None = None
     copied: Table | None = None
+    follows_private: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,25 +71,30 @@ class CommittingDraft:
 class SchemaDraft:
     """Belongs to the transaction of one session, which must end it with :meth:`commit` or :meth:`discard`."""
 
-    def __init__(self, engine: Engine, tx: Transaction) -> None:
-        self._engine, self._tx, self._ctx = engine, tx, tx.ctx
+    def __init__(self, engine: Engine, tx: Transaction, private: PrivateCatalog) -> None:
+        self._engine, self._tx, self._ctx, self._private = engine, tx, tx.ctx, private
         self._owner = engine.locks.create_owner(tx.ctx)
         self._steps: list[Step] = []
         self._drafts: dict[int, Table] = {}
-        #: The engine's catalog and this transaction's view of it.
+        #: The session's catalog and this transaction's view of it.
         self._catalogs: tuple[Catalog, Catalog] | None = None
         #: Set while the final commit is prepared.
         self.committing: CommittingDraft | None = None
 
     @property
     def catalog(self) -> Catalog:
-        """The engine's catalog with the transaction's changes. It is the same object until one of them changes."""
-        public = self._engine.catalog
+        """The session's catalog with the transaction's changes. It is the same object until one of them changes."""
+        public = self._private.catalog
         if not self._steps:
             return public
         if self._catalogs is None or self._catalogs[0] is not public:
             self._catalogs = public, replace(public.apply(self._merge_changes()), version=public.version)
         return self._catalogs[1]
+
+    @property
+    def has_private(self) -> bool:
+        """True if the transaction has changed a definition that stays private."""
+        return bool(self._steps) and self._steps[-1].follows_private
 
     def mark(self) -> int:
         return len(self._steps)
@@ -200,7 +208,8 @@ class SchemaDraft:
     def _add_step(
         self, delta: CatalogDelta, text: str = "", time: dt.datetime | None = None, copied: Table | None = None
     ) -> None:
-        self._steps.append(Step(delta, self.catalog.inverse(delta), text, time, copied))
+        has_private = self.has_private or self._private.split(delta)[1] != CatalogDelta()
+        self._steps.append(Step(delta, self.catalog.inverse(delta), text, time, copied, has_private))
         self._catalogs = None
 
     def has_changed(self, kind: str, key: object) -> bool:
@@ -208,7 +217,7 @@ class SchemaDraft:
         return any(key in getattr(step.delta, kind) for step in self._steps)
 
     def _merge_changes(self) -> CatalogDelta:
-        return _merge(step.delta for step in self._steps)
+        return merge_deltas(step.delta for step in self._steps)
 
     async def commit(self) -> None:
         """Publish the definitions together with the transaction's rows, and end it. After an error nothing remains.
@@ -230,18 +239,23 @@ class SchemaDraft:
         engine, (changes, _) = self._engine, await self._tx.freeze()
         await engine.wait_to_commit()
         async with engine.with_table_exclusive(self._ctx, ()):
-            delta = self._merge_changes()
+            delta, private = self._private.split(self._merge_changes())
             self._check_conflicts(delta)
-            delta = replace(delta, drafts=dict.fromkeys(table.id for table in _list_own(engine, self._drafts.values())))
+            staying = {table.id for table in self._private.list_tables(after=private)}
+            drafts = _list_own(engine, [*self._drafts.values(), *self._private.list_tables()])
+            delta = replace(delta, drafts=dict.fromkeys(table.id for table in drafts if table.id not in staying))
             after = engine.catalog.apply(delta)
             drops = drop_unshared_statements(engine.catalog.list_replaced(delta), after)
             kept = [change for change in changes if change.table_id in after.tables_by_id]
             counters = engine.auto_increment.unlogged_counters(change.table_id for change in kept)
-            self.committing = CommittingDraft(self._steps, changes)
+            steps = [step._replace(delta=self._private.split(step.delta)[0]) for step in self._steps]
+            self.committing = CommittingDraft([step for step in steps if step.delta != CatalogDelta()], changes)
             await engine.commit_schema(self._ctx, delta, drops, changes=kept, counters=counters)
+            self._private.apply(private)
+            self._drafts.clear()
 
     def _check_conflicts(self, delta: CatalogDelta) -> None:
-        catalog, original = self._engine.catalog, _merge(step.replaced for step in reversed(self._steps))
+        catalog, original = self._engine.catalog, merge_deltas(step.replaced for step in reversed(self._steps))
         for kind in DELTA_KINDS:
             for key, definition in getattr(delta, kind).items():
                 before, current = getattr(original, kind)[key], getattr(catalog, kind).get(key)
@@ -262,14 +276,6 @@ class SchemaDraft:
                 self._engine.locks.release_all(self._owner)
 
         await asyncio.shield(drop())
-
-
-def _merge(deltas: Iterable[CatalogDelta]) -> CatalogDelta:
-    kinds: dict[str, Any] = {kind: {} for kind in DELTA_KINDS}
-    for delta in deltas:
-        for kind, merged in kinds.items():
-            merged.update(getattr(delta, kind))
-    return CatalogDelta(**kinds)
 
 
 def _list_own(engine: Engine, drafts: Iterable[Table]) -> list[Table]:

@@ -208,7 +208,7 @@ class EngineState:
 
     def catalog_of(self, ctx: ClientSession) -> Catalog:
         """Return the catalog with the schema changes of the session's open transaction."""
-        return self.catalog if ctx.draft is None else ctx.draft.catalog
+        return (ctx.draft or ctx.private_catalog or self).catalog
 
     def keys_of(self, table: Table) -> TableKeys:
         keys = self._keys.get(table.id)

@@ -6,7 +6,7 @@ from dataclasses import replace
 from weakref import WeakKeyDictionary, ref
 
 from aurora_mysql.catalog.model import CatalogDelta, Table
-from aurora_mysql.catalog.postgresql import PostgresqlObject
+from aurora_mysql.catalog.postgresql import PostgresqlObject, is_temporary_name
 from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.manager import Resource
@@ -140,6 +140,9 @@ class SequenceCounters:
             delta = CatalogDelta(objects=objects, next_table_id=state.counter_id + 1)
             if ctx.draft is not None and ctx.draft.has_changed("objects", current.key):
                 await ctx.draft.add(delta)
+            elif ctx.private_catalog is not None and is_temporary_name(current.identity):
+                await engine.commit_schema(ctx, CatalogDelta(next_table_id=delta.next_table_id), ())
+                ctx.private_catalog.apply(delta)
             else:
                 await engine.commit_schema(ctx, delta, ())
 

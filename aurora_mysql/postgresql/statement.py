@@ -105,6 +105,13 @@ class Session(Protocol):
     def now(self) -> dt.datetime:
         """The start of the transaction, in UTC."""
 
+    @property
+    def has_temporary_objects(self) -> bool: ...
+
+    @property
+    def search_path(self) -> str:
+        """The setting for the mirror, which begins with the temporary schema if that has any objects."""
+
     async def enter_draft(self, command: str) -> SchemaDraft:
         """Make the transaction's schema changes private until it commits."""
 

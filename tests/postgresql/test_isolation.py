@@ -10,8 +10,8 @@ from contextlib import ExitStack
 import pytest
 
 from tests.support.cluster import wait_for
-from tests.support.postgresql import Endpoint
-from tests.support.postgresql_scripts import run_statement
+from tests.support.postgresql import WARM_EXECUTIONS, Endpoint
+from tests.support.postgresql_scripts import list_statements, run_statement
 
 SETUP = """
     CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 10), (2, 20), (3, 30);
@@ -41,6 +41,26 @@ SCENARIOS = {
     "a condition is evaluated again after a wait": """
         A BEGIN; UPDATE t SET v = 35 - v
         B DELETE FROM t WHERE v < 22 AND id IN (SELECT id FROM t) RETURNING * ...
+        A COMMIT
+        B""",
+    "a write ignores the rows that appear during its wait": """
+        A BEGIN; DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (4, 40)
+        B DELETE FROM t WHERE v > 0 AND id <> 3 RETURNING id ...
+        A COMMIT
+        B""",
+    "a write ignores a new row with the key that it waited for": """
+        A BEGIN; DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (1, 40)
+        B UPDATE t SET v = v + 1 WHERE id = 1 ...
+        A COMMIT
+        B""",
+    "a write follows its row to another key": """
+        A BEGIN; UPDATE t SET id = 7 WHERE id = 1; UPDATE t SET id = 1 WHERE id = 2
+        B UPDATE t SET v = v + 1 WHERE v = 10 RETURNING * ...
+        A COMMIT
+        B""",
+    "an upsert waits for the insert of its key": """
+        A BEGIN; INSERT INTO t VALUES (4, 40)
+        B INSERT INTO t VALUES (4, 0) ON CONFLICT (id) DO UPDATE SET v = t.v + 1 RETURNING v ...
         A COMMIT
         B""",
     "skip locked and nowait": """
@@ -150,13 +170,24 @@ def count_lock_waits(server, database):
         return connection.execute("SELECT count(*) FROM pg_locks WHERE NOT granted").fetchone()[0]
 
 
-def run_scenario(server, scenario):
+def warm_up(connection, scenario):
+    """Run each query and write until the core has it."""
+    scripts = [line.strip()[2:].removesuffix("...") for line in scenario.strip().splitlines()]
+    for sql in [sql for script in scripts for sql in list_statements(script)] * WARM_EXECUTIONS:
+        if sql.startswith(("SELECT", "INSERT", "UPDATE", "DELETE")) and "advisory" not in sql:
+            with connection.transaction(force_rollback=True):
+                run_statement(connection, sql)
+
+
+def run_scenario(server, scenario, is_warm):
     database, results, waiting = server.create_database(), [], {}
     with ThreadPoolExecutor() as pool, ExitStack() as cleanup:
         sessions = {name: server.connect(database) for name in "ABC"}
         for session in sessions.values():
             cleanup.callback(session.close)
         sessions["A"].execute(SETUP)
+        if is_warm:
+            warm_up(sessions["C"], scenario)
         for line in scenario.strip().splitlines():
             name, _, sql = line.strip().partition(" ")
             if sql.endswith("..."):
@@ -169,5 +200,7 @@ def run_scenario(server, scenario):
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_scenario_matches_postgresql(endpoint, reference, name):
-    assert run_scenario(endpoint, SCENARIOS[name]) == run_scenario(reference, SCENARIOS[name])
+@pytest.mark.parametrize("is_warm", [False, True], ids=["cold", "warm"])
+def test_scenario_matches_postgresql(endpoint, reference, name, is_warm):
+    ours, theirs = (run_scenario(server, SCENARIOS[name], is_warm) for server in (endpoint, reference))
+    assert ours == theirs

@@ -1,6 +1,7 @@
 """Schema changes commit and roll back with their transaction, and nobody else sees them before."""
 
 import datetime as dt
+from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
@@ -45,6 +46,9 @@ CHANGES = {
         ALTER TABLE p DROP u""",
     "snapshot": """SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; UPDATE p SET n = 5; ALTER TABLE p ADD w int;
         CREATE TABLE n (a int); INSERT INTO n VALUES (1); UPDATE p SET w = 1; SELECT sum(n + w + a) FROM p, n""",
+    "clock": """ALTER TABLE p ADD at timestamptz DEFAULT now(), ADD u timestamp DEFAULT (now() AT TIME ZONE 'utc');
+        INSERT INTO p (n) VALUES (3); SELECT at = now(), u = now() AT TIME ZONE 'utc', at = CURRENT_TIMESTAMP FROM p;
+        ALTER TABLE p DROP at, DROP u""",
     "error": "ALTER TABLE p DROP v; DROP TABLE c; SELECT 1 / 0",
 }
 AFTERWARDS = "SHOW search_path; INSERT INTO big VALUES (0); DELETE FROM big WHERE id > 5; SELECT * FROM big ORDER BY id"
@@ -98,6 +102,21 @@ def test_schema_change_keeps_the_snapshot(endpoint, database, pg):
     pg.execute("CREATE TABLE u (a int)")
     assert pg.execute("SELECT sum(v) FROM t").fetchone() == (30,)
     pg.execute("COMMIT")
+
+
+def test_an_index_that_is_created_concurrently_blocks_nobody(endpoint, database, pg):
+    pg.execute("CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1)")
+    waiting = "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'CREATE UNIQUE%' AND state REGEXP 'lock'"
+    with ThreadPoolExecutor() as pool, endpoint.connect(database) as builder, endpoint.connect(database) as other:
+        with pg.transaction():
+            pg.execute("TABLE t")
+            created = pool.submit(builder.execute, "CREATE UNIQUE INDEX CONCURRENTLY ON t (v)")
+            wait_for(lambda: endpoint.cluster.query(waiting), 30, "the index to wait for the transaction")
+            other.execute("SET lock_timeout = '1s'")
+            for key in range(2, 20):
+                other.execute("INSERT INTO t VALUES (%s, %s)", [key, key])
+        created.result(30)
+    assert run_statement(pg, "INSERT INTO t VALUES (0, 19)") == "23505"
 
 
 def test_disconnect_leaves_nothing(endpoint, database, pg):

@@ -10,7 +10,11 @@ from itertools import pairwise
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Column, ColumnType, ForeignKey, Table
-from aurora_mysql.catalog.postgresql import PostgresqlColumn, PostgresqlObject, PostgresqlTrigger
+from aurora_mysql.catalog.postgresql import (
+    PostgresqlColumn,
+    PostgresqlObject,
+    PostgresqlTrigger,
+)
 from aurora_mysql.postgresql.ddl.columns import convert_default, find_inexact_values
 from aurora_mysql.postgresql.ddl.forms import Form
 from aurora_mysql.postgresql.ddl.indexes import IndexChange, match_indexes
@@ -56,6 +60,7 @@ class TableChange:
         self.new_parents: list[Table] = []
         self._annotations = names.read_annotations(self.table)
         self._annotations["schema"] = "" if new.schema == names.PUBLIC else new.schema
+        self._annotations |= {"drop": "on commit"} if form.drops_on_commit else {}
         self._columns: dict[int, Column] = {}
         self._indexes = IndexChange(self.table, self._columns, self._convert_expression)
         self._foreign_keys, self._dropped_keys = list(self.table.foreign_keys), set[str]()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import datetime as dt
+
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.messages import encode_notice
@@ -15,7 +17,8 @@ _DEFINITION_LIMITS = frozenset(
 
 
 async def run_mysql(session: Session, sql: str) -> None:
-    """Run a statement with the client's privileges."""
+    """Run a statement with the client's privileges, at the time that now() has."""
+    session.ctx.set_variables({"timestamp": session.now.replace(tzinfo=dt.UTC).timestamp()})
     try:
         async for _ in session.executor.execute(session.ctx, sql):
             pass
@@ -23,6 +26,8 @@ async def run_mysql(session: Session, sql: str) -> None:
         if error.errno in _DEFINITION_LIMITS:
             raise unsupported("this definition", f"The limits of MySQL's tables apply: {error.message}") from error
         raise
+    finally:
+        session.ctx.set_variables({"timestamp": 0})
 
 
 def send_notice(session: Session, message: str, severity: str = "NOTICE", sqlstate: str = "00000") -> None:

@@ -50,11 +50,13 @@ class Form:
     #: The query whose rows CREATE TABLE AS inserts.
     query: str = ""
     may_rename: bool = False
+    is_concurrent: bool = False
+    drops_on_commit: bool = False
 
 
 def check_form(sql: str, tokens: Sequence[Token], role: str) -> Form:
     """Raise 0A000 for an unsupported form of statement."""
-    outline, form = _outline(tokens), Form(sql)
+    outline, form = write_outline(tokens), Form(sql)
     # The mirror's error would show who has recently connected.
     if match := re.match(r"(ALTER .* OWNER TO|CREATE SCHEMA .*AUTHORIZATION) \S+ ", outline):
         _check_owner(tokens[match[0].count(" ") - 1], role)
@@ -77,6 +79,7 @@ def check_form(sql: str, tokens: Sequence[Token], role: str) -> Form:
         form.restarts_sequence &= not form.may_rename
     elif word := next((token for token in tokens[:4] if token.keyword == "CONCURRENTLY"), None):
         form.sql = sql[: word.start] + " " * len(word.text) + sql[word.end :]  # the trial is a transaction
+        form.is_concurrent = True
     return form
 
 
@@ -85,7 +88,8 @@ def _check_owner(name: Token, role: str) -> None:
         raise unsupported("changing the owner of an object", "Objects have no owners. Use pg_dump --no-owner.")
 
 
-def _outline(tokens: Sequence[Token]) -> str:
+def write_outline(tokens: Sequence[Token]) -> str:
+    """Return the keywords, symbols and kinds of the tokens, each followed by a space."""
     return "".join(f"{token.keyword if token.kind in ('word', 'symbol') else token.kind} " for token in tokens)
 
 
@@ -105,7 +109,7 @@ def _split(tokens: Sequence[Token], separator: str) -> list[list[Token]]:
 def _check_actions(form: Form, actions: Sequence[Sequence[Token]], role: str) -> None:
     added, altered = set(), set()
     for action in actions:
-        outline = _outline(action)
+        outline = write_outline(action)
         if match := _ADD_COLUMN.match(outline):
             added.add(action[match[0].count(" ") - 1].name)
         elif (match := _ALTER_COLUMN.match(outline)) and _COLUMN_ACTION.match(outline, match.end()):
@@ -124,7 +128,7 @@ def _check_actions(form: Form, actions: Sequence[Sequence[Token]], role: str) ->
 
 def _check_column_action(form: Form, column: str, action: Sequence[Token]) -> None:
     form.restarts_sequence |= len(_split(action, "RESTART")) > 1
-    if _outline(action[1:2]) == "DEFAULT ":
+    if write_outline(action[1:2]) == "DEFAULT ":
         form.default_columns.add(column)
     declaration, *using = ([token.name for token in part] for part in _split(action, "USING"))
     while using and using[0][0] == "(" and using[0][-1] == ")":

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 
 import duckdb
 
 from aurora_mysql.catalog.model import CatalogDelta, Table
+from aurora_mysql.catalog.postgresql import is_temporary_name
 from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.postgresql.ddl.changes import TableChange
@@ -15,6 +17,7 @@ from aurora_mysql.postgresql.ddl.databases import CreateDatabase, DropDatabase
 from aurora_mysql.postgresql.ddl.execution import run_mysql
 from aurora_mysql.postgresql.ddl.forms import Form, check_form
 from aurora_mysql.postgresql.ddl.objects import ObjectChanges
+from aurora_mysql.postgresql.ddl.temporary import check_separation, place_definition
 from aurora_mysql.postgresql.ddl.trial import Trial, try_statement
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_name
@@ -37,7 +40,11 @@ async def plan_ddl(session: Session, statement: Statement) -> Plan:
         raise unsupported("a name with Unicode escapes in DDL", "Write the characters themselves.")
     if tokens[1].keyword == "DATABASE" and statement.keyword != "ALTER":
         return CreateDatabase(tokens[2:]) if statement.keyword == "CREATE" else DropDatabase(tokens[2:])
-    return _ChangeTables(check_form(statement.sql, tokens, session.database.role))
+    sql, drops_on_commit = await place_definition(session, statement)
+    form = check_form(
+        sql, tokens if sql == statement.sql else replace(statement, sql=sql).tokens, session.database.role
+    )
+    return _ChangeTables(replace(form, drops_on_commit=drops_on_commit))
 
 
 @dataclass(frozen=True)
@@ -75,6 +82,7 @@ class _Application:
     def __init__(self, session: Session, form: Form, schema: MirrorSchema, trial: Trial) -> None:
         self._session, self._ctx, self._engine = session, session.ctx, session.executor.engine
         self._form, self._trial, before = form, trial, trial.before
+        self._has_temporary = check_separation(schema, trial)
         changed = [
             new
             for new in trial.after.values()
@@ -99,10 +107,10 @@ class _Application:
         needs += [(privilege, ctx.database, "") for privilege in self._objects.list_privileges()]
         privileges.check(self._engine.catalog, ctx, needs)
         commit_count = sum(len(statements) for _, _, statements in steps) + bool(self._dropped) + bool(self._objects)
-        needs_draft = commit_count > 1 or self._form.query or self._objects.list_sequences()
+        needs_draft = commit_count > 1 or self._form.query or self._objects.list_sequences() or self._has_temporary
         if needs_draft or (commit_count and not session.is_only_statement):
             await self._prepare_draft(await session.enter_draft(self._trial.response.tag))
-        async with self._engine.with_table_exclusive(ctx, [*self._altered, *self._dropped]):
+        async with self._lock_tables():
             for change, privilege, statements in steps:
                 if change.forbidden_rows and not change.is_new:
                     await _check_rows(session, change)
@@ -112,10 +120,28 @@ class _Application:
                     )
                 for sql in filter(None, statements):
                     await self._run_amended(sql, change)
-            if self._dropped:
-                await run_mysql(session, f"DROP TABLE {', '.join(backtick(table.name) for table in self._dropped)}")
+            for is_temporary in (True, False):  # the binary log has only the second statement
+                names = [backtick(one.name) for one in self._dropped if is_temporary_name(one.name) == is_temporary]
+                if names:
+                    await run_mysql(session, f"DROP TABLE {', '.join(names)}")
             if self._objects:
                 await self._commit(self._objects.add_to(CatalogDelta(), self._engine.catalog_of(ctx)))
+
+    @asynccontextmanager
+    async def _lock_tables(self) -> AsyncIterator[None]:
+        """Keep the tables as the trial has seen them. Others may use a table while it gets an index."""
+        ctx, engine = self._ctx, self._engine
+        is_online = self._trial.response.tag == "CREATE INDEX" and ctx.draft is None and len(self._altered) == 1
+        ctx.yields_to_clients = self._form.is_concurrent
+        try:
+            async with (
+                engine.with_alter_turn(ctx, self._altered[0])
+                if is_online and not self._changes[0].forbidden_rows
+                else engine.with_table_exclusive(ctx, [*self._altered, *self._dropped])
+            ):
+                yield
+        finally:
+            ctx.yields_to_clients = False
 
     def _choose_statements(self, change: TableChange) -> tuple[str, list[str]]:
         """Return the privilege and MySQL's statements for a change. That of a trigger has an empty one."""
@@ -151,8 +177,8 @@ class _Application:
 
     async def _run_amended(self, sql: str, change: TableChange) -> None:
         def amend(delta: CatalogDelta) -> CatalogDelta:
-            table = delta.tables[key := (self._ctx.database, change.new_name)]
-            assert table is not None
+            if (table := delta.tables.get(key := (self._ctx.database, change.new_name))) is None:
+                return delta  # an online change is preparing its hidden table
             return replace(delta, tables={**delta.tables, key: change.amend(table)})
 
         self._ctx.amend_delta = amend

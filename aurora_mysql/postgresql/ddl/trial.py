@@ -24,7 +24,6 @@ _CLIENT_SETTINGS = (
     "TimeZone",
     "DateStyle",
     "IntervalStyle",
-    "search_path",
     "check_function_bodies",
     "client_min_messages",
 )
@@ -142,6 +141,7 @@ class Trial:
 async def open_trial(session: Session) -> AsyncIterator[MirrorConnection]:
     """Return a connection in a transaction that is never committed. The caller holds the session's database."""
     settings = {name: session.settings[name] for name in _CLIENT_SETTINGS} | _LIMITS
+    settings["search_path"] = session.search_path
     calls = (f"pg_catalog.set_config('{name}', {quote_literal(value)}, true)" for name, value in settings.items())
     # The session's own connection may be in a transaction with an old snapshot of the catalog.
     async with session.database.owner.use() as connection:

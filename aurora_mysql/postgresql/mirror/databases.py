@@ -16,7 +16,7 @@ from contextlib import asynccontextmanager, closing
 from functools import partial
 
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Column, Table, View
-from aurora_mysql.catalog.postgresql import PostgresqlObject
+from aurora_mysql.catalog.postgresql import TEMPORARY_SCHEMA, PostgresqlObject, is_temporary_name
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name, tokenize
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection
 from aurora_mysql.postgresql.mirror.definitions import define_relations
@@ -39,7 +39,8 @@ MAINTENANCE_DATABASE = "postgres"
 MAX_UNUSED_DATABASES = 8
 _DDL_PRIVILEGES = frozenset(("CREATE", "ALTER", "INDEX", "CREATE VIEW", "CREATE ROUTINE"))
 _SCHEMAS = (PUBLIC, "pg_catalog", "information_schema")
-_MAY_NAME_DATABASE = re.compile(r'current_catalog|[\w"]\.(?:"[^"]+"|\w+)\.', re.IGNORECASE)
+_MAY_NAME_DATABASE = re.compile(r'current_catalog|current_schema|pg_temp\b|[\w"]\.(?:"[^"]+"|\w+)\.', re.IGNORECASE)
+_REWRITTEN_LITERAL = re.compile(r"'(?:.*\..*|pg_temp)\.")
 _ADMIN_SETTINGS = {"lock_timeout": LOCK_TIMEOUT, "client_min_messages": "error", "search_path": "", "jit": "off"}
 _OWNER_SETTINGS = {**_ADMIN_SETTINGS, "check_function_bodies": "off", "statement_timeout": "60s"}
 
@@ -51,7 +52,7 @@ ReadPosition = Callable[[Table | PostgresqlObject], tuple[int, bool]]
 class MirrorDatabase:
     """One database of the mirror, which the sessions of one account share.
 
-    A private one belongs to one transaction at a time, and shows its uncommitted schema changes.
+    A private one belongs to one session at a time, and shows its uncommitted schema changes and temporary objects.
     """
 
     def __init__(
@@ -111,7 +112,7 @@ class MirrorDatabase:
         return {} if self._schema is None else self._schema.sequences
 
     def rewrite(self, sql: str) -> str:
-        """Replace CURRENT_CATALOG and remove the database from qualified names: both would mean the mirror's name."""
+        """Replace the words and the parts of names that would mean the mirror's own database or temporary schema."""
         if not _MAY_NAME_DATABASE.search(sql):
             return sql
         tokens, parts, offset = list(tokenize(sql)), [], 0
@@ -119,13 +120,16 @@ class MirrorDatabase:
             following = [later.name for later in tokens[position + 1 : position + 4]]
             if tokens[position - 1].keyword in ("AS", "."):
                 continue
-            if token.keyword == "CURRENT_CATALOG":
-                parts += [sql[offset : token.start], '"current_catalog"()']
+            if token.keyword in ("CURRENT_CATALOG", "CURRENT_SCHEMA") and following[:1] != ["("]:
+                parts += [sql[offset : token.start], f'"{token.name}"()']
+                offset = token.end
+            elif token.name == "pg_temp" and following[:1] == ["."]:
+                parts += [sql[offset : token.start], TEMPORARY_SCHEMA]
                 offset = token.end
             elif token.name == self._shown_name and following[::2] == [".", "."] and following[1] in self._schemas:
                 parts += [sql[offset : token.start], " " * (tokens[position + 1].end - token.start)]
                 offset = tokens[position + 1].end
-            elif token.text.startswith("'") and following == [":", ":", "regclass"] and token.text.count(".") > 1:
+            elif following == [":", ":", "regclass"] and _REWRITTEN_LITERAL.match(token.text):
                 parts += [sql[offset : token.end], "::text"]  # the mirror replaces only this cast
                 offset = token.end
         return "".join([*parts, sql[offset:]])
@@ -149,13 +153,16 @@ class MirrorDatabase:
         visibility = Visibility(catalog, ctx)
         sources: list[tuple[Table | View, Sequence[Column]]] = []
         for key, table in catalog.tables.items():
-            if key[0] == self._database and visibility.can_see_table(*key):
+            # Only a MySQL client can have given a public table the name of a temporary one.
+            is_misnamed = is_temporary_name(table.name) and table.id not in catalog.drafts
+            if key[0] == self._database and visibility.can_see_table(*key) and not is_misnamed:
                 sources.append((table, table.columns))
         for key, view in catalog.views.items():
             if key[0] == self._database and visibility.can_see_table(*key):
                 sources.append((view, view_columns(view, ctx, self._services)))
                 await asyncio.sleep(0)  # planning a view takes milliseconds
         schemas = {one.name for key, one in catalog.objects.items() if key[:2] == (self._database, "SCHEMA")}
+        schemas.add(TEMPORARY_SCHEMA)
         definitions = await asyncio.to_thread(
             define_relations, sources, visibility, self.role, self._contents.definitions, schemas
         )

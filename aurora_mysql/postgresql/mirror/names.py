@@ -9,6 +9,7 @@ a value never becomes SQL unless it is quoted or validated. These keys exist; NA
 - ``type:NAME`` and ``default:NAME``: the spelling of a column's type and default.
 - ``collation:NAME``: set if a column has the collation "C".
 - ``start``: the first value of the AUTO_INCREMENT column's sequence. ``schema``: the table's schema, unless public.
+- ``drop``: set if a temporary table is dropped at COMMIT.
 
 What must not come from a MySQL client is in the fields that `catalog/postgresql.py` describes.
 """

@@ -1,7 +1,12 @@
 -- The part of the template that serves users' schemas, types and functions.
 
 CREATE FUNCTION mirror_is_user_schema(oid) RETURNS bool STABLE LANGUAGE sql
-RETURN $1::regnamespace::text !~ '^"?pg_|^information_schema$';
+RETURN $1::regnamespace::text !~ '^"?pg_(?!temporary$)|^information_schema$';
+
+-- See ddl/temporary.py.
+CREATE SCHEMA pg_temporary;
+GRANT USAGE ON SCHEMA pg_temporary TO PUBLIC;
+GRANT CREATE ON SCHEMA pg_temporary TO pg_database_owner;
 
 -- The type that stores the values of a domain. Any other type is returned as it is.
 CREATE FUNCTION mirror_find_base(INOUT oid oid, INOUT typmod int) STABLE LANGUAGE plpgsql AS $$

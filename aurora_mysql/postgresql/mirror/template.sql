@@ -65,7 +65,7 @@ CREATE FUNCTION mirror_strip_database(name text) RETURNS text STABLE STRICT LANG
 DECLARE parts text[] := CASE WHEN name LIKE '%.%.%' THEN parse_ident(name, false) END;
 BEGIN
     IF cardinality(parts) = 3 AND parts[1] = current_database() THEN RETURN format('%I.%I', parts[2], parts[3]); END IF;
-    RETURN name;
+    RETURN regexp_replace(name, '^"?pg_temp"?\.', 'pg_temporary.', 'i');
 END $$;
 
 -- Puts a view without columns in the place of a catalog. pg_dump reads only views whose ids are below 16384.
@@ -101,6 +101,8 @@ BEGIN
             proname IN ('pg_stat_get_activity', 'acldefault') AS is_filter
         FROM pg_proc, LATERAL (VALUES
             ('current_database', 'name FROM mirror_databases WHERE is_current'),
+            ('current_schema', '(pg_catalog.current_schemas(false))[1]'),
+            ('current_schemas', $b$pg_catalog.array_remove(pg_catalog.mirror_current_schemas($1), 'pg_temporary')$b$),
             ('now', $b$coalesce(nullif(current_setting('endpoint.now', true), '')::timestamptz, mirror_now())$b$),
             ('transaction_timestamp', 'now()'),
             ('pg_is_in_recovery', $b$mirror_fact('instance', 'is_reader') = 1$b$),
@@ -119,11 +121,11 @@ BEGIN
                 $b$can_connect AND $%s ~* 'connect\s*(,|$)' FROM mirror_find_database($%s)$b$, pronargs, pronargs - 1))
         ) AS replacement (name, body) WHERE proname = name ORDER BY name
     LOOP
-        EXECUTE format('ALTER FUNCTION %s(%s) RENAME TO mirror_%1$s', original.proname, original.arguments);
+        EXECUTE format('ALTER FUNCTION %I(%s) RENAME TO mirror_%1$s', original.proname, original.arguments);
         EXECUTE format(
-            'CREATE FUNCTION %s(%s) RETURNS %s STABLE STRICT %s LANGUAGE sql %s AS %L',
+            'CREATE FUNCTION %I(%s) RETURNS %s STABLE STRICT %s LANGUAGE sql %s AS %L',
             original.proname, original.arguments, original.result, CASE WHEN original.is_filter THEN 'SECURITY DEFINER' END,
-            CASE WHEN original.body !~ 'strip_database' THEN 'SET search_path = pg_catalog' END, 'SELECT ' || original.body);
+            CASE WHEN original.body !~ 'strip_database|current_schemas' THEN 'SET search_path = pg_catalog' END, 'SELECT ' || original.body);
     END LOOP;
     CREATE FUNCTION mirror_cast_to_regclass(text) RETURNS regclass STABLE STRICT LANGUAGE sql
     RETURN pg_catalog.regclass(mirror_strip_database($1));

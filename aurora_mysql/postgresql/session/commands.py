@@ -188,6 +188,10 @@ async def _discard(command: _Command) -> Outcome:
         await command.session.portals.close_all(-1)
         command.session.transaction.notifications.stop_listening()
         command.session.transaction.advisory_locks.release_session_locks()
+    if command.words[1] in ("ALL", "TEMP", "TEMPORARY") and command.session.has_temporary_objects:
+        if command.session.transaction.is_block or command.session.ctx.transaction is not None:
+            raise unsupported("DISCARD TEMP in a transaction", "Use DROP TABLE.")
+        await command.session.transaction.drop_temporary_objects()
     if command.words[1] in ("ALL", "SEQUENCES"):
         command.session.sequences.forget()
     return Outcome(f"DISCARD {command.words[1].replace('TEMPORARY', 'TEMP')}")

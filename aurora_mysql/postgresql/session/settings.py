@@ -84,10 +84,11 @@ class Settings(dict[str, str]):
         self._ctx.set_variables({name: lock_timeout_s or usual for name, usual in self._lock_timeouts.items()})
         self._ctx.program_name = values["application_name"]
 
-    def write_copy(self) -> str:
+    def write_copy(self, search_path: str) -> str:
         """Return the statement that gives another connection the settings that affect analysis and results."""
         names = (*_ANALYSIS, "application_name", "client_min_messages")
-        calls = (f"pg_catalog.set_config('{name}', {quote_literal(self[name])}, false)" for name in names)
+        values = {**self, "search_path": search_path}
+        calls = (f"pg_catalog.set_config('{name}', {quote_literal(values[name])}, false)" for name in names)
         return f"SELECT {', '.join(calls)}"
 
 

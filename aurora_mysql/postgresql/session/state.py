@@ -9,8 +9,10 @@ from itertools import islice
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
+from aurora_mysql.catalog.postgresql import TEMPORARY_SCHEMA
 from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.postgresql.ddl.temporary import drop_at_commit
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.lexer import read_keyword, tokenize
 from aurora_mysql.postgresql.mirror.clock import write_begin
@@ -46,8 +48,8 @@ class Shared(NamedTuple):
 class SessionState(ABC):
     """Implements the planners' `Session`, except for running statements.
 
-    While its transaction has changed the schema, `mirror` and `database` are private ones. `own_mirror` always has the
-    session's settings and savepoints.
+    While its transaction has changed the schema, or it has temporary objects, `mirror` and `database` are private
+    ones. `own_mirror` always has the session's settings and savepoints.
     """
 
     def __init__(
@@ -71,7 +73,7 @@ class SessionState(ABC):
         self.transaction = SessionTransaction(
             executor.services, ctx, client, mirror, self.settings, self.portals, shared.hub
         )
-        self.transaction.on_draft_end, self.transaction.check_deferred = self._leave_private, self._check_deferred
+        self.transaction.on_end, self.transaction.before_commit = self._end_private, self._prepare_commit
         self.prepared: dict[str, PreparedStatement] = {}
         #: Receives the names of the prepared statements that no longer exist.
         self.on_unprepared: Callable[[Sequence[str]], None] = lambda _: None
@@ -86,16 +88,25 @@ class SessionState(ABC):
 
     @property
     def is_only_statement(self) -> bool:
-        return not (self.transaction.is_block or self.is_in_batch or self.ctx.draft is not None)
+        return not (self.transaction.is_block or self.is_in_batch or self.ctx.draft or self.has_temporary_objects)
+
+    @property
+    def has_temporary_objects(self) -> bool:
+        return not self.transaction.temporary.is_empty or (self.ctx.draft is not None and self.ctx.draft.has_private)
+
+    @property
+    def search_path(self) -> str:
+        first = [TEMPORARY_SCHEMA] * self.has_temporary_objects
+        return ", ".join(filter(None, [*first, self.settings["search_path"]]))
 
     async def enter_draft(self, command: str) -> SchemaDraft:
         self.transaction.refuse_read_only(command)
         return await self.transaction.enter_draft()
 
     async def follow_draft(self) -> None:
-        if self.ctx.draft is None or (self.mirror is self.own_mirror and not self.ctx.draft.mark()):
-            return
         if self.mirror is self.own_mirror:
+            if self.catalog is self.executor.engine.catalog:
+                return
             database = await self._databases.acquire(self.ctx, is_private=True)
             try:
                 self.mirror, self.database = await database.connect({}), database
@@ -104,12 +115,18 @@ class SessionState(ABC):
                 raise
             self.mirror.is_guarded, self.mirror.on_call, self._copied_settings = True, self.own_mirror.on_call, ""
             self.mirror.write_begin = lambda: write_begin(self.now)
-        if (sql := self.settings.write_copy()) != self._copied_settings:
+        if (sql := self.settings.write_copy(self.search_path)) != self._copied_settings:
             await self.mirror.query(sql)
             self._copied_settings = sql
 
-    def _leave_private(self) -> None:
-        if self.mirror is not self.own_mirror:
+    async def _end_private(self) -> None:
+        """End the private mirror's transaction, and leave that mirror unless it has temporary objects."""
+        if self.mirror is self.own_mirror:
+            return
+        if self.has_temporary_objects:
+            if self.mirror.in_transaction:
+                await self.mirror.end_transaction("COMMIT")  # it has only copied the settings
+        else:
             self.mirror.close()
             self.database.release()
             self.mirror, self.database = self.own_mirror, self._own_database
@@ -119,8 +136,12 @@ class SessionState(ABC):
         await self.follow_draft()
         return await check_postponed(self.ctx, await self.database.refresh(self.ctx), start, is_due)
 
-    async def _check_deferred(self) -> None:
-        await self.check_keys(0, lambda *_: True)
+    async def _prepare_commit(self) -> None:
+        if self.transaction.postponed_keys:
+            await self.check_keys(0, lambda *_: True)
+            self.transaction.postponed_keys.clear()
+        if self.ctx.draft is not None and self.ctx.draft.has_private:
+            await drop_at_commit(self)
 
     @abstractmethod
     async def execute(self, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome: ...

@@ -6,13 +6,16 @@ that needs it. Outside a block, both end at Sync or at the end of a simple query
 
 from __future__ import annotations
 
+import asyncio
 import datetime as dt
 import time
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import AsyncExitStack
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import ForeignKey, Table
-from aurora_mysql.engine.schema_draft import SchemaDraft
+from aurora_mysql.engine.private_catalog import PrivateCatalog
+from aurora_mysql.engine.schema_draft import SchemaDraft, drop_drafts
 from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql import messages
@@ -66,10 +69,10 @@ class SessionTransaction:
         self.postponed_keys = ctx.postponed_keys = list[PostponedKey]()
         #: The choices of SET CONSTRAINTS, by the name of a foreign key or None for all. It is replaced, never changed.
         self.deferrals: Mapping[object, bool] = {}
-        #: Raises an error if a deferred foreign key is violated.
-        self.check_deferred: Callable[[], Awaitable[None]] | None = None
-        #: Called after the end of a transaction that has had a draft.
-        self.on_draft_end: Callable[[], None] = lambda: None
+        self.temporary = ctx.private_catalog = PrivateCatalog(services.engine)
+        #: The session sets these. The first raises an error if a deferred foreign key is violated.
+        self.before_commit: Callable[[], Awaitable[None]]
+        self.on_end: Callable[[], Awaitable[None]]
         self._started_us: int | None = None
         mirror.write_begin = self._write_begin
 
@@ -90,7 +93,7 @@ class SessionTransaction:
     def may_enter_core(self) -> bool:
         """True if the core can continue the transaction. It would begin the engine's one without the savepoints."""
         ctx = self._ctx
-        if self.is_failed or ctx.draft is not None or self._portals.has_streams:
+        if self.is_failed or ctx.draft is not None or self._portals.has_streams or not self.temporary.is_empty:
             return False
         return ctx.transaction is not None or not (self.savepoints or self._uses_engine)
 
@@ -139,7 +142,7 @@ class SessionTransaction:
 
     async def enter_draft(self) -> SchemaDraft:
         if self._ctx.draft is None:
-            self._ctx.draft = SchemaDraft(self._services.engine, await self.enter_engine())
+            self._ctx.draft = SchemaDraft(self._services.engine, await self.enter_engine(), self.temporary)
         return self._ctx.draft
 
     def refuse_read_only(self, command: str) -> None:
@@ -174,8 +177,7 @@ class SessionTransaction:
     async def commit(self) -> None:
         self.is_block = False  # a failed commit also ends the block
         await self._portals.prepare_commit()
-        if self.postponed_keys and self.check_deferred is not None:
-            await self.check_deferred()
+        await self.before_commit()
         if (draft := self._ctx.draft) is None:
             await engine_control.commit(self._ctx)
         else:
@@ -183,7 +185,6 @@ class SessionTransaction:
                 await draft.commit()
             finally:
                 self._ctx.transaction = self._ctx.draft = None
-                self.on_draft_end()
         self._portals.release_savepoints(-1)
         self.notifications.commit()
         await self._end("COMMIT")
@@ -198,17 +199,19 @@ class SessionTransaction:
         self.advisory_locks.roll_back_to(0)
         draft, self._ctx.draft = self._ctx.draft, None
         if draft is not None:
-            self.on_draft_end()
             await draft.discard()
+
+    async def drop_temporary_objects(self) -> None:
+        await asyncio.shield(drop_drafts(self._services.engine, self.temporary.clear()))
 
     async def close(self) -> None:
         """End the session: roll back, and release what outlasts transactions."""
         self.notifications.stop_listening()
         self.advisory_locks.release_session_locks()
-        try:
+        async with AsyncExitStack() as cleanup:
+            for step in (self.on_end, self.drop_temporary_objects, self._roll_back_engine):
+                cleanup.push_async_callback(step)
             await self._portals.close_all(-1)
-        finally:
-            await self._roll_back_engine()
 
     async def fail(self) -> None:
         """Abort the transaction, or its innermost savepoint, after an error."""
@@ -303,6 +306,7 @@ class SessionTransaction:
         self.deferrals = {}
         self.notifications.roll_back_to(0)
         self.advisory_locks.roll_back_to(0)
+        await self.on_end()
         if self._mirror.in_transaction:
             await self._mirror.end_transaction(command)
         if self._settings.is_provisional:

@@ -66,7 +66,9 @@ def _translate_side(scope: Scope, side: Node, operation: Node) -> Select:
         select = scope.translate_query(scope, scope.query["rtable"][side["rtindex"] - 1]["subquery"])
     else:
         select = translate_set_operation(scope, side)
-    pairs = zip(select.columns, operation["colTypes"] or (), strict=True)
+    known = scope.translation.builtins.types
+    oids = [known[oid].base_oid if oid in known else oid for oid in operation["colTypes"] or ()]
+    pairs = zip(select.columns, oids, strict=True)
     return Select(select.source, [scope.translation.to_duckdb(cast_value(scope.translation, *pair)) for pair in pairs])
 
 

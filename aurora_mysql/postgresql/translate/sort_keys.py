@@ -63,6 +63,12 @@ def _encode_timetz(data: bytes) -> bytes:
     return _encode_integer(time_us + zone_s * 1_000_000, 8) + _encode_integer(zone_s)
 
 
+def _encode_inet(data: bytes) -> bytes:
+    family, network_bits, address = data[:1], data[1], data[4:]
+    network = f"{int.from_bytes(address):0{8 * len(address)}b}"[:network_bits]
+    return family + _encode_string(network.encode()) + address
+
+
 def _encode_jsonb(data: bytes) -> bytes:
     document = json.loads(data[1:], parse_int=Decimal, parse_float=Decimal)
     return b"\0" if document == [] else _encode_document(document)  # PostgreSQL sorts only this array before scalars
@@ -116,6 +122,7 @@ KEY_FUNCTIONS: dict[int, Callable[[bytes], bytes]] = {
     types.NUMERIC: _encode_numeric,
     types.INTERVAL: _encode_interval,
     types.TIMETZ: _encode_timetz,
+    **dict.fromkeys((types.INET, types.CIDR), _encode_inet),
     types.JSONB: _encode_jsonb,
     types.RECORD: _encode_record,
 }

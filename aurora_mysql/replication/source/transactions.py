@@ -82,7 +82,7 @@ class TransactionWriter:
         tables = []
         for table_id, changes in by_table.items():
             table = catalog.tables_by_id[table_id]
-            if table.database == INTERNAL_DATABASE:
+            if table.database == INTERNAL_DATABASE or table_id in self._catalog.drafts:
                 continue
             if (encoder := self._encoders.get((table_id, full_metadata))) is None:
                 encoder = self._encoders[table_id, full_metadata] = _build_encoder(table, full_metadata)

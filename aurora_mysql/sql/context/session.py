@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, User
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.locks.manager import next_session_id
+from aurora_mysql.engine.private_catalog import PrivateCatalog
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
 from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.redo.record import Row, TableChange
@@ -100,6 +101,8 @@ class SessionContext:
         previous_warnings: the diagnostics that the running statement has cleared, for @@warning_count.
         ddl_text: the running schema or account statement, for the binary log.
         draft: the schema changes of the open transaction. While it is set, a schema statement doesn't commit.
+        private_catalog: a PostgreSQL session's temporary objects.
+        yields_to_clients: the running schema change doesn't keep others from a table while it waits for that table.
         amend_delta: adds PostgreSQL's definitions to the change of the running schema statement.
         postponed_keys: the violations of foreign keys that must be resolved later. None means InnoDB's rules.
         schema_changes: rows that the next schema change commits too, such as a replica's position.
@@ -172,6 +175,8 @@ class SessionContext:
     previous_warnings: tuple[Warning_, ...] = ()
     ddl_text: str = ""
     draft: SchemaDraft | None = None
+    private_catalog: PrivateCatalog | None = None
+    yields_to_clients: bool = False
     amend_delta: Callable[[CatalogDelta], CatalogDelta] | None = None
     postponed_keys: list[PostponedKey] | None = None
     schema_changes: Sequence[TableChange] = ()

@@ -3,6 +3,7 @@
 import enum
 import re
 from collections.abc import Sequence
+from itertools import product
 from typing import NamedTuple
 
 from psycopg.pq import DiagnosticField
@@ -66,6 +67,9 @@ def _execute(connection, case):
         )
     fields = range(result.nfields)
     rows = [[result.get_value(row, at) for at in fields] for row in range(result.ntuples)]
+    for row, at in product(rows if case.is_binary else (), fields):
+        if result.ftype(at) >= _FIRST_USER_OID and (row[at] or b"").startswith(b"\0"):
+            row[at] = row[at][:8] + row[at][12:]  # an array of an enum has its type's id
     columns = [(result.fname(at), min(result.ftype(at), _FIRST_USER_OID), result.fmod(at)) for at in fields]
     return Answer("", "", result.command_status, columns, rows if _is_sorted(case.sql) else sorted(rows, key=repr))
 

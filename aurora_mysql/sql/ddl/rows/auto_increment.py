@@ -20,6 +20,7 @@ def compute_first_id(old: Table, altered: AlteredTable, counter: int) -> int:
 def compute_counter(old: Table, altered: AlteredTable, counter: int, highest: int) -> int:
     """Return the altered table's next AUTO_INCREMENT value or hidden key. `highest` is the largest stored one."""
     if altered.table.auto_increment_column is not None:
+        highest = 0 if old.has_sequence else highest  # the check before the first insert finds it again
         return min(max(highest + 1, compute_first_id(old, altered, counter)), AUTO_INCREMENT_LIMIT)
     return highest + 1 if HIDDEN_KEY in altered.table.position else altered.auto_increment or 1
 

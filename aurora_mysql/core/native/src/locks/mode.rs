@@ -7,6 +7,7 @@ pub enum Mode {
     /// On a table: the owner writes rows.
     IntentExclusive,
     /// On a row: it may change, but may not be deleted or get other unique or referenced values.
+    #[serde(rename = "KS")]
     KeyShare,
     #[serde(rename = "S")]
     Shared,
