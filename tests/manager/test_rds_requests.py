@@ -72,7 +72,7 @@ def test_a_cluster_without_instances_returns_its_inputs_and_is_protected(manager
     ("wrong", "code"),
     [
         ({"DBClusterIdentifier": "../up"}, "InvalidParameterValue"),
-        ({"Engine": "aurora-postgresql"}, "InvalidParameterValue"),
+        ({"Engine": "postgres"}, "InvalidParameterValue"),
         ({"EngineVersion": "5.7.mysql_aurora.2.11.2"}, "InvalidParameterValue"),
         ({"MasterUserPassword": "short"}, "InvalidParameterValue"),
         ({"DatabaseName": "a`b"}, "InvalidParameterValue"),

@@ -88,12 +88,13 @@ class ManagerProcess:
         rds = self.client("rds")
         if not parameters.get("ManageMasterUserPassword"):
             parameters["MasterUserPassword"] = MASTER_PASSWORD
-        rds.create_db_cluster(DBClusterIdentifier=name, Engine="aurora-mysql", MasterUsername=MASTER_USER, **parameters)
+        engine = parameters.setdefault("Engine", "aurora-mysql")
+        rds.create_db_cluster(DBClusterIdentifier=name, MasterUsername=MASTER_USER, **parameters)
         for number in range(1, instances + 1):
             rds.create_db_instance(
                 DBInstanceIdentifier=f"{name}-{number}",
                 DBClusterIdentifier=name,
-                Engine="aurora-mysql",
+                Engine=engine,
                 DBInstanceClass="db.t3.medium",
             )
         return self.wait_until_available(name)

@@ -8,12 +8,14 @@ from collections.abc import Mapping
 from typing import Any
 
 from aurora_mysql.cluster.instance.context import InstanceContext
+from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.util.addresses import format_endpoint
 
 log = logging.getLogger(__name__)
 
 #: The name of the managed settings: by endpoint, its `host`, `port`, `type`, and `static` and `excluded` members.
+#: With `protocol`, it serves PostgreSQL's clients. An instance's own address for them is such an endpoint too.
 SETTINGS = "endpoints"
 
 
@@ -38,7 +40,7 @@ class CustomListeners:
     def _set_endpoints(self, settings: Settings) -> None:
         self._endpoints = list((settings or {}).values())
 
-    async def update(self) -> None:
+    async def update(self, postgresql: PostgresqlEndpoint | None) -> None:
         """Listen on exactly the endpoints of which the instance is a member. Call this when settings or roles change.
 
         An address that can't be bound is only logged, because the instance must keep serving its other endpoints.
@@ -48,16 +50,18 @@ class CustomListeners:
             if not instance.accepts_clients or instance.status == "stopping":
                 return
             wanted = {
-                (endpoint["host"], endpoint["port"])
+                (endpoint["host"], endpoint["port"]): postgresql.create_protocol
+                if postgresql and "protocol" in endpoint
+                else None
                 for endpoint in self._endpoints
                 if is_member(endpoint, instance.spec.id, is_writer=instance.is_writer)
             }
-            for address in self._listening - wanted:
+            for address in self._listening - wanted.keys():
                 await instance.server.remove_listener(*address)
                 self._listening.remove(address)
-            for address in wanted - self._listening:
+            for address in wanted.keys() - self._listening:
                 try:
-                    await instance.server.add_listener(*address, reuse_port=True)
+                    await instance.server.add_listener(*address, reuse_port=True, protocol=wanted[address])
                     self._listening.add(address)
                 except OSError as error:
                     log.error("cannot listen on the custom endpoint %s: %s", format_endpoint(*address), error.strerror)

@@ -173,7 +173,7 @@ class Instance(InstanceContext):
         await self.server.add_listener(self.spec.host, self.spec.port)
         self.accepts_clients = True
         await self._endpoints.listen(self.server, self._postgresql, **self._assigned_endpoints)
-        await self._custom_endpoints.update()
+        await self._custom_endpoints.update(self._postgresql)
         log.info("available at LSN %d on %s:%d", self.engine.visible_lsn, self.spec.host, self.spec.port)
 
     async def _run_ticks(self) -> None:
@@ -378,7 +378,7 @@ class Instance(InstanceContext):
             return self._metrics.measure()
         if op == RELOAD:
             await self.managed.reload()
-            await self._custom_endpoints.update()
+            await self._custom_endpoints.update(self._postgresql)
             return True
         if op == "pending_parameters":
             return [] if self._parameters is None else self._parameters.pending
@@ -494,7 +494,7 @@ class Instance(InstanceContext):
         self._assigned_endpoints = {"cluster": cluster_endpoint, "reader": reader_endpoint}
         if self.accepts_clients:
             await self._endpoints.listen(self.server, self._postgresql, **self._assigned_endpoints)
-            await self._custom_endpoints.update()
+            await self._custom_endpoints.update(self._postgresql)
         if self._server is not None:
             self._routing.set_writer(writer)
         if self.receiver is not None and not self.is_writer:

@@ -15,7 +15,6 @@ from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 
 Form = Mapping[str, str]
 
-_ENGINE = "aurora-mysql"
 #: The class of a new instance if its cluster has no instance to take the class from.
 _DEFAULT_CLASS = "db.t3.medium"
 
@@ -108,7 +107,7 @@ async def _delete_snapshot(cluster: ClusterAccess, form: Form) -> Done | Questio
 
 
 async def _restore_snapshot(cluster: ClusterAccess, form: Form) -> Done:
-    source = {"SnapshotIdentifier": form.get("snapshot", ""), "Engine": _ENGINE}
+    source = {"SnapshotIdentifier": form.get("snapshot", ""), "Engine": cluster.description["Engine"]}
     return await _create_cluster(cluster, form, "RestoreDBClusterFromSnapshot", source)
 
 
@@ -166,7 +165,7 @@ async def _plan_instance(model: ClusterAccess, cluster_name: str) -> Params:
         "DBClusterIdentifier": cluster_name,
         "DBInstanceIdentifier": next(name for name in names if name not in model.user.manager.document[INSTANCES]),
         "DBInstanceClass": instances[0]["DBInstanceClass"] if instances else _DEFAULT_CLASS,
-        "Engine": _ENGINE,
+        "Engine": model.description["Engine"],
     }
 
 

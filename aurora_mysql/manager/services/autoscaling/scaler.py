@@ -148,7 +148,7 @@ class ClusterScaler:
             "DBInstanceIdentifier": name,
             "DBClusterIdentifier": self._name,
             "DBInstanceClass": instance_class,
-            "Engine": "aurora-mysql",
+            "Engine": self._manager.clusters[self._name].attributes["Engine"],
             "PromotionTier": LAST_TIER,
             "Tags": [{"Key": "application-autoscaling:resourceId", "Value": f"cluster:{self._name}"}],
         }

@@ -26,6 +26,7 @@ from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.addresses import choose_endpoint
 from aurora_mysql.manager.services.rds.attributes import check_values
 from aurora_mysql.manager.services.rds.descriptions import describe_clusters
+from aurora_mysql.manager.services.rds.engines import MYSQL
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE, find_resources
 from aurora_mysql.manager.services.rds.new_cluster import NEW_CLUSTER_PARAMETERS, add_cluster
@@ -67,7 +68,8 @@ def _inherit_port(document: Document, snapshot: hooks.Record) -> Params:
     params = {"Port": snapshot["attributes"]["Port"]}
     try:
         check_values(params)
-        choose_endpoint({record["attributes"]["Endpoint"] for record in document[CLUSTERS].values()}, params["Port"])
+        taken = {record["attributes"]["Endpoint"] for record in document[CLUSTERS].values()}
+        choose_endpoint(taken, params["Port"], params["Port"])
     except InvalidParameter:
         return {}
     return params
@@ -128,6 +130,9 @@ def _find_source(call: Call, document: Document) -> hooks.Record:
 def _add_restored_cluster(
     call: Call, document: Document, inherited: hooks.Record, guards: hooks.Record | None, source: Params
 ) -> hooks.Record:
+    engine = inherited["parameters"].get("Engine", MYSQL)
+    if (call.params.get("Engine") or engine) != engine:
+        raise ApiError("InvalidParameterCombination", f"Engine must be that of the source, {engine}.")
     groups, messages = choose_guards(document, guards, call.params)
     params = inherited["parameters"] | {name: value for name, value in call.params.items() if value != ""} | groups
     if source["new_key"]:

@@ -23,6 +23,7 @@ _MAX_PARALLEL_COPIES = 4
 _INHERITED = (
     "MasterUsername",
     "DatabaseName",
+    "Engine",
     "EngineVersion",
     "BackupRetentionPeriod",
     "StorageEncrypted",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from aurora_mysql.manager.core.clusters import CLUSTERS
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.services.rds.attributes import check_http_endpoint
 from aurora_mysql.manager.services.rds.names import find_resources, resolve_name
 
 SERVICE = Service("rds")
@@ -29,4 +30,5 @@ async def _set_enabled(call: Call, is_enabled: bool) -> Params:
         if record is None:
             raise ApiError("ResourceNotFoundFault", f"DBCluster {arn[:200]} not found.")
         record["attributes"]["HttpEndpointEnabled"] = is_enabled
+        check_http_endpoint(record["attributes"])
     return {"ResourceArn": record["attributes"]["DBClusterArn"], "HttpEndpointEnabled": is_enabled}

@@ -20,14 +20,15 @@ from aurora_mysql.manager.services.parameter_groups.definitions import (
 from aurora_mysql.manager.services.parameter_groups.delivery import derive_settings
 from aurora_mysql.manager.services.parameter_groups.groups import (
     CLUSTER_GROUPS,
-    FAMILY,
     INSTANCE_GROUPS,
     GroupKind,
     build_record,
+    is_default_group,
 )
 from aurora_mysql.manager.services.rds.attributes import check_values
+from aurora_mysql.manager.services.rds.engines import FAMILIES, MYSQL_FAMILY
 from aurora_mysql.manager.services.rds.events import record_event
-from aurora_mysql.manager.services.rds.hooks import DEFAULT_PARAMETER_GROUP, RESOURCE_KINDS, Record, ResourceKind
+from aurora_mysql.manager.services.rds.hooks import RESOURCE_KINDS, Record, ResourceKind
 from aurora_mysql.manager.services.rds.names import check_identifier, find_resources, format_arn, resolve_name
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
 
@@ -38,9 +39,9 @@ _SOURCES = ("user", "system", "engine-default")
 
 
 async def create_group(kind: GroupKind, call: Call) -> Params:
-    _check_family(call.params)
+    family = _check_family(call.params)
     async with call.manager.store.change() as document:
-        return _add_group(kind, call, document, kind.name_member, build_record(call.params["Description"]))
+        return _add_group(kind, call, document, kind.name_member, build_record(call.params["Description"], family))
 
 
 async def copy_group(kind: GroupKind, call: Call) -> Params:
@@ -66,7 +67,7 @@ async def describe_groups(kind: GroupKind, call: Call) -> Params:
     document, member = call.manager.document, f"{kind.shape}s"
     name = _get_name(kind, call) if call.params.get(kind.name_member) else ""
     groups = {name: kind.find(document, name)} if name else kind.list_groups(document)
-    page = paginate(call.params, member, list(groups), lambda one: (one != DEFAULT_PARAMETER_GROUP, one))
+    page = paginate(call.params, member, list(groups), lambda one: (not is_default_group(one), one))
     return page | {member: [_describe(kind, call, one, groups[one]) for one in page[member]]}
 
 
@@ -97,10 +98,10 @@ async def describe_parameters(kind: GroupKind, call: Call) -> Params:
 
 
 async def describe_engine_defaults(call: Call) -> Params:
-    _check_family(call.params)
+    family = _check_family(call.params)
     parameters = [describe_default(name) for name in _filter_names(call.params)]
     page = paginate(call.params, "Parameters", parameters, by_members("ParameterName"))
-    return {"EngineDefaults": {"DBParameterGroupFamily": FAMILY, **page}}
+    return {"EngineDefaults": {"DBParameterGroupFamily": family, **page}}
 
 
 async def modify_group(kind: GroupKind, call: Call) -> Params:
@@ -154,14 +155,16 @@ def _get_name(kind: GroupKind, call: Call, member: str = "") -> str:
 
 
 def _find_changeable(kind: GroupKind, document: Document, name: str) -> Record:
-    if name == DEFAULT_PARAMETER_GROUP:
+    if is_default_group(name):
         raise ApiError("InvalidDBParameterGroupStateFault", "A default parameter group cannot be modified or deleted.")
     return kind.find(document, name)
 
 
-def _check_family(params: Params) -> None:
-    if params["DBParameterGroupFamily"].lower() != FAMILY:
-        raise InvalidParameter(f"DBParameterGroupFamily must be {FAMILY}.")
+def _check_family(params: Params) -> str:
+    family: str = params["DBParameterGroupFamily"].lower()
+    if family not in FAMILIES:
+        raise InvalidParameter(f"DBParameterGroupFamily must be one of {', '.join(FAMILIES)}.")
+    return family
 
 
 def _filter_names(params: Params) -> Iterable[str]:
@@ -174,7 +177,7 @@ def _filter_names(params: Params) -> Iterable[str]:
 def _describe(kind: GroupKind, call: Call, name: str, record: Record) -> Params:
     return {
         kind.name_member: name,
-        "DBParameterGroupFamily": FAMILY,
+        "DBParameterGroupFamily": record.get("family", MYSQL_FAMILY),
         "Description": record["description"],
         f"{kind.shape}Arn": format_arn(call.manager, kind.arn_kind, name),
     }

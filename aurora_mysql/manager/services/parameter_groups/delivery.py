@@ -9,7 +9,7 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager, Params
-from aurora_mysql.manager.services.parameter_groups.groups import CLUSTER_GROUPS, INSTANCE_GROUPS
+from aurora_mysql.manager.services.parameter_groups.groups import CLUSTER_GROUPS, INSTANCE_GROUPS, is_default_group
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.records import list_instances
 
@@ -25,7 +25,7 @@ def derive_settings(manager: Manager, cluster: ClusterRef) -> Settings:
     instances = {
         record["attributes"]["DBInstanceIdentifier"]: _merge(shared, INSTANCE_GROUPS.find(document, name))
         for record in list_instances(document, cluster.identifier)
-        if (name := INSTANCE_GROUPS.get_name(record["attributes"])) != hooks.DEFAULT_PARAMETER_GROUP
+        if not is_default_group(name := INSTANCE_GROUPS.get_name(record["attributes"]))
     }
     forwards_writes = cluster.attributes.get("LocalWriteForwardingStatus") == "enabled"
     if not (instances or forwards_writes or shared["parameters"] or shared["deferred"]):

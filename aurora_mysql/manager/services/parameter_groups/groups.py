@@ -1,7 +1,8 @@
 """The two kinds of parameter groups, and their records.
 
-A record has `description`, `parameters` (by name: the given `text`, the variable's `value` and the `method`), and
-`deferred`: the names whose last change or reset waits for a reboot. The default groups have no stored record.
+A record has `description`, perhaps `family`, `parameters` (by name: the given `text`, the variable's `value` and the
+`method`), and `deferred`: the names whose last change or reset waits for a reboot. The default groups have
+no stored record.
 """
 
 from __future__ import annotations
@@ -14,13 +15,21 @@ from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.engines import FAMILIES, MYSQL_FAMILY
 from aurora_mysql.manager.services.rds.hooks import DEFAULT_PARAMETER_GROUP, Record
 
-FAMILY = "aurora-mysql8.0"
+
+def build_record(description: str, family: str = MYSQL_FAMILY) -> Record:
+    return {"description": description, "family": family, "parameters": {}, "deferred": []}
 
 
-def build_record(description: str) -> Record:
-    return {"description": description, "parameters": {}, "deferred": []}
+def is_default_group(name: str) -> bool:
+    return name.startswith("default.") and name.removeprefix("default.") in FAMILIES
+
+
+def _build_default(name: str) -> Record:
+    family = name.removeprefix("default.")
+    return build_record(f"Default parameter group for {family}", family)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,16 +57,21 @@ class GroupKind:
         return f"{self.shape}Name"
 
     def list_groups(self, document: Document) -> dict[str, Record]:
-        return {DEFAULT_PARAMETER_GROUP: build_record(f"Default parameter group for {FAMILY}"), **document[self.table]}
+        """Return the groups. As in AWS, PostgreSQL's default ones are listed only while they are in use."""
+        names = [
+            DEFAULT_PARAMETER_GROUP,
+            *(self.get_name(user["attributes"]) for user in document[self.users].values()),
+        ]
+        return {name: _build_default(name) for name in names if is_default_group(name)} | document[self.table]
 
     def exists(self, document: Document, name: str) -> bool:
-        return name == DEFAULT_PARAMETER_GROUP or name in document[self.table]
+        return is_default_group(name) or name in document[self.table]
 
     def find(self, document: Document, name: str, code: str = "DBParameterGroupNotFoundFault") -> Record:
         """Return a group's record. Raises ApiError with `code` if there is none."""
         if not self.exists(document, name):
             raise ApiError(code, f"{self.shape} {name[:300]} not found.", status=404)
-        return self.list_groups(document)[name]
+        return _build_default(name) if is_default_group(name) else document[self.table][name]
 
 
 def _get_instance_group(attributes: Mapping[str, Any]) -> str:

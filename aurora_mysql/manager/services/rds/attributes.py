@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from typing import Any
 
-from aurora_mysql import AURORA_VERSION
 from aurora_mysql.manager.core.context import Params
-from aurora_mysql.manager.core.errors import InvalidParameter
-from aurora_mysql.manager.services.rds.hooks import DEFAULT_PARAMETER_GROUP
+from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.services.rds.engines import (
+    ENGINES,
+    MYSQL,
+    MYSQL_VERSION,
+    POSTGRESQL,
+    find_default_version,
+    get_family,
+    is_version,
+)
 
-ENGINE, ENGINE_VERSION = "aurora-mysql", f"8.0.mysql_aurora.{AURORA_VERSION}"
 LOG_TYPES = ("audit", "error", "general", "slowquery")
 MAX_TEXT_CHARS = 255
 
@@ -35,7 +42,7 @@ _RANGES = {
     "BacktrackWindow": (0, 72 * 3600),
     "PromotionTier": (0, 15),
 }
-_CHOICES = {"Engine": ENGINE, "EngineMode": "provisioned", "NetworkType": "IPV4"}
+_CHOICES = {"Engine": ENGINES, "EngineMode": ("provisioned",), "NetworkType": ("IPV4",)}
 
 #: For the `accepts` of actions.
 CLUSTER_PARAMETERS = (
@@ -50,17 +57,29 @@ def check_values(params: Params) -> None:
     for name, value in params.items():
         if name in _RANGES and not _RANGES[name][0] <= value <= _RANGES[name][1]:
             raise InvalidParameter(f"{name} must be between {_RANGES[name][0]} and {_RANGES[name][1]}.")
-        if name in _CHOICES and value != _CHOICES[name]:
-            raise InvalidParameter(f"{name} must be {_CHOICES[name]}.")
+        if name in _CHOICES and value not in _CHOICES[name]:
+            raise InvalidParameter(f"{name} must be {' or '.join(_CHOICES[name])}.")
         texts = value if isinstance(value, list) else [value]
         if any(isinstance(text, str) and (len(text) > MAX_TEXT_CHARS or not text.isprintable()) for text in texts):
             raise InvalidParameter(f"{name} must have at most {MAX_TEXT_CHARS} printable characters.")
-    if not is_engine_version(params.get("EngineVersion", ENGINE_VERSION)):
-        raise InvalidParameter(f"EngineVersion must be a version of Aurora MySQL 3, such as {ENGINE_VERSION}.")
 
 
-def is_engine_version(text: str) -> bool:
-    return re.fullmatch(r"8\.0(\.mysql_aurora\.3(\.[0-9]+){0,3})?", text) is not None
+def _check_engine(attributes: dict[str, Any], params: Params) -> None:
+    engine = attributes["Engine"]
+    if params.get("Engine", engine) != engine:
+        raise ApiError("InvalidParameterCombination", f"Engine must be that of the cluster, {engine}.")
+    if "EngineVersion" in params and not is_version(engine, params["EngineVersion"]):
+        raise InvalidParameter(f"EngineVersion must be a version of {engine}, such as {find_default_version(engine)}.")
+
+
+def check_http_endpoint(attributes: dict[str, Any]) -> None:
+    if attributes["HttpEndpointEnabled"] and attributes["Engine"] == POSTGRESQL:
+        raise InvalidParameter(f"The Data API runs only MySQL's SQL, so {POSTGRESQL} doesn't have it.")
+
+
+def name_default_group(cluster: Mapping[str, Any]) -> str:
+    """Return the default parameter group of the cluster with these attributes, and of its instances."""
+    return f"default.{get_family(cluster['Engine'], cluster['EngineVersion'])}"
 
 
 def check_password(password: str) -> str:
@@ -69,17 +88,19 @@ def check_password(password: str) -> str:
     return password
 
 
-def build_cluster_defaults() -> dict[str, Any]:
+def build_cluster_defaults(engine: str = MYSQL, version: str = "") -> dict[str, Any]:
+    """Raises InvalidParameter if the engine is not available."""
+    installed = find_default_version(engine)
+    identity = {"Engine": engine, "EngineVersion": version or installed}
     return {
-        "Engine": ENGINE,
+        **identity,
         "EngineMode": "provisioned",
-        "EngineVersion": ENGINE_VERSION,
         "AllocatedStorage": 1,
         "BackupRetentionPeriod": 1,
         "BacktrackWindow": 0,
         "PreferredBackupWindow": "03:00-03:30",
         "PreferredMaintenanceWindow": "sun:04:00-sun:04:30",
-        "DBClusterParameterGroup": DEFAULT_PARAMETER_GROUP,
+        "DBClusterParameterGroup": name_default_group(identity),
         "DBSubnetGroup": "default",
         "VpcSecurityGroups": [],
         "EnabledCloudwatchLogsExports": [],
@@ -97,11 +118,11 @@ def build_cluster_defaults() -> dict[str, Any]:
     }
 
 
-def build_instance_defaults() -> dict[str, Any]:
+def build_instance_defaults(cluster: Mapping[str, Any]) -> dict[str, Any]:
     return {
-        "Engine": ENGINE,
+        "Engine": cluster["Engine"],
         "PromotionTier": 1,
-        "DBParameterGroups": _describe_parameter_group(DEFAULT_PARAMETER_GROUP),
+        "DBParameterGroups": _describe_parameter_group(name_default_group(cluster)),
         "PreferredMaintenanceWindow": "sun:04:00-sun:04:30",
         "AutoMinorVersionUpgrade": True,
         "PubliclyAccessible": False,
@@ -114,9 +135,11 @@ def build_instance_defaults() -> dict[str, Any]:
 def apply_cluster_parameters(attributes: dict[str, Any], params: Params) -> None:
     """Set the attributes that `params` gives. Raises InvalidParameter."""
     check_values(params)
+    _check_engine(attributes, params)
     attributes.update({member: params[name] for name, member in _CLUSTER_MEMBERS.items() if name in params})
     if attributes["EngineVersion"] == "8.0":
-        attributes["EngineVersion"] = ENGINE_VERSION
+        attributes["EngineVersion"] = MYSQL_VERSION
+    check_http_endpoint(attributes)
     if group := params.get("DBClusterParameterGroupName"):
         attributes["DBClusterParameterGroup"] = group.lower()
     if group := params.get("DBSubnetGroupName"):
@@ -140,6 +163,7 @@ def apply_cluster_parameters(attributes: dict[str, Any], params: Params) -> None
 def apply_instance_parameters(attributes: dict[str, Any], params: Params) -> None:
     """Set the attributes that `params` gives, except for the class. Raises InvalidParameter."""
     check_values(params)
+    _check_engine(attributes, params)
     attributes.update({member: params[name] for name, member in _INSTANCE_MEMBERS.items() if name in params})
     if group := params.get("DBParameterGroupName"):
         attributes["DBParameterGroups"] = _describe_parameter_group(group.lower())

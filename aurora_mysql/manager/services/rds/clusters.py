@@ -130,7 +130,7 @@ async def modify_db_cluster(call: Call) -> Params:
 
 def _change_port(record: hooks.Record, instances: list[hooks.Record], port: int) -> None:
     _refuse_home(record, "Change its port in its configuration file.")
-    if not is_port_free(record["attributes"]["Endpoint"], port):
+    if port == record["attributes"].get("MysqlPort") or not is_port_free(record["attributes"]["Endpoint"], port):
         raise InvalidParameter(f"Another program listens on port {port}.")
     record["attributes"]["Port"] = port
     for instance in instances:

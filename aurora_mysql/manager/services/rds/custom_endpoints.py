@@ -15,6 +15,7 @@ from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.addresses import CUSTOM_HOSTS, ROUTING_HOST, format_address, is_port_free
+from aurora_mysql.manager.services.rds.engines import MYSQL, POSTGRESQL
 from aurora_mysql.manager.services.rds.names import (
     CLUSTER_RESOURCE,
     check_identifier,
@@ -22,7 +23,7 @@ from aurora_mysql.manager.services.rds.names import (
     format_arn,
     resolve_name,
 )
-from aurora_mysql.manager.services.rds.records import find_cluster, find_instance, require_status
+from aurora_mysql.manager.services.rds.records import find_cluster, find_instance, list_instances, require_status
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
 
 SERVICE = Service("rds")
@@ -142,9 +143,9 @@ def _remove_endpoint(manager: Manager, document: Document, endpoint: Params) -> 
 def _list_endpoints(manager: Manager, cluster: ClusterRef) -> list[Params]:
     attributes = cluster.attributes
     hosts = {"WRITER": attributes["Endpoint"], "READER": attributes["ReaderEndpoint"]}
-    if not cluster.is_home:
+    if not cluster.is_home and attributes["Engine"] == MYSQL:
         hosts["ROUTING"] = format_address(attributes["Endpoint"], ROUTING_HOST)
-    elif manager.config.routing:
+    elif cluster.is_home and manager.config.routing:
         hosts["ROUTING"] = connect_address(manager.config.routing_host)
     built_in = (
         {"DBClusterIdentifier": cluster.identifier, "EndpointType": kind, "Endpoint": host}
@@ -194,6 +195,12 @@ def _derive_listeners(manager: Manager, cluster: ClusterRef) -> Settings:
         }
         for endpoint in list_custom_endpoints(manager.document, cluster.identifier)
     }
+    if cluster.attributes["Engine"] == POSTGRESQL:
+        for record in list_instances(manager.document, cluster.identifier):
+            name, endpoint = record["attributes"]["DBInstanceIdentifier"], record["attributes"]["Endpoint"]
+            address = {"host": endpoint["Address"], "port": endpoint["Port"]}
+            listeners[f"instance {name}"] = {**address, "type": "ANY", "static": [name], "excluded": []}
+        listeners = {name: {**listener, "protocol": "postgresql"} for name, listener in listeners.items()}
     return listeners or None
 
 

@@ -111,7 +111,7 @@ def _describe_cluster(document: Document, cluster: ClusterRef, status: Status | 
         for name, instance in zip(names, instances, strict=True)
     ]
     return {
-        **cluster.attributes,
+        **{name: value for name, value in cluster.attributes.items() if name != "MysqlPort"},
         "Status": derive_cluster_status(record, instances, status),
         "DBClusterMembers": members,
         "MultiAZ": len({instance["attributes"]["AvailabilityZone"] for instance in instances}) > 1,

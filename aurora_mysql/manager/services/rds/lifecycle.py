@@ -22,7 +22,7 @@ def add_instance_record(
     """Add an instance that is being created, in the zone that has the fewest, and return its record."""
     cluster_name = cluster["attributes"]["DBClusterIdentifier"]
     used_zones = [record["attributes"]["AvailabilityZone"] for record in list_instances(document, cluster_name)]
-    attributes = build_instance_defaults() | {
+    attributes = build_instance_defaults(cluster["attributes"]) | {
         "DBInstanceIdentifier": name,
         "DBInstanceArn": format_arn(manager, "db", name.lower()),
         "DbiResourceId": generate_id("db-", 26),

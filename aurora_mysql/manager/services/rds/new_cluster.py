@@ -11,13 +11,15 @@ from aurora_mysql.manager.core.context import Call, Manager, Params
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks
-from aurora_mysql.manager.services.rds.addresses import READER_HOST, choose_endpoint, format_address
+from aurora_mysql.manager.services.rds.addresses import READER_HOST, choose_endpoint, choose_other_port, format_address
 from aurora_mysql.manager.services.rds.attributes import (
     CLUSTER_PARAMETERS,
     apply_cluster_parameters,
     build_cluster_defaults,
     check_password,
+    check_values,
 )
+from aurora_mysql.manager.services.rds.engines import DEFAULT_PORTS, MYSQL, POSTGRESQL
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.keys import format_default_key_id
 from aurora_mysql.manager.services.rds.names import check_identifier, format_arn
@@ -46,10 +48,13 @@ def add_cluster(call: Call, document: Document, params: Params, source: dict[str
         raise ApiError("DBClusterAlreadyExistsFault", f"DBCluster {name} already exists.")
     if len(document[CLUSTERS]) >= MAX_CLUSTERS:
         raise ApiError("DBClusterQuotaExceededFault", f"A manager has at most {MAX_CLUSTERS} clusters.")
-    attributes = build_cluster_defaults()
+    check_values(params)
+    attributes = build_cluster_defaults(engine := params.get("Engine", MYSQL), params.get("EngineVersion", ""))
     apply_cluster_parameters(attributes, params)
     taken = {record["attributes"]["Endpoint"] for record in document[CLUSTERS].values()}
-    endpoint, port = choose_endpoint(taken, params.get("Port"))
+    endpoint, port = choose_endpoint(taken, params.get("Port"), DEFAULT_PORTS[engine])
+    if engine == POSTGRESQL:
+        attributes["MysqlPort"] = choose_other_port(endpoint, DEFAULT_PORTS[MYSQL], port)
     attributes |= {
         "DBClusterIdentifier": name,
         "DBClusterArn": format_arn(manager, "cluster", name),

@@ -3,23 +3,36 @@
 from __future__ import annotations
 
 from aurora_mysql.manager.core.context import Call, Params, Service
-from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.paging import by_members, paginate
-from aurora_mysql.manager.services.rds.attributes import ENGINE, ENGINE_VERSION, LOG_TYPES, is_engine_version
+from aurora_mysql.manager.services.rds.attributes import LOG_TYPES
 from aurora_mysql.manager.services.rds.classes import CLASS_NAMES
+from aurora_mysql.manager.services.rds.engines import (
+    ENGINES,
+    MYSQL,
+    POSTGRESQL,
+    find_default_version,
+    get_family,
+    is_version,
+)
 from aurora_mysql.manager.services.rds.new_cluster import list_zones
 
 SERVICE = Service("rds")
 
-_FAMILY, _LICENSE = "aurora-mysql8.0", "general-public-license"
+_LICENSE = "general-public-license"
+_COMPATIBLE = {MYSQL: "MySQL 8.0", POSTGRESQL: "PostgreSQL"}
 
 
-def _list_versions(params: Params) -> list[str]:
-    """Return the version that the request asks for. Every version of Aurora MySQL 3 runs the same engine here."""
-    version = params.get("EngineVersion") or ENGINE_VERSION
-    if (params.get("Engine") or ENGINE) != ENGINE or not is_engine_version(version):
+def _list_versions(params: Params) -> list[tuple[str, str]]:
+    """Return the engine and the version that the request asks for. All versions of an engine run the same code here."""
+    if (engine := params.get("Engine") or MYSQL) not in ENGINES:
         return []
-    return [ENGINE_VERSION if ENGINE_VERSION.startswith(version) else version]
+    try:
+        installed = find_default_version(engine)
+    except InvalidParameter:  # PostgreSQL's programs are missing
+        return []
+    version = params.get("EngineVersion") or installed
+    return [(engine, installed if installed.startswith(version) else version)] * is_version(engine, version)
 
 
 @SERVICE.action(
@@ -30,24 +43,24 @@ def _list_versions(params: Params) -> list[str]:
 async def describe_db_engine_versions(call: Call) -> Params:
     versions = [
         {
-            "Engine": ENGINE,
+            "Engine": engine,
             "EngineVersion": version,
-            "MajorEngineVersion": "8.0",
-            "DBParameterGroupFamily": _FAMILY,
-            "DBEngineDescription": "Aurora MySQL",
-            "DBEngineVersionDescription": "aurora-mysql (compatible with MySQL 8.0)",
+            "MajorEngineVersion": get_family(engine, version).removeprefix(engine),
+            "DBParameterGroupFamily": get_family(engine, version),
+            "DBEngineDescription": "Aurora MySQL" if engine == MYSQL else "Aurora PostgreSQL",
+            "DBEngineVersionDescription": f"aurora-mysql (compatible with {_COMPATIBLE[engine]})",
             "Status": "available",
             "ValidUpgradeTarget": [],
             "ExportableLogTypes": list(LOG_TYPES),
             "SupportedEngineModes": ["provisioned"],
             "SupportsLogExportsToCloudwatchLogs": True,
-            "SupportsLocalWriteForwarding": True,
+            "SupportsLocalWriteForwarding": engine == MYSQL,
             "SupportsReadReplica": False,
             "SupportsParallelQuery": False,
             "SupportsGlobalDatabases": False,
         }
-        for version in _list_versions(call.params)
-        if (call.params.get("DBParameterGroupFamily") or _FAMILY) == _FAMILY
+        for engine, version in _list_versions(call.params)
+        if call.params.get("DBParameterGroupFamily") in (None, "", get_family(engine, version))
     ]
     return paginate(call.params, "DBEngineVersions", versions, by_members("EngineVersion"))
 
@@ -59,7 +72,7 @@ async def describe_orderable_db_instance_options(call: Call) -> Params:
     params = call.params
     options: list[Params] = [
         {
-            "Engine": ENGINE,
+            "Engine": engine,
             "EngineVersion": version,
             "DBInstanceClass": name,
             "LicenseModel": _LICENSE,
@@ -72,7 +85,7 @@ async def describe_orderable_db_instance_options(call: Call) -> Params:
             "SupportsStorageEncryption": True,
             "SupportsIAMDatabaseAuthentication": True,
         }
-        for version in _list_versions(params)
+        for engine, version in _list_versions(params)
         for name in CLASS_NAMES
         if (params.get("DBInstanceClass") or name) == name and (params.get("LicenseModel") or _LICENSE) == _LICENSE
     ]

@@ -14,6 +14,7 @@ from aurora_mysql.cluster.state.config import SECTIONS, ClusterConfig, InstanceS
 from aurora_mysql.cluster.state.data_dir import DataDir, write_atomically
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.services.rds.addresses import ROUTING_HOST, format_address
+from aurora_mysql.manager.services.rds.engines import POSTGRESQL, get_mysql_port
 from aurora_mysql.manager.services.rds.home import DAY_S
 from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.storage.quorum.layout import default_layout
@@ -53,12 +54,9 @@ def configure(cluster: ClusterRef, instances: Sequence[Record], inherited: Clust
         kept = [record["attributes"] for record in instances if record["attributes"]["DBInstanceStatus"] != "deleting"]
         wanted = {attributes["DBInstanceIdentifier"]: _build_spec(attributes) for attributes in kept}
         members = [
-            dataclasses.replace(
-                wanted.get(spec.id, spec), port=cluster.attributes["Port"], metrics_port=spec.metrics_port
-            )
-            for spec in state.members
+            dataclasses.replace(wanted.get(spec.id, spec), metrics_port=spec.metrics_port) for spec in state.members
         ]
-        state.name, state.members = cluster.identifier, members or list(wanted.values())[:1]
+        state.name, state.members = cluster.identifier, _set_ports(cluster, members or list(wanted.values())[:1])
         directory.save(state)
         write_atomically(find_config_path(directory), _format_config(cluster, inherited))
 
@@ -74,10 +72,7 @@ def configure_part(cluster: ClusterRef, instances: Sequence[Record], inherited: 
         specs += [old for old in state.members if directory.find_process(old.id) and all(s.id != old.id for s in specs)]
         for name in {spec.id for spec in state.members} - {spec.id for spec in specs}:
             _remove_tree(directory.instance(name))
-        state.name, state.members = (
-            cluster.identifier,
-            [dataclasses.replace(s, port=cluster.attributes["Port"]) for s in specs],
-        )
+        state.name, state.members = cluster.identifier, _set_ports(cluster, specs)
         directory.save(state)
         write_atomically(
             find_config_path(directory), f"{_format_config(cluster, inherited)}\n[machines]\nport = {port}\n"
@@ -105,6 +100,16 @@ def _remove_tree(path: Path) -> None:
         shutil.rmtree(path)
 
 
+def read_port(cluster: ClusterRef) -> int:
+    """Return the `Port` with which the cluster was last started on this machine, or 0."""
+    state = cluster.directory.load()
+    return state.postgresql_port if cluster.attributes["Engine"] == POSTGRESQL else state.port
+
+
+def _set_ports(cluster: ClusterRef, specs: Sequence[InstanceSpec]) -> list[InstanceSpec]:
+    return [dataclasses.replace(spec, port=get_mysql_port(cluster.attributes)) for spec in specs]
+
+
 def _build_spec(attributes: dict[str, Any]) -> InstanceSpec:
     endpoint = attributes["Endpoint"]
     return InstanceSpec(
@@ -114,7 +119,7 @@ def _build_spec(attributes: dict[str, Any]) -> InstanceSpec:
 
 def _format_config(cluster: ClusterRef, inherited: ClusterConfig) -> str:
     attributes = cluster.attributes
-    host, port = attributes["Endpoint"], attributes["Port"]
+    host, port = attributes["Endpoint"], get_mysql_port(attributes)
     sections: dict[str, dict[str, Any]] = {
         "cluster": {"name": cluster.identifier, "log_level": inherited.log_level, "log_bytes": inherited.log_bytes},
         "endpoints": {
@@ -132,6 +137,8 @@ def _format_config(cluster: ClusterRef, inherited: ClusterConfig) -> str:
         },
         "manager": {"enabled": False, "region": inherited.manager_region},
     }
+    if attributes["Engine"] == POSTGRESQL:
+        sections["endpoints"] |= dict.fromkeys(("postgresql_port", "postgresql_reader_port"), attributes["Port"])
     for section in _INHERITED_SECTIONS:
         fields = SECTIONS[section].items()
         given = inherited.said.difference(_NOT_INHERITED)

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
 
+from aurora_mysql.manager.services.rds.engines import has_port
 from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.observer import (
     Status,
@@ -69,7 +70,7 @@ def plan_steps(cluster: Record, instances: Sequence[Record], seen: Observation) 
     elif status in ("available", "starting") and len(deleting) < len(instances):
         if not seen.has_supervisor:
             yield Step(Kind.START_PROCESSES)
-        elif seen.status and not seen.status["endpoints"]["cluster"].endswith(f":{cluster['attributes']['Port']}"):
+        elif seen.status and not has_port(cluster["attributes"], seen.status["endpoints"]):
             yield Step(Kind.STOP_PROCESSES)
         else:
             yield from plan_running(cluster, instances, seen.status)

@@ -15,6 +15,7 @@ from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.addresses import ROUTING_HOST, format_address
+from aurora_mysql.manager.services.rds.engines import get_mysql_port
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.home import sync_home
 from aurora_mysql.manager.services.rds.lifecycle import remove_cluster_record, remove_instance_record
@@ -115,7 +116,7 @@ class StepRunner:
         cluster = self.cluster
         if not cluster.directory.exists():
             raise ControlError(f"{cluster.directory.root} contains no cluster")
-        if self.seen.has_processes and cluster.directory.load().port != cluster.attributes["Port"]:
+        if self.seen.has_processes and directory.read_port(cluster) != cluster.attributes["Port"]:
             await self._stop_processes()
         await self._publish_settings()
         instances = list_instances(self.document, cluster.identifier)
@@ -132,11 +133,10 @@ class StepRunner:
 
     async def _check_endpoints(self) -> None:
         attributes = self.cluster.attributes
-        hosts = [attributes["Endpoint"]]
+        await check_listening(attributes["Endpoint"], attributes["Port"])
         if not self.cluster.is_home:
-            hosts += [attributes["ReaderEndpoint"], format_address(attributes["Endpoint"], ROUTING_HOST)]
-        for host in hosts:
-            await check_listening(host, attributes["Port"])
+            await check_listening(attributes["ReaderEndpoint"], attributes["Port"])
+            await check_listening(format_address(attributes["Endpoint"], ROUTING_HOST), get_mysql_port(attributes))
 
     async def _note_writer(self, name: str) -> None:
         async with self.manager.store.change() as document:
@@ -171,8 +171,9 @@ class StepRunner:
         attributes = self.document[INSTANCES][name]["attributes"]
         endpoint = attributes.get("Endpoint", {"Address": "", "Port": 0})
         await self._publish_settings()
+        port = self.cluster.attributes.get("MysqlPort", endpoint["Port"])
         await self._request(
-            "instance_add", id=name, host=endpoint["Address"], port=endpoint["Port"], tier=attributes["PromotionTier"]
+            "instance_add", id=name, host=endpoint["Address"], port=port, tier=attributes["PromotionTier"]
         )
 
     async def _set_tier(self, name: str) -> None:

@@ -14,6 +14,7 @@ from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
 from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
+from aurora_mysql.manager.services.rds.engines import get_mysql_port
 from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.reconciler import directory
 from aurora_mysql.manager.services.rds.reconciler.launcher import Launcher, stop_processes
@@ -116,7 +117,7 @@ class Agent:
                 _join, data_dir, record["machines"]["token"], *describe_node(manager, cluster, record)
             )
         local = [instance for instance in instances if instance.get("machine") == home.name]
-        if data_dir.load().port not in (0, cluster.attributes["Port"]):
+        if directory.read_port(cluster) not in (0, cluster.attributes["Port"]):
             await self._stop(data_dir)
         await manager.get_component(SettingsPublisher).publish(cluster.identifier)
         if data_dir.find_process("supervisor") is None:
@@ -147,7 +148,7 @@ async def _adjust_members(cluster: ClusterRef, local: list[Record]) -> None:
         if (name := attributes["DBInstanceIdentifier"]) not in members:
             host, port, tier = (
                 attributes["Endpoint"]["Address"],
-                cluster.attributes["Port"],
+                get_mysql_port(cluster.attributes),
                 attributes["PromotionTier"],
             )
             await cluster.call("supervisor", "instance_add", id=name, host=host, port=port, tier=tier)

@@ -18,6 +18,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from aurora_mysql.manager.services.rds.engines import has_port
 from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.observer import Status, find_writer
 from aurora_mysql.manager.services.rds.reconciler.plan import Kind, Observation, Step, plan_running
@@ -70,9 +71,7 @@ def plan_steps(cluster: Record, instances: Sequence[Record], seen: Observation, 
         for record in list_kept(instances):
             if record.get("machine") not in home.machines:
                 yield Step(Kind.PLACE_INSTANCE, _name(record))
-        if seen.status is not None and seen.status["endpoints"]["cluster"].endswith(
-            f":{cluster['attributes']['Port']}"
-        ):
+        if seen.status is not None and has_port(cluster["attributes"], seen.status["endpoints"]):
             yield from (
                 step for step in plan_running(cluster, instances, seen.status) if step.kind != Kind.ADD_INSTANCE
             )

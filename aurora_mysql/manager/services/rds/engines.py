@@ -1,0 +1,54 @@
+"""The API's two engines. Both run the same server, and differ in the protocol that a cluster's `Port` serves.
+
+A cluster of aurora-postgresql also serves MySQL's protocol, at the port in its attribute `MysqlPort`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from functools import cache
+from typing import Any
+
+from aurora_mysql import AURORA_VERSION
+from aurora_mysql.errors import ConfigError
+from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.util.postgresql_programs import VERSIONS, find_postgresql
+
+MYSQL, POSTGRESQL = ENGINES = "aurora-mysql", "aurora-postgresql"
+DEFAULT_PORTS = {MYSQL: 3306, POSTGRESQL: 5432}
+MYSQL_VERSION, MYSQL_FAMILY = f"8.0.mysql_aurora.{AURORA_VERSION}", "aurora-mysql8.0"
+#: The families of parameter groups.
+FAMILIES = (MYSQL_FAMILY, *(f"{POSTGRESQL}{major}" for major in sorted(VERSIONS)))
+_VERSION_PATTERNS = {
+    MYSQL: r"8\.0(\.mysql_aurora\.3(\.[0-9]+){0,3})?",
+    POSTGRESQL: rf"({'|'.join(map(str, VERSIONS))})(\.[0-9]+)?",
+}
+
+
+@cache
+def find_default_version(engine: str) -> str:
+    """Return the version that the engine has here. Raises InvalidParameter if PostgreSQL's programs are missing."""
+    try:
+        return MYSQL_VERSION if engine == MYSQL else str(find_postgresql().version)
+    except ConfigError as error:
+        raise InvalidParameter(f"The engine {engine} is not available: {error}.") from None
+
+
+def is_version(engine: str, text: str) -> bool:
+    return re.fullmatch(_VERSION_PATTERNS[engine], text) is not None
+
+
+def get_family(engine: str, version: str) -> str:
+    return MYSQL_FAMILY if engine == MYSQL else f"{POSTGRESQL}{version.partition('.')[0]}"
+
+
+def get_mysql_port(cluster: Mapping[str, Any]) -> int:
+    """Return the port at which all addresses of the cluster with these attributes serve MySQL's protocol."""
+    return int(cluster.get("MysqlPort", cluster["Port"]))
+
+
+def has_port(cluster: Mapping[str, Any], endpoints: Mapping[str, Any]) -> bool:
+    """Return whether the `endpoints` in a supervisor's status have the cluster's `Port`."""
+    endpoint = endpoints.get("postgresql" if cluster["Engine"] == POSTGRESQL else "cluster") or ""
+    return endpoint.endswith(f":{cluster['Port']}")

@@ -1,0 +1,68 @@
+"""Clusters of the engine aurora-postgresql serve PostgreSQL's protocol at every address that the API reports."""
+
+import psycopg
+import pymysql
+import pytest
+from botocore.exceptions import ClientError
+
+from tests.support.cluster import wait_for
+from tests.support.manager import MASTER_PASSWORD, MASTER_USER
+from tests.support.skips import require_postgresql
+
+pytestmark = pytest.mark.system
+ENGINE = "aurora-postgresql"
+
+
+def query(host, port, sql):
+    with psycopg.connect(host=host, port=port, user=MASTER_USER, password=MASTER_PASSWORD, dbname="shop") as pg:
+        cursor = pg.execute(sql)
+        return cursor.description and cursor.fetchall()
+
+
+def test_lifecycle(manager):
+    require_postgresql()
+    rds = manager.client("rds")
+    (version,) = rds.describe_db_engine_versions(Engine=ENGINE)["DBEngineVersions"]
+    family = version["DBParameterGroupFamily"]
+    cluster = manager.create_cluster("pg", instances=2, Engine=ENGINE, DatabaseName="shop")
+    assert (cluster["Engine"], cluster["DBClusterParameterGroup"]) == (ENGINE, f"default.{family}")
+    query(cluster["Endpoint"], cluster["Port"], "CREATE TABLE t AS SELECT 7 AS n")
+    with pymysql.connect(host=cluster["Endpoint"], user=MASTER_USER, password=MASTER_PASSWORD) as mysql:
+        assert mysql.cursor().execute("SELECT n FROM shop.t") == 1
+
+    rds.create_db_cluster_parameter_group(
+        DBClusterParameterGroupName="pg", DBParameterGroupFamily=family, Description="a group"
+    )
+    custom = rds.create_db_cluster_endpoint(
+        DBClusterIdentifier="pg", DBClusterEndpointIdentifier="pg-reports", EndpointType="READER"
+    )
+    rds.modify_db_cluster(DBClusterIdentifier="pg", Port=5544, DBClusterParameterGroupName="pg")
+    manager.wait_until_available("pg")
+    rds.failover_db_cluster(DBClusterIdentifier="pg")
+    cluster = manager.wait_until_available("pg")
+    expected = {cluster["Endpoint"]: False, cluster["ReaderEndpoint"]: True, custom["Endpoint"]: True}
+    for member in cluster["DBClusterMembers"]:
+        (instance,) = rds.describe_db_instances(DBInstanceIdentifier=member["DBInstanceIdentifier"])["DBInstances"]
+        assert (instance["Engine"], instance["Endpoint"]["Port"]) == (ENGINE, 5544)
+        expected[instance["Endpoint"]["Address"]] = not member["IsClusterWriter"]
+    for host, is_reader in expected.items():
+        assert query(host, 5544, "SELECT pg_is_in_recovery()") == [(is_reader,)]
+
+    instance = {"DBInstanceClass": "db.t3.medium", "DBInstanceIdentifier": "pg-copy-1"}
+    for refused in (
+        lambda: rds.create_db_instance(DBClusterIdentifier="pg", Engine="aurora-mysql", **instance),
+        lambda: rds.modify_db_cluster(DBClusterIdentifier="pg", EngineVersion="8.0"),
+        lambda: rds.enable_http_endpoint(ResourceArn=cluster["DBClusterArn"]),
+    ):
+        with pytest.raises(ClientError, match="InvalidParameter"):
+            refused()
+    rds.restore_db_cluster_to_point_in_time(
+        DBClusterIdentifier="pg-copy", SourceDBClusterIdentifier="pg", UseLatestRestorableTime=True
+    )
+    rds.create_db_instance(DBClusterIdentifier="pg-copy", Engine=ENGINE, **instance)
+    copy = manager.wait_until_available("pg-copy")
+    assert query(copy["Endpoint"], copy["Port"], "TABLE t") == [(7,)]
+    for name in ("pg", "pg-copy"):
+        rds.delete_db_cluster(DBClusterIdentifier=name, SkipFinalSnapshot=True, DeleteDBInstances=True)
+    listed = {"Filters": [{"Name": "engine", "Values": [ENGINE]}]}
+    wait_for(lambda: not rds.describe_db_clusters(**listed)["DBClusters"], 60, "the clusters to be deleted")
