@@ -165,7 +165,20 @@ SCRIPTS = {
         WITH next AS (SELECT id FROM a ORDER BY id LIMIT 2 FOR UPDATE SKIP LOCKED)
             UPDATE a SET v = 0 FROM next WHERE a.id = next.id;
         DELETE FROM a WHERE id = (SELECT id FROM a WHERE v = 3 FOR UPDATE) RETURNING *; SELECT * FROM a ORDER BY id;
-        SELECT setval('a_id_seq', max(id)) FROM a""",
+        WITH u AS (UPDATE a SET v = v + 1 RETURNING id) SELECT * FROM a ORDER BY id;
+        WITH r AS (TABLE a), u AS (UPDATE a SET v = r.id FROM r WHERE a.id = r.id) SELECT * FROM r ORDER BY id;
+        SELECT setval('a_id_seq', max(id)), sum(v) FROM a""",
+    "changed serial columns": """
+        CREATE TABLE a (id serial PRIMARY KEY, n serial); CREATE TABLE c (a int REFERENCES a);
+        INSERT INTO a DEFAULT VALUES; ALTER SEQUENCE a_id_seq OWNED BY NONE; INSERT INTO a DEFAULT VALUES;
+        ALTER SEQUENCE a_n_seq INCREMENT BY 10; INSERT INTO a DEFAULT VALUES; ALTER SEQUENCE a_n_seq OWNED BY NONE;
+        ALTER SEQUENCE a_id_seq OWNED BY a.id; INSERT INTO a DEFAULT VALUES;
+        CREATE TABLE b (id int PRIMARY KEY DEFAULT nextval('a_id_seq')); ALTER SEQUENCE a_id_seq OWNED BY b.id;
+        INSERT INTO b DEFAULT VALUES RETURNING id; INSERT INTO a DEFAULT VALUES;
+        CREATE SEQUENCE s OWNED BY c.a; DROP SEQUENCE s; TABLE c;
+        CREATE TABLE d (id serial); INSERT INTO d DEFAULT VALUES; ALTER SEQUENCE d_id_seq MAXVALUE 99 RESTART 50;
+        INSERT INTO d DEFAULT VALUES RETURNING id; ALTER SEQUENCE d_id_seq NO MAXVALUE;
+        INSERT INTO d DEFAULT VALUES RETURNING id; SELECT * FROM a ORDER BY id""",
     "deferred keys": """
         CREATE TABLE p (id int PRIMARY KEY); CREATE TABLE c (p int REFERENCES p DEFERRABLE INITIALLY DEFERRED);
         CREATE TABLE i (p int CONSTRAINT later REFERENCES p DEFERRABLE); CREATE TABLE n (p int REFERENCES p);
@@ -212,6 +225,15 @@ def test_types_keep_their_ids_in_every_mirror_database(pg):
     assert pg.execute(ids).fetchone() == first
 
 
+@pytest.mark.parametrize("change", ["TABLE s.c RENAME TO d", "TABLE s.c SET SCHEMA public", "SCHEMA s RENAME TO u"])
+def test_a_new_name_does_not_skip_a_deferred_check(pg, change):
+    pg.execute("CREATE SCHEMA s; CREATE TABLE p (id int PRIMARY KEY)")
+    pg.execute("CREATE TABLE s.c (p int REFERENCES p DEFERRABLE INITIALLY DEFERRED)")
+    pg.execute("INSERT INTO p VALUES (1); INSERT INTO s.c VALUES (1)")
+    assert run_statement(pg, f"DELETE FROM p; ALTER {change}") == "55006"
+    assert pg.execute("TABLE p").fetchall() == [(1,)]
+
+
 def test_a_key_limits_each_value(pg):
     pg.execute("CREATE TABLE t (k text PRIMARY KEY, v text)")
     pg.execute("INSERT INTO t VALUES (repeat('é', 768), repeat('v', 769))")
@@ -221,7 +243,7 @@ def test_a_key_limits_each_value(pg):
 
 def test_mysql_reads_all_types_and_writes_only_valid_values(pg, mysql):
     pg.execute("CREATE SCHEMA s; CREATE TYPE e AS ENUM ('a'); CREATE DOMAIN d AS int CHECK (VALUE > 0)")
-    pg.execute("CREATE TABLE s.t (n int, u uuid DEFAULT gen_random_uuid(), e e, j json, a int[], d d, z timestamptz)")
+    pg.execute("CREATE TABLE s.t (n int, u uuid DEFAULT gen_random_uuid(), e e, j json, a int[], z timestamptz)")
     cursor = mysql.cursor()
     cursor.execute("INSERT INTO `s.t` (n, e, j, z) VALUES (1, 'a', '[ 1]', '2100-01-01')")
     for column, value, errno in [
@@ -229,12 +251,16 @@ def test_mysql_reads_all_types_and_writes_only_valid_values(pg, mysql):
         ("e", "'b'", 3819),
         ("j", "'{'", 3819),
         ("a", "1", 1235),
-        ("d", 0, 1235),
     ]:
         for sql in (f"INSERT INTO `s.t` ({column}) VALUES ({value})", f"UPDATE `s.t` SET {column} = {value}"):
             with pytest.raises(pymysql.Error) as raised:
                 cursor.execute(sql)
             assert raised.value.args[0] == errno
+    pg.execute("CREATE TABLE w (n int, d d); INSERT INTO w VALUES (1, 1)")
+    for sql in ("INSERT INTO w (n) VALUES (2)", "INSERT INTO w () VALUES ()", "UPDATE w SET d = 0"):
+        with pytest.raises(pymysql.Error, match="1235"):
+            cursor.execute(sql)
+    assert cursor.execute("UPDATE w SET n = 2") == 1
     row = pg.execute("UPDATE s.t SET a = '{1}' RETURNING u, e::text, j::text, z::text").fetchone()
     assert (row[0].version, *row[1:]) == (4, "a", "[ 1]", "2100-01-01 00:00:00+00")
     cursor.execute("ALTER TABLE `s.t` RENAME COLUMN a TO b, MODIFY e varchar(9)")

@@ -161,7 +161,10 @@ def test_refused_statements_have_a_hint(pg):
     pg.execute("CREATE TABLE t (id int PRIMARY KEY)")
     for sql in (
         *("EXPLAIN TABLE t", "GRANT SELECT ON t TO public", "SELECT 1 INTO u", "SET DateStyle = German"),
-        *("SELECT set_config('bytea_output', 'escape', false)", "WITH d AS (INSERT INTO t VALUES (1)) TABLE t"),
+        *(
+            "SELECT set_config('bytea_output', 'escape', false)",
+            "WITH d AS (DELETE FROM t RETURNING 1) SELECT FROM t, d",
+        ),
         *("SET client_encoding = LATIN1", "SET ROLE x", "CHECKPOINT"),
     ):
         with pytest.raises(psycopg.errors.FeatureNotSupported) as caught:

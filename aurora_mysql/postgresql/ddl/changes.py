@@ -12,7 +12,6 @@ from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Column, ColumnType, ForeignKey, Table
 from aurora_mysql.catalog.postgresql import (
     PostgresqlColumn,
-    PostgresqlObject,
     PostgresqlTrigger,
 )
 from aurora_mysql.postgresql.ddl.columns import convert_default, find_inexact_values
@@ -210,7 +209,8 @@ class TableChange:
             self._forbid_long_values(original, stored)
         computed = original.postgresql.default if original.postgresql else ""
         is_set = self._new.name == self._form.table_name and new.name in self._form.default_columns
-        is_moved = (is_retyped or stored != original.type) and new.expression
+        # The default of a serial column keeps its text when its sequence becomes, or stops being, the table's counter.
+        is_moved = (is_retyped or stored != original.type or new.identity != old.identity) and new.expression
         if not new.is_generated and (is_set or new.expression != old.expression or is_moved):
             column, computed = convert_default(column, new)
         return _declare(column, new, computed)
@@ -240,10 +240,12 @@ class TableChange:
         start = "" if new.start == 1 else str(new.start)
         self._annotations |= {"identity": str(new.identity), "sequence": str(new.sequence_name), "start": start}
         following = int(str(new.value))
-        if isinstance(sequence := self._schema.sequences.get(new.sequence_oid or 0), PostgresqlObject):
-            last, is_called = self._counters.read_position(sequence)  # the column takes this sequence over
+        is_taken_over = old is None or old.sequence_oid != new.sequence_oid
+        sequence = self._schema.sequences.get(new.sequence_oid or 0)
+        if is_taken_over and sequence is not None and not self._form.restarts_sequence:
+            last, is_called = self._counters.read_position(sequence)
             following = last + is_called
-        if self._form.restarts_sequence or ((old is None or not old.identity) and following != 1):
+        if self._form.restarts_sequence or (is_taken_over and following != 1):
             self._options.append(f"AUTO_INCREMENT={following}")
         if self._form.restarts_sequence and old is not None:
             error = unsupported("restarting a sequence at or below a stored value", "Choose a higher value.")

@@ -169,7 +169,8 @@ class _Application:
                 tables += [
                     child for child, _ in draft.catalog.referencing.get((self._ctx.database, change.table.name), ())
                 ]
-        refuse_postponed(self._ctx, [*self._altered, *self._dropped], self._trial.response.tag)
+        renamed = [change.table for change in self._changes if change.new_name != change.table.name]
+        refuse_postponed(self._ctx, [*self._altered, *self._dropped], renamed, self._trial.response.tag)
         for sequence in self._objects.list_sequences():
             await draft.keep_lock(name_lock(sequence))
         if await draft.copy_written(tables):

@@ -27,6 +27,9 @@ _CLIENT_SETTINGS = (
     "check_function_bodies",
     "client_min_messages",
 )
+_LIST_SEQUENCE_OWNERS = """
+    SELECT objid, refobjid FROM pg_catalog.pg_depend JOIN pg_catalog.pg_sequence ON seqrelid = objid
+    WHERE classid = refclassid AND classid = 'pg_catalog.pg_class'::pg_catalog.regclass"""
 #: The account's other sessions may be waiting for the trial to end.
 _LIMITS = {"statement_timeout": "30s"}
 
@@ -161,12 +164,15 @@ async def try_statement(session: Session, schema: MirrorSchema, sql: str, *, may
     """
     mysql_views = _format_oids(oid for oid, one in schema.relations.items() if isinstance(one.source, View))
     async with open_trial(session) as connection:
+        owners = (await connection.query(_LIST_SEQUENCE_OWNERS)).decode_rows()
         response = await connection.query(sql)
         await connection.run_script(_CANONICAL_SETTINGS)
         rows = (await connection.query("SELECT unnest(mirror_locked_relations())")).decode_rows()
         locked = [int(str(oid)) for (oid,) in rows]
         may_rename |= response.tag == "ALTER TABLE" and not schema.sequences.keys().isdisjoint(locked)
-        oids = _format_oids([*locked, *(schema.relations if may_rename else ())])
+        # A table that loses a sequence isn't locked, and would be missing afterwards as if it had been dropped.
+        former_owners = [int(str(owner)) for sequence, owner in owners if int(str(sequence)) in locked]
+        oids = _format_oids([*locked, *former_owners, *(schema.relations if may_rename else ())])
         after, objects = await _describe_tables(connection, oids), await _describe_objects(connection, mysql_views)
         for table in after.values():
             await _compute_values(connection, table)

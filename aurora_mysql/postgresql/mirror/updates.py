@@ -179,9 +179,18 @@ def _list_statements(added: Mapping[str, Definition], wanted: Mapping[str, Defin
     keys = [key for name, child in wanted.items() for key in child.foreign_keys if name in added or key[0] in added]
     restricted = {parent for parent, _ in keys if wanted[parent].grants}
     statements = [statement for new in added.values() for statement in new.statements]
+    statements += _list_shared_defaults(added, wanted)
     statements += [f"GRANT REFERENCES ON {name} TO CURRENT_USER" for name in restricted]
     statements += [statement for _, statement in keys]
     return statements + [statement for name in {*added, *restricted} for statement in wanted[name].grants]
+
+
+def _list_shared_defaults(added: Mapping[str, Definition], wanted: Mapping[str, Definition]) -> list[str]:
+    """Return the defaults that use the sequence of an added table. They came before it, or were dropped with it."""
+    sequences = [re.split("['\"]", new.sequence_name)[0] for new in added.values() if new.sequence_name]
+    calls = [one for table in wanted.values() for one in table.statements if "nextval(" in one] if sequences else []
+    defaults = [one for one in calls if one.startswith("ALTER TABLE") and " SET DEFAULT " in one]
+    return [default for default in defaults if any(name in default for name in sequences)]
 
 
 async def _complete_objects(connections: Connections, objects: Collection[PostgresqlObject]) -> None:

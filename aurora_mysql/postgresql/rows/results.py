@@ -35,7 +35,10 @@ async def open_batches(outcome: Outcome) -> AsyncIterator[AsyncIterator[RowBatch
 
 async def read_all(outcome: Outcome) -> RowBatch:
     async with open_batches(outcome) as batches:
-        parts = [batch async for batch in batches]
+        return join_batches([batch async for batch in batches])
+
+
+def join_batches(parts: Sequence[RowBatch]) -> RowBatch:
     return RowBatch(b"".join(part.data for part in parts), sum(part.row_count for part in parts))
 
 

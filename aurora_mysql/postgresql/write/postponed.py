@@ -63,9 +63,14 @@ async def _recheck(tx: Transaction, catalog: Catalog, violation: PostponedKey) -
     return violation._replace(child=child, key=key)
 
 
-def refuse_postponed(ctx: SessionContext, tables: Sequence[Table], command: str) -> None:
-    """Raise 55006 if a schema change would affect the rows of a violation that is still to be checked."""
-    names = {(table.database, table.name) for table in tables}
+def refuse_postponed(ctx: SessionContext, changed: Sequence[Table], renamed: Sequence[Table], command: str) -> None:
+    """Raise 55006 if a schema change would affect a violation that is still to be checked.
+
+    The check finds the referencing table by its name, so that table can't be `renamed` even if it wasn't written.
+    """
+    changed_names, old_names = ({(table.database, table.name) for table in tables} for tables in (changed, renamed))
     for child, key, _, is_orphan in ctx.postponed_keys or ():
-        if (name := (child.database, child.name) if is_orphan else (key.ref_database, key.ref_table)) in names:
+        child_name = child.database, child.name
+        name = child_name if is_orphan or child_name in old_names else (key.ref_database, key.ref_table)
+        if name in changed_names:
             raise PgError("55006", f'cannot {command} "{name[1]}" because it has pending trigger events')

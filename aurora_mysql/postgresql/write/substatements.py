@@ -16,7 +16,7 @@ from aurora_mysql.postgresql.messages import TEXT
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import find_accesses
-from aurora_mysql.postgresql.rows.results import decode_texts, open_batches
+from aurora_mysql.postgresql.rows.results import decode_texts, join_batches, open_batches
 from aurora_mysql.postgresql.statement import Outcome, Session, Statement
 from aurora_mysql.postgresql.tree import SELECT, walk
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
@@ -50,7 +50,8 @@ class SubstatementPlan:
         ]
         source = f"SELECT {', '.join(columns)} FROM pg_catalog.jsonb_array_elements(${len(param_types) + 1}) r"
         rest = await session.analyse(self.before + source + self.after, (*param_types, types.JSONB))
-        _refuse_rereading(part, rest)
+        if _rereads(part, rest):
+            return await self._read_first(session, part, rest, params, formats)
         rows, limit = [], SizeLimit()
         async with open_batches(await session.execute(part, params, [TEXT] * len(columns))) as batches:
             async for batch in batches:
@@ -58,17 +59,34 @@ class SubstatementPlan:
                 rows += decode_texts(batch)
         return await session.execute(rest, [*params, json.dumps(rows)], formats)
 
+    async def _read_first(
+        self, session: Session, part: Statement, rest: Statement, params: Parameters, formats: Sequence[int]
+    ) -> Outcome:
+        """Run the rest before the part, because it must not see the rows that the part writes."""
+        assert self.statement.tree is not None
+        assert rest.tree is not None
+        writes = [one for one in self.statement.tree["cteList"] if one["ctequery"]["commandType"] != SELECT]
+        if rest.tree["commandType"] != SELECT or len(writes) > 1 or writes[0]["cterefcount"]:
+            feature = "using the result of a write in WITH, or writing again, while reading the same table"
+            raise unsupported(feature, "Read its RETURNING list, or use separate statements in one transaction.")
+        outcome, limit, parts = await session.execute(rest, [*params, "[]"], formats), SizeLimit(), []
+        async with open_batches(outcome) as batches:
+            async for batch in batches:
+                limit.add_text(len(batch.data))
+                parts.append(batch)
+        async with open_batches(await session.execute(part, params, [TEXT] * len(part.fields or ()))) as batches:
+            async for _ in batches:
+                pass
+        return Outcome(outcome.tag, join_batches(parts))
 
-def _refuse_rereading(part: Statement, rest: Statement) -> None:
-    """Raise 0A000 if the rest would see rows that the part has written, which in PostgreSQL it doesn't."""
+
+def _rereads(part: Statement, rest: Statement) -> bool:
+    """Return True if the rest would see rows that the part has written, which in PostgreSQL it doesn't."""
     assert part.tree is not None
     if part.tree["commandType"] == SELECT:
-        return
+        return False
     written = part.tree["rtable"][part.tree["resultRelation"] - 1]["relid"]
-    for relation, node in find_accesses(rest):
-        if relation.oid == written and node["requiredPerms"] != _INSERT_PERMISSION:
-            feature = "reading a table that an earlier query in WITH has written"
-            raise unsupported(feature, "Read its RETURNING list, or use separate statements in one transaction.")
+    return any(one.oid == written and node["requiredPerms"] != _INSERT_PERMISSION for one, node in find_accesses(rest))
 
 
 def plan_substatement(statement: Statement) -> SubstatementPlan | None:

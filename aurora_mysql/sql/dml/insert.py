@@ -214,7 +214,9 @@ class InsertPlan:
             ]
         update = None if self.update is None else [Assignment(*pair) for pair in self.update]
         # The values of a query that follow those of the columns are for ON DUPLICATE KEY UPDATE.
-        return WritePlan(self.writer, self.targets, rows, update, self.replace, self.ignore, start=len(self.targets))
+        return WritePlan(
+            self.writer, self.targets, rows, update, self.replace, self.ignore, start=len(self.targets), inserts=True
+        )
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None

@@ -16,7 +16,7 @@ from aurora_mysql.sql.lower_rows.assembler import Data
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.row_expressions.row_expression import PYTHON_ONLY, RowExpression
 from aurora_mysql.sql.write.description import TableDescription
-from aurora_mysql.sql.write.postgresql_columns import refuse_unchecked
+from aurora_mysql.sql.write.postgresql_columns import is_domain, refuse_unchecked
 from aurora_mysql.sql.write.table_writer import TableWriter
 
 #: Computes a value from the input row and the table's row so far.
@@ -49,6 +49,7 @@ class WritePlan:
     Attributes:
         targets: the columns for which an input row of INSERT has values.
         view_checks: the name of each view, and where an input row says whether the changed row stays in it.
+        inserts: the plan is that of MySQL's INSERT, REPLACE or LOAD DATA.
     """
 
     writer: TableWriter
@@ -64,11 +65,14 @@ class WritePlan:
     checks_parents_last: bool = False
     uses_sequence: bool = False
     has_documents: bool = False
+    inserts: bool = False
     _native_plans: dict[TableDescription, _native.WritePlan] = field(default_factory=dict, init=False)
 
     def __post_init__(self) -> None:
         if self.writer.checks_postgresql_types:
             refuse_unchecked([*self.targets, *(self.writer.columns[one.position] for one in self.assignments or ())])
+            if self.inserts:  # a domain also has rules for a value that is left out
+                refuse_unchecked(filter(is_domain, self.writer.columns))
 
     @cached_property
     def positions(self) -> list[int]:

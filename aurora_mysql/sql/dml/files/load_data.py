@@ -239,7 +239,9 @@ class _Loader:
         self.width = len(fields)
         self.assigned = [column for column, _ in load.assignments]
         columns = [f for f in fields if isinstance(f, Column) and f not in self.assigned]
-        target = WritePlan(plan.writer, [*columns, *self.assigned], replace=load.replace, ignore=load.ignore)
+        target = WritePlan(
+            plan.writer, [*columns, *self.assigned], replace=load.replace, ignore=load.ignore, inserts=True
+        )
         self.inserter = ColumnInserter(target, ctx, tx, several=True)
         self.field_positions = [i for i, f in enumerate(fields) if isinstance(f, Column) and f not in self.assigned]
         self.field_columns = columns
