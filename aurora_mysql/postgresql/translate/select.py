@@ -62,11 +62,19 @@ def translate_query(parent: Scope, query: Node) -> Select:
         inherited = () if scope.grouping or query.get("hasTargetSRFs") else scope.input_order
         order = [(projection.add_sql(key), direction) for key, direction in inherited]
         return Select(projection.to_source(clauses, prefix), columns, order)
-    order = list_sort_keys(scope.translation, query["sortClause"] or (), keys)
+    order = list_sort_keys(scope.translation, _list_sort_clauses(query), keys)
     select = Select(projection.to_source(clauses), columns, order)
     if query["distinctClause"]:
         select = _remove_duplicates(scope, select, keys)
     return _add_step(scope, select, _format_order_and_limit(scope, select), prefix)
+
+
+def _list_sort_clauses(query: Node) -> list[Node]:
+    """Return ORDER BY and the rest of DISTINCT ON. PostgreSQL always sorts by both, and applications rely on that."""
+    clauses: dict[int, Node] = {}
+    for clause in (*(query["sortClause"] or ()), *(query["distinctClause"] if query["hasDistinctOn"] else ())):
+        clauses.setdefault(clause["tleSortGroupRef"], clause)
+    return list(clauses.values())
 
 
 def _translate_targets(scope: Scope, projection: Projection) -> tuple[list[Value], dict[int, Value]]:

@@ -88,7 +88,7 @@ class TruncatePlan:
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         check_write(session, "TRUNCATE TABLE", self._needs)
-        refuse_postponed(session.ctx, self._tables, "TRUNCATE")
+        refuse_postponed(session.ctx, self._tables, (), "TRUNCATE")
         for table in self._tables[self._named_count :]:
             notice = {"S": "NOTICE", "V": "NOTICE", "C": "00000", "M": f'truncate cascades to table "{table.name}"'}
             session.client.send(encode_notice(b"N", notice))
