@@ -39,7 +39,12 @@ groups:
         for: 15m
       - alert: DiskOfACopyNearlyFull
         expr: aurora_mysql_copy_free_bytes < 10e9
-      - alert: RestoreWindowShortened # by the redo limit or a full disk: see docs/backups.md
+      - alert: BackupBehind # the redo archive can't be written: see docs/backups.md
+        expr: |
+          max by (job, cluster) (
+            aurora_mysql_instance_info and on (job, instance) aurora_mysql_archive_lag_seconds > 60
+          )
+      - alert: RestoreWindowShortened # by a full disk: see docs/backups.md
         expr: |
           max by (job, cluster) (
             aurora_mysql_instance_info and on (job, instance) aurora_mysql_restore_window_shortened == 1

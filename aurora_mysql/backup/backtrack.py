@@ -12,11 +12,12 @@ import asyncio
 import logging
 import shutil
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from aurora_mysql.backup.archived_redo import ReadRedo
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
 from aurora_mysql.backup.materialise import RestoredFile
 from aurora_mysql.backup.redo_diff import (
@@ -36,15 +37,12 @@ from aurora_mysql.engine.keys import Key
 from aurora_mysql.errors import MySQLError, StalePlanError, StorageError
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
-from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util import subprocesses
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.session import SessionContext
 
 log = logging.getLogger(__name__)
-
-ReadRedo = Callable[[int, int], Iterable[Record]]
 
 _FILL_ROWS = 5000
 _MAX_LOCK_ATTEMPTS = 20
@@ -171,7 +169,7 @@ class Backtrack:
     def _read(self, diff: RedoDiff, from_lsn: int, to_lsn: int) -> None:
         assembler = CommitAssembler()
         next_lsn = from_lsn
-        for record in self._read_redo(from_lsn, to_lsn):
+        for record in self._history.read_redo(self._read_redo, from_lsn, to_lsn):
             if record.lsn != next_lsn:
                 break
             next_lsn += 1
@@ -180,7 +178,7 @@ class Backtrack:
                 diff.feed(commit)
                 self.state.done = diff.rows
         if next_lsn <= to_lsn:
-            raise StorageError(f"the volume has no readable record {next_lsn}")
+            raise StorageError(f"the redo has no readable record {next_lsn}")
 
     async def _load_target_catalog(self, diff: RedoDiff, target: RestorePoint) -> Catalog:
         if diff.schema_unknown:

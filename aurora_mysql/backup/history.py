@@ -1,14 +1,16 @@
-"""Reads a cluster's restorable history from its data directory, running or not. Writes nothing except pins."""
+"""Reads a cluster's restorable history from its data directory, running or not, or from its bucket alone."""
 
 from __future__ import annotations
 
 import itertools
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql.backup.archived_redo import ReadRedo, find_last_commit, read_archive, read_with_archive
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.encryption.redo_cipher import redo_cipher
 from aurora_mysql.encryption.root_key import RootKey
@@ -29,14 +31,19 @@ class RestorePoint:
     :meth:`redo_chunks` or :meth:`records` is exhausted.
     """
 
-    def __init__(self, store: CheckpointStore, reader: VolumeReader, base: Checkpoint, vdl: int, until_us: int | None):
+    def __init__(self, store: CheckpointStore, read: ReadRedo, base: Checkpoint, vdl: int, until_us: int | None):
         self.base = base
         self.lsn, self.time_us = base.lsn, base.time_us
-        self._store, self._reader, self._vdl, self._until_us = store, reader, vdl, until_us
+        self._store, self._read, self._vdl, self._until_us = store, read, vdl, until_us
+
+    @property
+    def is_latest(self) -> bool:
+        """True if no known commit follows `lsn`."""
+        return self.lsn >= self._vdl
 
     def locate(self) -> None:
         """Scan the redo only to determine `lsn` and `time_us`."""
-        for _ in self._read_volume():
+        for _ in self._read_redo():
             pass
 
     def write_file(self, target: Path) -> None:
@@ -51,13 +58,13 @@ class RestorePoint:
         """
         if self.base.redo:
             yield from unarchive(self._store.read_redo(self.base))
-        yield from self._read_volume()
+        yield from self._read_redo()
 
-    def _read_volume(self) -> Iterator[Record]:
+    def _read_redo(self) -> Iterator[Record]:
         base = self.base
         next_lsn = base.lsn + 1
         time_us = base.time_us
-        for record in self._reader.read(next_lsn, self._vdl):
+        for record in self._read(next_lsn, self._vdl):
             if record.lsn != next_lsn:
                 break
             began_us = peek_commit_time(record)
@@ -70,7 +77,9 @@ class RestorePoint:
             if record.cpl:
                 self.lsn, self.time_us = record.lsn, time_us
         if next_lsn <= self._vdl:
-            raise StorageError(f"the volume has no readable record {next_lsn}")
+            raise StorageError(
+                f"the redo has no readable record {next_lsn}, which follows {format_instant(self.time_us)}"
+            )
 
     def redo_chunks(self) -> Iterator[bytes]:
         """Yield :meth:`records` as chunks of archived redo."""
@@ -108,6 +117,10 @@ class BackupHistory:
         """Return the VDL. Raises StorageError if the volume can't be read."""
         return self._reader.recoverable_vdl() if self._vdl is None else self._vdl
 
+    def read_redo(self, read_volume: ReadRedo, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+        """Yield the records in the range from `read_volume` or the archive, up to the first that both lack."""
+        return read_with_archive(read_volume, self._reader.first_lsn, self.store.archive, from_lsn, to_lsn)
+
     def earliest(self) -> tuple[int, int]:
         """Return the commit time (Unix microseconds) and LSN of the earliest restorable state.
 
@@ -123,10 +136,7 @@ class BackupHistory:
             for record in self._reader.read(1, 1):
                 return peek_commit_time(record) or 1, 0
             return 1, 0
-        if not checkpoints:
-            raise StorageError("there is no checkpoint, and the start of the log has been removed")
-        oldest = min(checkpoints, key=lambda checkpoint: checkpoint.lsn)
-        return oldest.time_us, oldest.lsn
+        return _find_earliest_archived(self.store, checkpoints)
 
     @contextmanager
     def at(self, until_us: int | None) -> Iterator[RestorePoint]:
@@ -138,19 +148,54 @@ class BackupHistory:
         vdl = self.vdl()
 
         def choose(checkpoints: Sequence[Checkpoint]) -> Checkpoint:
-            for checkpoint in checkpoints:
-                if checkpoint.lsn <= vdl and (until_us is None or checkpoint.time_us <= until_us):
-                    return checkpoint
-            earliest_us, _ = self._earliest(checkpoints)
-            if until_us is not None and until_us < earliest_us:
-                raise StorageError(
-                    f"{format_instant(until_us)} is before the earliest time that can be reached,"
-                    f" {format_instant(earliest_us)}"
-                )
-            return Checkpoint(0, 0, 1, self.store.cluster_id, ())
+            return _choose_base(self.store, checkpoints, vdl, until_us, self._earliest)
 
         with self.store.pin(choose) as base:
-            yield RestorePoint(self.store, self._reader, base, vdl, until_us)
+            yield RestorePoint(self.store, partial(self.read_redo, self._reader.read), base, vdl, until_us)
+
+
+def find_in_bucket(store: CheckpointStore, until_us: int) -> RestorePoint:
+    """Return the state at `until_us` from checkpoints and archived redo alone. Nothing is pinned.
+
+    Raises:
+        StorageError: if that time is no longer retained, or the bucket can't be read.
+    """
+    checkpoints = store.all()
+    newest_lsn = checkpoints[0].lsn if checkpoints else 0
+    last_lsn = max(newest_lsn, find_last_commit(store.archive, newest_lsn + 1))
+    base = _choose_base(store, checkpoints, last_lsn, until_us, partial(_find_earliest_archived, store))
+    if not any(store.archive.list_ranges()):  # an earlier release has archived no redo between its checkpoints
+        last_lsn = base.lsn
+    return RestorePoint(store, partial(read_archive, store.archive), base, last_lsn, until_us)
+
+
+def _find_earliest_archived(store: CheckpointStore, checkpoints: Sequence[Checkpoint]) -> tuple[int, int]:
+    first = next(store.archive.list_ranges(), None)
+    if first is not None and first.first_lsn == 1:
+        return first.time_us, 0
+    if not checkpoints:
+        raise StorageError("there is no checkpoint, and the start of the log has been removed")
+    oldest = min(checkpoints, key=lambda checkpoint: checkpoint.lsn)
+    return oldest.time_us, oldest.lsn
+
+
+def _choose_base(
+    store: CheckpointStore,
+    checkpoints: Sequence[Checkpoint],
+    vdl: int,
+    until_us: int | None,
+    find_earliest: Callable[[Sequence[Checkpoint]], tuple[int, int]],
+) -> Checkpoint:
+    """Return the newest of `checkpoints` that is not later than `until_us`, or else the empty database."""
+    for checkpoint in checkpoints:
+        if checkpoint.lsn <= vdl and (until_us is None or checkpoint.time_us <= until_us):
+            return checkpoint
+    earliest_us, _ = find_earliest(checkpoints)
+    if until_us is not None and until_us < earliest_us:
+        raise StorageError(
+            f"{format_instant(until_us)} is before the earliest time that can be reached, {format_instant(earliest_us)}"
+        )
+    return Checkpoint(0, 0, 1, store.cluster_id, ())
 
 
 def backup_status(history: BackupHistory, retention_s: float, backtrack_window_s: float) -> dict[str, Any]:

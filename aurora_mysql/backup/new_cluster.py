@@ -73,12 +73,13 @@ def create_from_checkpoint(
     names = list(dict.fromkeys(base.all_chunks))
     if reencrypt:
         base = reencode(base, source, store.chunks, progress)
-    for name in () if reencrypt else names:
-        if share:
+    elif share:
+        for name in names:
             shared = store.chunks.share_from(source, name) and shared
-        else:
-            store.chunks.copy_from(source, name)
-        progress(1)
+            progress(1)
+    else:
+        for _ in store.chunks.copy_all(source, names):
+            progress(1)
     if share:
         store.chunks.sync_shared()
     if redo_chunks is not None:

@@ -18,6 +18,7 @@ from typing import Any, NoReturn
 import aurora_mysql
 from aurora_mysql.cluster.commands.background import StartOptions, is_detached, start_detached
 from aurora_mysql.cluster.commands.backup import BackupCommands, join_relative_times
+from aurora_mysql.cluster.commands.bucket import BucketCommands
 from aurora_mysql.cluster.commands.copy import CopyCommands
 from aurora_mysql.cluster.commands.health import assess_health
 from aurora_mysql.cluster.commands.help import add_help_commands
@@ -37,9 +38,10 @@ from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.process.status import fetch_unsupervised_status
 from aurora_mysql.cluster.router.registry import fetch_router_status
 from aurora_mysql.cluster.state.config import ClusterConfig
-from aurora_mysql.cluster.state.config_file import load_config
+from aurora_mysql.cluster.state.config_file import find_data_dir, load_config
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.postgresql_ports import check_postgresql_change
+from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG
 from aurora_mysql.errors import AuroraError, ConfigError, KeyUnavailableError
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.private_files import keep_files_private
@@ -137,6 +139,7 @@ def _build_parser() -> argparse.ArgumentParser:
     FleetCommands(_load_config, _call_supervisor).add_to(command)
     CopyCommands(_call_supervisor).add_to(command)
     BackupCommands(_load_config, _call_supervisor).add_to(command)
+    BucketCommands(_load_config, _call_supervisor).add_to(command)
     MigrateCommands(_load_config).add_to(command)
     KeyCommands(_load_config).add_to(command)
     LogCommands(_load_config).add_to(command)
@@ -166,7 +169,12 @@ def _add_creation_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _find_config(options: argparse.Namespace) -> Path | None:
-    return options.config or (_DEFAULT_CONFIG if path_checks.is_file(_DEFAULT_CONFIG) else None)
+    """Return the named configuration file, or the one that a restore left in the data directory, or the default."""
+    if options.config is not None:
+        return Path(options.config)
+    default = _DEFAULT_CONFIG if path_checks.is_file(_DEFAULT_CONFIG) else None
+    restored: Path = (options.data_dir or find_data_dir(default)).expanduser() / RESTORED_CONFIG
+    return restored if os.access(restored, os.R_OK) else default
 
 
 def _print_warning(message: str) -> None:
@@ -181,7 +189,10 @@ def _load_config(options: argparse.Namespace) -> ClusterConfig:
         overrides[name] = getattr(options, name, None)
     warn = _print_warning if getattr(options, "show_warnings", False) else None
     options.show_warnings = False  # a command may load the configuration several times
-    return load_config(_find_config(options), overrides, warn)
+    path = _find_config(options)
+    if path is not None and path.name == RESTORED_CONFIG:
+        overrides["data_dir"] = options.data_dir or path.parent
+    return load_config(path, overrides, warn)
 
 
 def _init(options: argparse.Namespace) -> int:

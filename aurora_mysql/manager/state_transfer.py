@@ -19,7 +19,7 @@ from aurora_mysql.cluster.state.cluster_key import open_keyrings, unlock_cluster
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.guards import get_exported_path, load_guards, read_guards, save_guards, write_guards
 from aurora_mysql.cluster.state.key_rotation import rotate
-from aurora_mysql.cluster.state.manager_dir import ManagerDir
+from aurora_mysql.cluster.state.manager_dir import DEFAULT_KEY_FILE, ManagerDir
 from aurora_mysql.cluster.state.sealed_files import read_sealed, write_sealed
 from aurora_mysql.cluster.supervisor.shutdown import has_processes
 from aurora_mysql.encryption.local_key import LocalKey
@@ -34,13 +34,13 @@ from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.storage.chunks.keyrings import Keyrings
 from aurora_mysql.util.durable_files import sync_directory, write_durably
 
-_STATE_FILE, _KEY_FILE, _DEFAULT_KEY_FILE, _SNAPSHOTS_DIR = "manager.json", "key", "default.key", "snapshots"
+_STATE_FILE, _KEY_FILE, _SNAPSHOTS_DIR = "manager.json", "key", "snapshots"
 
 
 def export_state(home: DataDir, export: Path, cluster_key: str) -> list[str]:
     """Write the state and the snapshots of a manager, which may be running, to a new directory. Raises AuroraError."""
     manager = _find_manager(home)
-    root, default_key = _unlock(home, cluster_key), manager.root / _DEFAULT_KEY_FILE
+    root, default_key = _unlock(home, cluster_key), manager.root / DEFAULT_KEY_FILE
     document = Store(manager.state_path, manager.open_key(cluster_key, may_write=False)).document
     prepare_directory(export)
     notes = [
@@ -74,7 +74,7 @@ def import_state(export: Path, home: DataDir, cluster_key: str, export_key: str)
     content = _read_export(export, export_key or cluster_key)
     manager, root, guards = ManagerDir(home), _unlock(home, cluster_key), load_guards(get_exported_path(export))
     document: Document = {CLUSTERS: {}, SNAPSHOTS: {}, **content["tables"]}
-    default_key = manager.root / _DEFAULT_KEY_FILE
+    default_key = manager.root / DEFAULT_KEY_FILE
     has_other_key = content["default_key"] not in (None, _try_read(default_key))
     if has_other_key and default_key.exists() and manager.has_data():
         raise ConfigError(f"the clusters and snapshots in {manager.root} have another default key than the export")
@@ -90,13 +90,31 @@ def import_state(export: Path, home: DataDir, cluster_key: str, export_key: str)
         notes += _set_aside([path for path in replaced if path.exists()], manager)
         if has_other_key:
             write_durably(default_key, content["default_key"].encode(), mode=0o600)
-        state = ReplicaState(revision=1, tables=json.dumps(document))
-        key = manager.open_key(cluster_key, may_write=True)
-        write_sealed(manager.state_path, json.dumps({"format_version": FORMAT_VERSION, **state._asdict()}), key)
+        _write_state(manager, document, cluster_key)
         if guards is not None and home.exists():  # the instances start before the manager has published them
             write_guards(home, root, guards)
         _update_default_key_path(manager)
     return notes
+
+
+def restore_state(content: dict[str, Any], home: DataDir) -> list[str]:
+    """Give a new cluster the manager's state from a bucket, and return what that state lacks. Raises AuroraError."""
+    if content["format_version"] > FORMAT_VERSION:
+        raise VolumeFormatError("the manager's state in the bucket was written by a newer version")
+    manager, document = ManagerDir(home), {CLUSTERS: {}, SNAPSHOTS: {}, **content["tables"]}
+    notes = [f"the API's snapshot {name}, which was not in the bucket" for name in document[SNAPSHOTS]]
+    document[SNAPSHOTS] = {}
+    with manager.lock():
+        notes += _fail_absent_clusters(manager, document)
+        if content["default_key"] is not None:
+            write_durably(manager.root / DEFAULT_KEY_FILE, content["default_key"].encode(), mode=0o600)
+        _write_state(manager, document, "")
+    return notes
+
+
+def _write_state(manager: ManagerDir, document: Document, cluster_key: str) -> None:
+    state, key = ReplicaState(revision=1, tables=json.dumps(document)), manager.open_key(cluster_key, may_write=True)
+    write_sealed(manager.state_path, json.dumps({"format_version": FORMAT_VERSION, **state._asdict()}), key)
 
 
 def move_state(old_home: DataDir, home: DataDir, cluster_key: str) -> list[str]:
@@ -194,7 +212,7 @@ def _set_aside(paths: list[Path], manager: ManagerDir) -> list[str]:
 
 def _update_default_key_path(manager: ManagerDir) -> None:
     """Make the keyrings that name the default key by its earlier path use its current one."""
-    key = LocalKey(manager.root / _DEFAULT_KEY_FILE)
+    key = LocalKey(manager.root / DEFAULT_KEY_FILE)
     if not key.path.exists():
         return
     stores = [open_keyrings(cluster) for cluster in manager.list_cluster_dirs()]

@@ -232,6 +232,10 @@ class BackupStats:
     is_shortened: bool = False
 
 
+def collect_archive(lag_s: float) -> Sequence[Family]:
+    return [gauge("archive_lag_seconds", lag_s, "How far the redo archive is behind.")]
+
+
 def collect_backups(stats: BackupStats, *, vdl: int, window_s: float, now_s: float) -> Sequence[Family]:
     """Return the backup and backtrack metrics. `window_s` is the configured backtrack window."""
     actual_window_s = min(window_s, max(now_s - stats.begin_s, 0)) if stats.begin_s else 0
@@ -242,7 +246,7 @@ def collect_backups(stats: BackupStats, *, vdl: int, window_s: float, now_s: flo
               "BacktrackChangeRecordsStored: records that a backtrack can use."),
         gauge("earliest_restorable_timestamp_seconds", stats.begin_s, "Earliest restorable point in time."),
         gauge("restore_window_shortened", int(stats.is_shortened),
-              "1 while the redo limit or a full disk has left the restore window shorter than configured."),
+              "1 while a full disk has left the restore window shorter than configured."),
         gauge("checkpoints", stats.checkpoints, "Number of retained checkpoints."),
     ]  # fmt: skip
     if stats.checkpoints:

@@ -20,6 +20,7 @@ from aurora_mysql.backup.history import BackupHistory, RestorePoint
 from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, prepare_directory
 from aurora_mysql.backup.progress import Progress
 from aurora_mysql.backup.times import format_instant, is_time_of_day, parse_instant
+from aurora_mysql.cluster.commands.bucket import add_bucket_options, has_bucket_options, restore_from_bucket
 from aurora_mysql.cluster.commands.status import format_size
 from aurora_mysql.cluster.commands.subcommands import add_action
 from aurora_mysql.cluster.process.rpc import ControlError
@@ -107,9 +108,16 @@ class BackupCommands:
         back = command("backtrack", self.backtrack, "Rewind the running cluster to an earlier time, or undo a rewind.")
         back.add_argument("--to", required=True, metavar="TIME", help=_TIME_HELP)
         to = command("restore", self.restore, "Restore the data as of a point in time into a new cluster.")
-        to.add_argument("--to", required=True, metavar="TIME", help=_TIME_HELP)
+        state = to.add_mutually_exclusive_group(required=True)
+        state.add_argument("--to", metavar="TIME", help=_TIME_HELP)
+        state.add_argument("--snapshot", metavar="NAME", help="with --from, restore this snapshot of the bucket")
         _add_target_options(to)
         to.add_argument("--key", help="encrypt the new cluster with this key instead of the source's")
+        to.add_argument(
+            "--from", dest="source", metavar="URL", help="restore from this bucket, without a data directory"
+        )
+        to.add_argument("--source-key", help="with --from, the current location of the source's key, if it has moved")
+        add_bucket_options(to)
 
     # -- snapshots ----------------------------------------------------------------------------------------------
 
@@ -269,8 +277,15 @@ class BackupCommands:
 
     def restore(self, options: argparse.Namespace) -> int:
         target = _resolve_target(options)
-        config = self._load_config(options)
         now_us = time.time_ns() // 1000
+        if options.source is not None:
+            began_s, time_us = time.monotonic(), None if options.to is None else _parse_target_time(options.to, now_us)
+            created = restore_from_bucket(options, target, time_us)
+            _print_new_cluster(created, target, time.monotonic() - began_s, share_requested=False)
+            return 0
+        if options.snapshot is not None or options.source_key or has_bucket_options(options):
+            raise ConfigError("--snapshot, --source-key and the bucket's options need --from")
+        config = self._load_config(options)
         until_us = _parse_target_time(options.to, now_us)
         directory, history = self._open_history(options)
         config = apply_backup_windows(config, ManagedSettings(directory, history.key).read(BACKUP))

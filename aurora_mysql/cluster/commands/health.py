@@ -9,6 +9,7 @@ from aurora_mysql.storage.checkpoints.shortening import describe_cause
 
 #: A commit needs this many of the six storage copies.
 _WRITE_QUORUM = 4
+_MAX_ARCHIVE_LAG_S = 60
 
 
 def assess_health(document: Mapping[str, Any]) -> dict[str, Any]:
@@ -67,5 +68,7 @@ def _find_faults(document: Mapping[str, Any]) -> Iterator[str]:
     yield from (f"copy {copy['id']} is {copy['state']}" for copy in volume["copies"] if copy["state"] != "ok")
     if volume["usage"]["left_bytes"] <= 0:
         yield "the volume has reached its size limit (max_bytes)"
+    if (archive := volume.get("archive")) and archive["lag_s"] > _MAX_ARCHIVE_LAG_S:
+        yield f"the backup is {archive['lag_s']:.0f} s behind" + (f": {archive['error']}" if archive["error"] else "")
     if lost := volume["chunk_scrub"]["lost"]:
         yield f"unrecoverable chunks: {lost}"

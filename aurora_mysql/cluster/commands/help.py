@@ -47,7 +47,13 @@ EXAMPLES = {
     "verify": ("verify", "verify shop shop.item"),
     "logs": ("logs audit", "logs slow --instance instance-1", "logs general --follow"),
     "password": ("password reset",),
-    "restore": ("restore --to -10m restored", "restore --to 22:40 restored", "restore --to now restored"),
+    "restore": (
+        "restore --to -10m restored",
+        "restore --to 22:40 restored",
+        "restore --to now restored",
+        "restore --from s3://backups/shop --to now restored",
+    ),
+    "bucket": ("bucket move s3://backups/shop --credentials-file /etc/aurora/bucket.env",),
     "backtrack": ("backtrack --to -90s", "backtrack --to 2026-01-31T12:00:00Z"),
     "clone": ("clone staging",),
     "snapshot": (

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql.cluster.commands.bucket import upload_recovery_file
 from aurora_mysql.cluster.commands.subcommands import add_action
 from aurora_mysql.cluster.state.cluster_key import open_external_provider, open_keyrings, unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
@@ -97,6 +98,8 @@ class KeyCommands:
         roots = {state.root_key_id, *find_wrapped_roots(keyrings, old)}
         for root_id in sorted(roots):
             rotate(keyrings, root_id, provider, keep_old=options.keep_old, also=config.encryption_key)
+        if state.medium.url:  # the bucket's keyrings must stop accepting the old key, even if the cluster is stopped
+            upload_recovery_file(directory, unlock_cluster(directory, state), state.medium)
         old_key_note = f"; {old} still does" if options.keep_old and old != provider.name else ""
         print(f"{provider.name} now unlocks this cluster{old_key_note} ({len(roots)} root keys, no data was written)")
         return 0

@@ -12,7 +12,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 
 #: Loaded by name because the manager is above this package, and would slow down every other command.
-_MODULE = "aurora_mysql.manager.state_transfer"
+TRANSFER_MODULE = "aurora_mysql.manager.state_transfer"
 
 
 class ManagerStateCommands:
@@ -35,20 +35,20 @@ class ManagerStateCommands:
         move.add_argument("--from", dest="source", type=Path, required=True, metavar="DIR", help=text)
 
     def export(self, options: argparse.Namespace) -> int:
-        config, transfer = self._load_config(options), importlib.import_module(_MODULE)
+        config, transfer = self._load_config(options), importlib.import_module(TRANSFER_MODULE)
         notes = transfer.export_state(DataDir(config.data_dir), options.directory.absolute(), config.encryption_key)
         print(f"the manager's state was exported to {options.directory}", *notes, sep="\n")
         return 0
 
     def import_(self, options: argparse.Namespace) -> int:
-        config, transfer = self._load_config(options), importlib.import_module(_MODULE)
+        config, transfer = self._load_config(options), importlib.import_module(TRANSFER_MODULE)
         keys = config.encryption_key, options.source_key or ""
         notes = transfer.import_state(options.directory, DataDir(config.data_dir), *keys)
         print(f"the manager's state was imported from {options.directory}", *notes, sep="\n")
         return 0
 
     def move(self, options: argparse.Namespace) -> int:
-        config, transfer = self._load_config(options), importlib.import_module(_MODULE)
+        config, transfer = self._load_config(options), importlib.import_module(TRANSFER_MODULE)
         notes = transfer.move_state(DataDir(options.source), DataDir(config.data_dir), config.encryption_key)
         print(f"the manager was moved from {options.source} to {config.data_dir}", *notes, sep="\n")
         return 0

@@ -100,6 +100,8 @@ def format_status(document: Mapping[str, Any]) -> str:
         changes = _pluralize(backup["backtrack"]["change_records"], "change record")
         lines.append(_format_field("backup", f"restorable from {backup['earliest_restorable']}, {snapshots}"))
         lines.append(_format_field("backtrack", f"possible from {backup['backtrack']['earliest']}, {changes}"))
+    if (archive := (volume or {}).get("archive")) and (archive["url"] or archive["lag_s"]):
+        lines.append(_format_field("archive", f"in {archive['url'] or 'the zones'}, {archive['lag_s']:.1f} s behind"))
     return "\n".join(lines)
 
 

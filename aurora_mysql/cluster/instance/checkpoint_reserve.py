@@ -49,7 +49,6 @@ class CheckpointReserve:
 
     def __init__(self, instance: InstanceContext, volume: Volume) -> None:
         self._instance, self._volume = instance, volume
-        self._chunk_copies = 0 if instance.state.medium.url else len(ZONES)
         #: The redo that one copy has received, and by ascending LSN, what that total was.
         self._total_bytes = self._uncheckpointed_bytes = 0
         self._samples: deque[tuple[int, int]] = deque(maxlen=_MAX_SAMPLES)
@@ -61,6 +60,10 @@ class CheckpointReserve:
         self._published: dict[int, _Size] = {}
         self._copy_seen_s = -_PUBLISH_DELAY_S
         self._measuring: asyncio.Task[None] | None = None
+
+    @property
+    def _chunk_copies(self) -> int:
+        return 0 if self._instance.checkpoints.location.is_bucket else len(ZONES)
 
     def stop(self) -> None:
         if self._measuring is not None:

@@ -100,10 +100,14 @@ class InstanceView:
         volume = self._role.volume
         scrubber = self._role.chunk_scrubber
         chunks = ChunkScrubStatus() if scrubber is None else scrubber.status()
-        if volume is None:
+        term, relief = self._role.term, self._role.space_reclaimer
+        if volume is None or term is None:
             return None
-        relief = self._role.space_reclaimer
-        return {**volume_document(volume.status(patience_s), chunks), "disk": relief.document() if relief else {}}
+        return {
+            **volume_document(volume.status(patience_s), chunks),
+            "disk": relief.document() if relief else {},
+            "archive": term.archiver.status().to_json(),
+        }
 
     def crash(self) -> None:
         log.error("ALTER SYSTEM CRASH: killing this instance")

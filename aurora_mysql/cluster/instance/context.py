@@ -93,12 +93,11 @@ class InstanceContext:
         self.query_logs: QueryLogs | None = None
         self.cipher = redo_cipher(root, self.state.cluster_id)
         layout = default_layout(directory.root)
-        self._reader = VolumeReader(directory.root, layout, self.state.cluster_id, cipher=self.cipher)
+        self.volume_reader = VolumeReader(directory.root, layout, self.state.cluster_id, cipher=self.cipher)
         self.checkpoints = CheckpointStore(
             directory.root / "volume",
             self.state.cluster_id,
             backend=self.state.medium,
-            log_floor=self._log_floor,
             root=root,
         )
         self.managed.watch(BACKUP, self._set_backup_windows)
@@ -148,14 +147,11 @@ class InstanceContext:
     def _set_backup_windows(self, settings: Settings) -> None:
         config = self.config = apply_backup_windows(self._configured, settings)
         window_s = max(config.backup_retention_s, config.backtrack_window_s)
-        self.checkpoints.retention = Retention(window_s, config.redo_limit_bytes)
+        self.checkpoints.retention = Retention(window_s)
 
     def _log_floor(self) -> int:
         """Return the LSN below which redo exceeds `redo_limit_bytes`, or 0 if the limit is not reached."""
-        floor_lsn = log_floor_lsn(self._reader.segment_sizes(), self.config.redo_limit_bytes)
-        if floor_lsn:
-            log.warning("the redo limit is reached: redo before LSN %d will be discarded", floor_lsn)
-        return floor_lsn
+        return log_floor_lsn(self.volume_reader.segment_sizes(), self.config.redo_limit_bytes)
 
     async def find_binlog_floor(self) -> int | None:
         """Return the oldest LSN to keep for the binary log, within `redo_limit_bytes`, or None if the log is off."""

@@ -3,7 +3,8 @@
 Redo is retained from the oldest restore point on, and the newest two checkpoints always stay. While the disk is full,
 the oldest checkpoints and their redo are deleted, half of them at a time, so that no more of the window is lost than
 needed. When only two are left, new ones are taken until both come after the last change; checkpoint_reserve.py keeps
-the space for them. Snapshots are never touched.
+the space for them. Snapshots are never touched. With a bucket the window stays whole, and only the volume gives up
+its redo.
 """
 
 from __future__ import annotations
@@ -72,13 +73,15 @@ class DiskSpaceReclaimer:
     async def _reclaim_step(self, changed_lsn: int) -> bool:
         """Take one step, and return whether the next one needs a new checkpoint."""
         store, engine = self._instance.checkpoints, self._instance.engine
+        if store.location.is_bucket:
+            await self._term.collect(await asyncio.to_thread(store.oldest_lsn) + 1, await self._instance.data_bytes())
         # Redo that a reader or the binary log held back at an earlier step goes before more checkpoints do.
-        if await self._release_redo():
+        elif await self._release_redo():
             return False
-        if await asyncio.to_thread(store.drop_older_half):
+        elif await asyncio.to_thread(store.drop_older_half):
             await self._release_redo()
             return False
-        checkpoints = await asyncio.to_thread(store.all)
+        checkpoints = (await asyncio.to_thread(store.all))[:MIN_CHECKPOINTS]
         if len(checkpoints) >= MIN_CHECKPOINTS and checkpoints[-1].lsn >= changed_lsn:
             return False
         if checkpoints and checkpoints[0].lsn == engine.visible_lsn:

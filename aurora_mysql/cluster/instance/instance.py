@@ -162,7 +162,7 @@ class Instance(InstanceContext):
 
     async def _wait_until_caught_up(self) -> None:
         assert self.receiver is not None
-        await wait_until_caught_up(self.engine, self.receiver, self._reader.recoverable_vdl)
+        await wait_until_caught_up(self.engine, self.receiver, self.volume_reader.recoverable_vdl)
         self.engine.row_store.mark_current()
         await wait_until_warm(self.engine, self.receiver, self.config.warm_timeout_s)
 
@@ -212,7 +212,7 @@ class Instance(InstanceContext):
 
     async def _start(self) -> None:
         config, postgresql = self.config, self._postgresql_factory
-        reader = self._reader
+        reader = self.volume_reader
         first_lsn, vdl = await asyncio.to_thread(_read_log_range, reader)
         options = EngineOptions(
             duckdb_threads=config.duckdb_threads,
@@ -299,14 +299,14 @@ class Instance(InstanceContext):
                 await self._read_server.stop()
             if self._engine is not None:
                 await self._engine.checkpoint_for_shutdown()
-            await self._release_writer_role()
+            await self._release_writer_role(finish_backup=True)
             if self._engine is not None:
                 await self._engine.close()
         if self._postgresql is not None:
             await self._postgresql.stop()
         log.info("stopped")
 
-    async def _release_writer_role(self) -> None:
+    async def _release_writer_role(self, *, finish_backup: bool = False) -> None:
         """Give up the writer role: reject new commits, resolve those in flight, and close the volume."""
         for service in (self._scheduler, self.replication):
             if service is not None:
@@ -319,7 +319,7 @@ class Instance(InstanceContext):
             reclaimer.stop()
         term, self._role.term = self._role.term, None
         if term is not None:
-            await term.end()
+            await term.end(finish_backup=finish_backup)
 
     # -- requests -----------------------------------------------------------------------------------------------
 

@@ -131,6 +131,8 @@ class InstanceMetrics:
         families = [*metrics.collect_followers(stream.followers), *metrics.collect_volume(volume, chunks)]
         if instance.replication is not None:
             families += metrics.collect_replication(instance.replication.binlog, instance.replication.replica)
+        if (term := self._role.term) is not None:
+            families += metrics.collect_archive(term.archiver.status().lag_s)
         backup_stats = self._backup_probe.poll({"past": self._read_backup_stats}).get("past")
         if backup_stats is not None:
             window_s = instance.config.backtrack_window_s

@@ -1,4 +1,4 @@
-"""The state that an instance has only as the writer: the open volume, the redo stream and the chunk scrubber."""
+"""What an instance has only as the writer: the open volume, the redo stream, the archiver and the scrubber."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql.backup.archiver import Archiver
 from aurora_mysql.catalog.account_controls import with_login_restored
 from aurora_mysql.catalog.model import CatalogDelta, Grant, User
 from aurora_mysql.catalog.scram import with_password
@@ -17,6 +18,7 @@ from aurora_mysql.cluster.instance.checkpoint_reserve import CheckpointReserve
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.placement import Placement
 from aurora_mysql.cluster.state.config import ClusterConfig
+from aurora_mysql.cluster.state.recovery_file import RecoveryUploader
 from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.schema_draft import drop_drafts
 from aurora_mysql.errors import MySQLError, QuorumLostError
@@ -44,6 +46,7 @@ from replicas.receiver import Receiver
 log = logging.getLogger(__name__)
 
 _DISK_CHECK_INTERVAL_S = 0.25
+_LAST_UPLOAD_TIMEOUT_S = 5.0
 #: The pause after a placement step that made progress, was blocked, or found nothing to move.
 _PLACEMENT_STEP_S, _PLACEMENT_RETRY_S, _PLACEMENT_IDLE_S = 0.1, 1.0, 0.5
 #: A new writer waits this many machine timeouts, up to the maximum, for its first lease.
@@ -87,6 +90,15 @@ class WriterTerm:
             instance.checkpoints,
             interval_s=instance.config.scrub_interval_s,
             bytes_per_s=instance.config.scrub_bytes_per_s,
+        )
+        uploader = RecoveryUploader(instance.directory, instance.root)
+        self.archiver = Archiver(
+            instance.checkpoints,
+            instance.volume_reader,
+            lambda: volume.vdl,
+            limit_bytes=instance.config.redo_limit_bytes,
+            may_shorten=instance.config.shorten_windows_when_full,
+            upload_settings=lambda: uploader.upload(instance.checkpoints.location[0]),
         )
 
     @classmethod
@@ -138,7 +150,12 @@ class WriterTerm:
         instance = self._instance
         interrupted = [table for table in instance.engine.catalog.tables.values() if table.is_rebuild]
         drafts = list(instance.engine.catalog.drafts.values())
-        await self.record_data_size(await instance.data_bytes())
+        await asyncio.to_thread(instance.checkpoints.location.refresh)
+        if instance.checkpoints.location.is_bucket:
+            # A failover must not wait for the bucket. The next checkpoint corrects the size.
+            await asyncio.to_thread(self.volume.measure, await instance.data_bytes(), self.volume.vdl)
+        else:
+            await self.record_data_size(await instance.data_bytes())
         instance.engine.on_durable = self._publish
         self.stream_port = await self.stream.start()
         if not instance.engine.catalog.users:
@@ -150,6 +167,7 @@ class WriterTerm:
         if instance.replication is not None:
             instance.replication.start(self.volume.read)
         self.chunk_scrubber.start()
+        self.archiver.start()
         self._disk_watch = asyncio.create_task(self._watch_disk_space(), name="watch-room")
         if self.lease is not None:
             self.enable_multi_node()
@@ -250,8 +268,11 @@ class WriterTerm:
                 log.warning("failed to check free space in the data directory: %s", error)
             await asyncio.sleep(_DISK_CHECK_INTERVAL_S)
 
-    async def end(self) -> None:
-        """Resolve all commits in flight, close the volume, and disconnect the readers."""
+    async def end(self, *, finish_backup: bool = False) -> None:
+        """Resolve all commits in flight, close the volume, and disconnect the readers.
+
+        With `finish_backup`, the last commits are uploaded to the bucket. Otherwise the next writer does that.
+        """
         for task in (self._disk_watch, self._placement_task):
             if task is not None:
                 task.cancel()
@@ -262,11 +283,19 @@ class WriterTerm:
         self._io_threads.close()
         await asyncio.to_thread(self.chunk_scrubber.stop)
         await self.stream.stop()
+        if finish_backup:
+            await asyncio.to_thread(self.archiver.finish, _LAST_UPLOAD_TIMEOUT_S)
+        self.archiver.stop()
 
     # -- control requests -----------------------------------------------------------------------------------------
 
     async def collect(self, below_lsn: int, data_bytes: int) -> None:
-        """Delete the redo below `below_lsn` that no reader needs, and record the data size."""
+        """Delete the redo that no restore point needs below `below_lsn`, and record the data size.
+
+        The volume also gives up archived redo beyond its limit. It always keeps what the readers need.
+        """
+        is_disk_full = not self.volume.has_free_space
+        below_lsn = await asyncio.to_thread(self.archiver.release, below_lsn, is_disk_full=is_disk_full)
         # A connected reader may have to resume from the log at its current position.
         followers = self.stream.followers.values()
         followed_lsn = min((follower.visible_lsn + 1 for follower in followers), default=self.volume.vdl + 1)

@@ -74,7 +74,7 @@ class NewClusterKey:
 
 
 def key_for_new_cluster(
-    keyrings: Keyrings, source: RootKey | None, target: Path, *, key: str = "", source_key: str = ""
+    keyrings: Keyrings | Keyring | None, source: RootKey | None, target: Path, *, key: str = "", source_key: str = ""
 ) -> NewClusterKey:
     """Choose the key for a new cluster in `target` whose source data is encrypted with `source`.
 
@@ -98,4 +98,4 @@ def key_for_new_cluster(
         return NewClusterKey(*make_key(target, key), reencrypt=True)
     if source_key:
         return NewClusterKey(source, Keyring.create(source, open_external_provider(target, source_key)))
-    return NewClusterKey(source, keyrings.newest(source.id))
+    return NewClusterKey(source, keyrings.newest(source.id) if isinstance(keyrings, Keyrings) else keyrings)

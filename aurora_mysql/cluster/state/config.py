@@ -101,6 +101,8 @@ class ClusterConfig:
     chunk_store_endpoint: str = ""
     chunk_store_region: str = ""
     chunk_store_allow_http: bool = False
+    chunk_store_credentials_file: str = ""
+    chunk_store_key: str = ""
     s3_locations: str = ""
     s3_endpoint: str = ""
     s3_region: str = ""
@@ -174,7 +176,11 @@ class ClusterConfig:
     def medium(self) -> ChunkBackend:
         """The storage backend for a new cluster's chunks."""
         return ChunkBackend(
-            self.chunk_store_url, self.chunk_store_endpoint, self.chunk_store_region, self.chunk_store_allow_http
+            self.chunk_store_url,
+            self.chunk_store_endpoint,
+            self.chunk_store_region,
+            self.chunk_store_allow_http,
+            self.chunk_store_credentials_file and str(Path(self.chunk_store_credentials_file).absolute()),
         )
 
     def build_bucket_access(self, backups: ChunkBackend) -> BucketAccess:
@@ -304,6 +310,8 @@ SECTIONS: dict[str, dict[str, str]] = {
         "endpoint": "chunk_store_endpoint",
         "region": "chunk_store_region",
         "allow_http": "chunk_store_allow_http",
+        "credentials_file": "chunk_store_credentials_file",
+        "key": "chunk_store_key",
     },
     "s3": {
         "locations": "s3_locations",

@@ -34,6 +34,7 @@ from aurora_mysql.sql.context.variables.log_variables import (
     try_normalize_audit_events,
 )
 from aurora_mysql.storage.buckets.access import try_parse_uri
+from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.util.unix_sockets import MAX_PATH_BYTES
 
 #: field -> inclusive range.
@@ -181,14 +182,20 @@ def _check_manager(config: ClusterConfig) -> None:
         raise ConfigError(f"[manager] region is {config.manager_region!r}; it must be a name such as us-east-1")
 
 
-def _check_s3(config: ClusterConfig) -> None:
-    access = config.build_bucket_access(config.medium)
+def check_backup_bucket(config: ClusterConfig, backups: ChunkBackend) -> None:
+    """Raise ConfigError if SQL statements could reach the bucket `backups`."""
+    access = config.build_bucket_access(backups)
     for location in access.locations:
         folder = try_parse_uri(location.rstrip("/") + "/")
         if folder is None:
             raise ConfigError(f"[s3] locations has {location!r}; write s3://bucket or s3://bucket/folder")
         if not access.allows(folder):
             raise ConfigError(f"[s3] locations has {location!r}, which is in the bucket of [chunk_store]")
+
+
+def _check_s3(config: ClusterConfig) -> None:
+    check_backup_bucket(config, config.medium)
+    access = config.build_bucket_access(config.medium)
     if bool(access.access_key_id) != bool(access.secret_key_file):
         raise ConfigError("[s3] access_key_id and secret_key_file must be set together")
     if access.secret_key_file and not Path(access.secret_key_file).is_file():

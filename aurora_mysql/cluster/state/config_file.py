@@ -33,7 +33,7 @@ from aurora_mysql.cluster.state.host_defaults import duckdb_share_bytes, row_sto
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.util.system_memory import memory_bytes
 
-_PATHS = ("data_dir", "socket", "secure_file_dir", "s3_key_file", *FILES)
+_PATHS = ("data_dir", "socket", "secure_file_dir", "s3_key_file", "chunk_store_credentials_file", *FILES)
 _INSTANCE_KEYS = ("id", "host", "port", "tier")
 
 
@@ -79,6 +79,12 @@ def load_config(
     if "memory_limit_bytes" not in values:
         config = dataclasses.replace(config, memory_limit_bytes=duckdb_share_bytes(memory_bytes(), instances))
     return config
+
+
+def find_data_dir(path: Path | None) -> Path:
+    """Return the data directory that the file `path` (None for the defaults) names. Raises ConfigError."""
+    values = {} if path is None else _parse_sections(read_document(path), str(path), None)
+    return Path(expand_path(str(values.get("data_dir", ClusterConfig().data_dir)), "data_dir"))
 
 
 def _parse_sections(document: Mapping[str, Any], where: str, warn: Callable[[str], None] | None) -> dict[str, Any]:

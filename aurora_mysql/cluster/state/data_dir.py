@@ -34,6 +34,7 @@ from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, VolumeFormatError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.storage.checkpoints.location import read_moved_backend
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.volume.location_hints import LocationHintFiles
 from aurora_mysql.util import path_checks
@@ -223,6 +224,7 @@ class DataDir:
             members = [InstanceSpec(**member) for member in document.pop("members")]
             document.pop("format_version")
             medium = ChunkBackend(**document.pop("medium", {}))
+            medium = medium if medium.url else read_moved_backend(self.root / "volume")
             document.update({name: _read_port(self.root / file) for name, file in _PORT_FILES.items()})
             state = ClusterState(**document, members=members, medium=medium)
         except FileNotFoundError:
@@ -237,13 +239,15 @@ class DataDir:
             )
         if config is not None and config.medium not in (ChunkBackend(), state.medium):
             raise ConfigError(
-                f"the chunks of {self.root} are in {state.medium.url or 'its volume'}, as chosen at creation; the"
-                f" configuration says {config.medium.url}"
+                f"the chunks of {self.root} are in {state.medium.url or 'its volume'}; the configuration says"
+                f" {config.medium.url}" + ("" if state.medium.url else ": move them with `aurora-mysql bucket move`")
             )
+        if config is not None and config.medium.url:
+            state.medium = config.medium  # its credentials may have changed
         return state
 
     def save(self, state: ClusterState) -> None:
-        document = {"format_version": FORMAT_VERSION, **dataclasses.asdict(state)}
+        document = {"format_version": FORMAT_VERSION, **dataclasses.asdict(state), "medium": state.medium.to_dict()}
         ports = {self.root / file: document.pop(name) for name, file in _PORT_FILES.items()}
         if not state.machine:
             del document["machine"], document["instance_prefix"]

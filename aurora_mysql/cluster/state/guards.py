@@ -66,8 +66,11 @@ class Guards:
         return Guards(omitted=[*self.describe_kept(), *self.omitted])
 
 
-def read_guards(directory: DataDir, root: RootKey | None) -> Guards:
-    """Return the current guards of a cluster. Raises ConfigError if they can't be read."""
+def read_guards(directory: DataDir, root: RootKey | None, *, omit_settings: bool = True) -> Guards:
+    """Return the current guards of a cluster. Raises ConfigError if they can't be read.
+
+    `omit_settings` is False for a copy that also gets the configuration file's settings and the manager's state.
+    """
     managed = ManagedSettings(directory, root)
     groups, parameters = managed.read(API_RULES), managed.read(_PARAMETERS) or {}
     omitted = [f"{place} of the configuration file" for place in _list_configured_guards(directory)]
@@ -78,7 +81,7 @@ def read_guards(directory: DataDir, root: RootKey | None) -> Guards:
         None if groups is None else groups["rules"],
         parameters.get("cluster", {}).get("values", {}),
         parameters.get("forwards_writes", False),
-        omitted,
+        omitted if omit_settings else [],
     )
 
 
@@ -129,10 +132,14 @@ def save_guards(path: Path, guards: Guards | None) -> None:
 def load_guards(path: Path) -> Guards | None:
     """Return the guards in a file, or None if it doesn't exist. Raises ConfigError if it is damaged."""
     try:
-        values = json.loads(path.read_text())
-        rules = None if values["rules"] is None else [(str(net), int(a), int(b)) for net, a, b in values["rules"]]
-        return Guards(rules, dict(values["parameters"]), bool(values["forwards_writes"]), list(values["omitted"]))
+        return parse_guards(json.loads(path.read_text()))
     except FileNotFoundError:
         return None
     except (ValueError, KeyError, TypeError) as error:
         raise ConfigError(f"{path} is damaged ({error!r}): remove it to restore without these guards") from None
+
+
+def parse_guards(values: Any) -> Guards:
+    """Return the guards in decoded JSON. Raises ValueError, KeyError or TypeError."""
+    rules = None if values["rules"] is None else [(str(net), int(a), int(b)) for net, a, b in values["rules"]]
+    return Guards(rules, dict(values["parameters"]), bool(values["forwards_writes"]), list(values["omitted"]))

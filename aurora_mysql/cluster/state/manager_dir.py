@@ -23,6 +23,8 @@ MANAGER = "machine.manager"
 MANAGER_PEERS = "machine.manager.control"
 #: The table of the state with the access key that `aurora-mysql env` prints.
 ADMIN_KEY_TABLE = "admin_key"
+#: The key of the API's encrypted clusters that name none.
+DEFAULT_KEY_FILE = "default.key"
 #: Supervisors start this module by name, because they import nothing of the manager.
 MANAGER_MODULE = "aurora_mysql.manager.main"
 
@@ -69,6 +71,21 @@ class ManagerDir:
         if ADMIN_KEY_TABLE not in tables:
             raise ConfigError("this manager has not received the state from the other machines yet: try again")
         return dict(tables[ADMIN_KEY_TABLE])
+
+    def read_content(self, root: RootKey | None) -> dict[str, Any] | None:
+        """Return the state's format, its tables and the default key, or None if there is no state.
+
+        `root` is the root key of the directory's cluster. Raises ConfigError if a file is damaged.
+        """
+        key = RootKey.from_line((read_sealed(self._key_path, root) or "").encode())
+        if key is None or (text := read_sealed(self.state_path, key)) is None:
+            return None
+        state, default_key = json.loads(text), self.root / DEFAULT_KEY_FILE
+        return {
+            "format_version": state["format_version"],
+            "tables": json.loads(state.get("tables", "{}")),
+            "default_key": default_key.read_text() if default_key.exists() else None,
+        }
 
     def save_address(self, url: str, port: int, region: str, pid: int) -> None:
         write_atomically(self._address_path, json.dumps({"url": url, "port": port, "region": region, "pid": pid}))

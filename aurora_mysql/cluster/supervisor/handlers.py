@@ -13,6 +13,7 @@ from aurora_mysql.cluster.fleet.join import NodeOptions, bootstrap_first_node
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.status import list_endpoints
 from aurora_mysql.cluster.router.registry import fetch_router_status
+from aurora_mysql.cluster.state.config_checks import check_backup_bucket
 from aurora_mysql.cluster.state.instance_list import assign_zone
 from aurora_mysql.cluster.state.managed_overrides import apply_backup_windows
 from aurora_mysql.cluster.state.managed_settings import RELOAD
@@ -20,10 +21,12 @@ from aurora_mysql.cluster.supervisor.instance_requests import InstanceRequests
 from aurora_mysql.cluster.supervisor.measurements import measure_instances
 from aurora_mysql.cluster.supervisor.supervisor import Supervisor
 from aurora_mysql.cluster.supervisor.upgrade import RollingUpgrade
-from aurora_mysql.errors import StorageError
+from aurora_mysql.errors import ConfigError, StorageError
+from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 
 log = logging.getLogger(__name__)
 
+_CLAIM_TIMEOUT_S, _BUCKET_STATUS_TIMEOUT_S = 60.0, 3.0
 _WRITER_OPS = ("backtrack", "backtrack_state", "copy_replace", "copy_cancel", "reset_administrator", "set_password")
 
 
@@ -33,6 +36,8 @@ class Requests:
     def __init__(self, supervisor: Supervisor) -> None:
         self._supervisor = supervisor
         self._instances = InstanceRequests(supervisor)
+        self._has_bucket = bool(supervisor.state.medium.url)
+        self._bucket_read: asyncio.Future[dict[str, Any] | None] | None = None
 
     async def handle(self, op: str, args: dict[str, Any]) -> Any:
         supervisor, fleet = self._supervisor, self._supervisor.fleet
@@ -41,6 +46,8 @@ class Requests:
         if op == "measure":
             peers = () if fleet is None or args.get("local") else fleet.peers.values()
             return await measure_instances(supervisor.members.values(), peers)
+        if op == "claim_bucket":
+            return await self._claim_bucket(**args)
         if op == RELOAD:
             return await supervisor.managed.reload()
         if fleet is not None and (handler := fleet.requests.handler(op, args)) is not None:
@@ -82,6 +89,22 @@ class Requests:
             raise ControlError("this cluster has one machine; `aurora-mysql machine add --address IP` lets others join")
         raise ControlError(f"unknown request {op!r}")
 
+    async def _claim_bucket(self, backend: str, local: bool = False) -> bool:
+        """Claim a bucket on every machine, to find one that can't use it before the backups move there."""
+        supervisor, bucket = self._supervisor, ChunkBackend.from_json(backend)
+        try:
+            check_backup_bucket(supervisor.config, bucket)
+            await asyncio.to_thread(bucket.claim, supervisor.state.cluster_id)
+        except ConfigError as error:
+            raise ControlError(f"the cluster can't use the bucket: {error}") from error
+        self._has_bucket = True
+        for name, peer in () if supervisor.fleet is None or local else list(supervisor.fleet.peers.items()):
+            try:
+                await peer.call("claim_bucket", _CLAIM_TIMEOUT_S, backend=backend, local=True)
+            except ControlError as error:
+                raise ControlError(f"{name}: {error}") from error
+        return True
+
     def _enable_multi_node(self, node_options: dict[str, str]) -> bool:
         supervisor = self._supervisor
         if supervisor.fleet is not None:
@@ -119,10 +142,19 @@ class Requests:
             "instances": [{**m.status(), "zone": assign_zone(m.id)} for m in supervisor.members.values()],
             "router": router,
             "volume": volume,
-            "backup": None if supervisor.suspended else await asyncio.to_thread(self._backup_status, volume),
+            "backup": None if supervisor.suspended else await self._fetch_backup_status(volume),
             "encryption": {"enabled": False} if supervisor.key_monitor is None else supervisor.key_monitor.document(),
         }
         return document if supervisor.fleet is None else await supervisor.fleet.requests.merge_status(document)
+
+    async def _fetch_backup_status(self, volume: Any) -> dict[str, Any] | None:
+        """Return the `backup` object, or None. A bucket that hangs takes one thread, and delays the status little."""
+        if not (self._has_bucket or (volume or {}).get("archive", {}).get("url")):
+            return await asyncio.to_thread(self._backup_status, volume)
+        if self._bucket_read is None or self._bucket_read.done():
+            self._bucket_read = asyncio.ensure_future(asyncio.to_thread(self._backup_status, volume))
+        done, _ = await asyncio.wait([self._bucket_read], timeout=_BUCKET_STATUS_TIMEOUT_S)
+        return done.pop().result() if done else None
 
     def _backup_status(self, volume: Any) -> dict[str, Any] | None:
         vdl = None if volume is None else int(volume["vdl"])

@@ -1,14 +1,15 @@
-"""The storage backend for a cluster's chunks and manifests. It is chosen when the cluster is created."""
+"""The storage backend for a cluster's chunks and manifests."""
 
 from __future__ import annotations
 
 import dataclasses
 import json
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.network.roster import ZONES
 from aurora_mysql.storage.chunks.blob_store import BlobStore
 from aurora_mysql.storage.chunks.object_store import ObjectStore
@@ -33,32 +34,62 @@ class ChunkBackend:
     """An object store if `url` is set, otherwise the three zones of the volume.
 
     Attributes:
-        url: ``s3://bucket/path``, ``gs://...``, ``az://...``; credentials come from the environment.
+        url: ``s3://bucket/path``, ``gs://...``, ``az://...``.
         endpoint: overrides the vendor's default endpoint.
         region: the bucket's region.
         allow_http: allows an endpoint without TLS.
+        credentials_file: a file with lines such as ``AWS_ACCESS_KEY_ID=...``, which override the environment.
     """
 
     url: str = ""
     endpoint: str = ""
     region: str = ""
     allow_http: bool = False
+    credentials_file: str = field(default="", compare=False)
 
     def blob_stores(self, volume_dir: Path) -> Sequence[BlobStore]:
         """Return the blob stores without contacting them. Raises ConfigError if the settings are invalid."""
-        return [self._open_object_store()] if self.url else _ZoneStores(volume_dir)
+        return [self.open_bucket()] if self.url else _ZoneStores(volume_dir)
+
+    def open_stores(self, volume_dir: Path) -> Sequence[BlobStore]:
+        """Return :meth:`blob_stores` in a running process, for which invalid settings are a StorageError."""
+        try:
+            return self.blob_stores(volume_dir)
+        except ConfigError as error:
+            raise StorageError(str(error)) from error
 
     def claim(self, cluster_id: str) -> None:
         """Claim the object store's path. Raises ConfigError if another cluster owns it or it is unusable."""
         if self.url:
-            self._open_object_store().claim(cluster_id)
+            self.open_bucket().claim(cluster_id)
 
-    def _open_object_store(self) -> ObjectStore:
-        return ObjectStore(self.url, endpoint=self.endpoint, region=self.region, allow_http=self.allow_http)
+    def open_bucket(self) -> ObjectStore:
+        """Return the object store without contacting it. Raises ConfigError if the settings are invalid."""
+        credentials = _read_credentials(Path(self.credentials_file)) if self.credentials_file else None
+        return ObjectStore(
+            self.url, endpoint=self.endpoint, region=self.region, allow_http=self.allow_http, credentials=credentials
+        )
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the fields. Earlier releases reject `credentials_file`, so it appears only if it is set."""
+        return {name: value for name, value in dataclasses.asdict(self).items() if value or name != "credentials_file"}
 
     def to_json(self) -> str:
-        return json.dumps(dataclasses.asdict(self))
+        return json.dumps(self.to_dict())
 
     @classmethod
     def from_json(cls, text: str) -> ChunkBackend:
         return cls(**json.loads(text))
+
+
+def _read_credentials(path: Path) -> dict[str, str]:
+    try:
+        lines = [line.strip() for line in path.read_text().splitlines()]
+    except (OSError, ValueError) as error:
+        raise ConfigError(
+            f"the credentials file {path} can't be read: {getattr(error, 'strerror', 'not text')}"
+        ) from None
+    pairs = [line.removeprefix("export ").partition("=") for line in lines if line and not line.startswith("#")]
+    if not pairs or not all(equals for _, equals, _ in pairs):
+        raise ConfigError(f"the credentials file {path} must have lines such as AWS_ACCESS_KEY_ID=...")
+    return {name.strip().lower(): value.strip().strip("\"'") for name, _, value in pairs}

@@ -7,8 +7,7 @@ from collections.abc import Callable, Sequence
 from pathlib import PurePosixPath
 
 from aurora_mysql.errors import StorageError
-from aurora_mysql.network.roster import ZONE_QUORUM
-from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for
+from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for, write_quorum
 from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest, try_decode_manifest
 from aurora_mysql.storage.remote.wire import UnreachableError
 
@@ -21,7 +20,7 @@ class Manifests:
     """Manifests named ``<kind>/<name>.json``. Writes need two stores (or the only one), or raise StorageError."""
 
     def __init__(self, stores: Sequence[BlobStore]) -> None:
-        self._stores, self._quorum = stores, min(ZONE_QUORUM, len(stores))
+        self._stores = stores
 
     def has_snapshot(self, name: str) -> bool:
         return any(f"{SNAPSHOTS}/{name}.json" in list_names(store, SNAPSHOTS) for store in self._stores)
@@ -47,7 +46,7 @@ class Manifests:
                 stored += 1
             except OSError as error:
                 log.log(log_level_for(error), "manifest not stored in %s: %s", store, error)
-        if stored < self._quorum:
+        if stored < write_quorum(self._stores):
             raise StorageError(f"only {stored} of {len(self._stores)} blob stores could store the manifest")
 
     def read_all(self, kind: str, cluster_id: str | None, *, require_quorum: bool = False) -> dict[str, Checkpoint]:
@@ -76,7 +75,7 @@ class Manifests:
                 known = manifests.get(name)
                 if known is None or checkpoint.created_us > known.created_us:
                     manifests[name] = checkpoint
-        if answered < (self._quorum if require_quorum else 1):
+        if answered < (write_quorum(self._stores) if require_quorum else 1):
             raise StorageError(f"{kind}: only {answered} of {len(self._stores)} blob stores can be read")
         return manifests
 

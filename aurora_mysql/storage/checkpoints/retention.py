@@ -19,14 +19,9 @@ REPLAY_SHARE = 0.5
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """The retention policy.
-
-    `window_s` is the longer of the restore and backtrack windows. `redo_limit_bytes` limits the redo that each copy
-    keeps for it (0: no limit); reaching the limit shortens the window.
-    """
+    """The retention policy. `window_s` is the longer of the restore and backtrack windows."""
 
     window_s: float = 0.0
-    redo_limit_bytes: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,12 +32,11 @@ class RestorePoint:
     time_us: int
 
 
-def choose_retained(points: Sequence[RestorePoint], now_us: int, window_us: int, floor_lsn: int = 0) -> set[int]:
+def choose_retained(points: Sequence[RestorePoint], now_us: int, window_us: int) -> set[int]:
     """Return the LSNs of the checkpoints to keep.
 
     The newest two are always kept. So is the newest one at or before the start of the window, which makes the whole
-    window restorable. Later ones are thinned out according to `REPLAY_SHARE`. Checkpoints below `floor_lsn` are
-    dropped, because their redo exceeds the size limit.
+    window restorable. Later ones are thinned out according to `REPLAY_SHARE`.
     """
     ordered = sorted(points, key=lambda point: point.lsn)
     newest, older = ordered[-MIN_CHECKPOINTS:], ordered[:-MIN_CHECKPOINTS]
@@ -50,7 +44,7 @@ def choose_retained(points: Sequence[RestorePoint], now_us: int, window_us: int,
     before_window = [point for point in ordered if point.time_us <= begin_us]
     base_lsn = before_window[-1].lsn if before_window else 0
     kept = {point.lsn for point in newest}
-    candidates = [point for point in older if point.lsn >= base_lsn and point.lsn >= floor_lsn]
+    candidates = [point for point in older if point.lsn >= base_lsn]
     before: RestorePoint | None = None
     for point, after in itertools.pairwise([*candidates, *newest[:1]]):
         gap_us = after.time_us - before.time_us if before is not None else None

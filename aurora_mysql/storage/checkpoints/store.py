@@ -13,14 +13,15 @@ import re
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from pathlib import Path
 
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import StorageError
-from aurora_mysql.network.roster import ZONE_QUORUM
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.storage.checkpoints.location import ChunkLocation
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, Manifests, list_names, manifest_name
+from aurora_mysql.storage.checkpoints.redo_archive import RedoArchive, RedoRange
 from aurora_mysql.storage.checkpoints.retention import (
     MIN_CHECKPOINTS,
     RestorePoint,
@@ -28,11 +29,11 @@ from aurora_mysql.storage.checkpoints.retention import (
     choose_retained,
     needs_empty_database,
 )
-from aurora_mysql.storage.checkpoints.shortening import REDO_LIMIT, SHORTENING_KEY, ShorteningRecord
-from aurora_mysql.storage.chunks.blob_store import log_level_for
+from aurora_mysql.storage.checkpoints.shortening import SHORTENING_KEY, ShorteningRecord
+from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX, log_level_for, write_quorum
 from aurora_mysql.storage.chunks.codec import ChunkCodec, codec_for
 from aurora_mysql.storage.chunks.database_file import ByteCounter, open_database, read_chunks, write_chunks
-from aurora_mysql.storage.chunks.gc_lock import LocalGcLock
+from aurora_mysql.storage.chunks.gc_lock import LocalGcLock, LockKind
 from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
 from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest
 from aurora_mysql.storage.chunks.store import CHUNK_BYTES, ChunkScrubStats, ChunkStore
@@ -58,7 +59,6 @@ class CheckpointStore:
         volume_dir: holds the lock files that the cluster's processes share.
         backend: where chunks and manifests are stored; by default the zones of `volume_dir`.
         retention: how far back :meth:`publish` keeps checkpoints.
-        log_floor: returns the lowest LSN from which redo may be kept (see `log_floor_lsn`).
         root: the root key of an encrypted cluster. All chunks and all files read or written are then encrypted, so no
             plaintext of a DuckDB file reaches a disk.
     """
@@ -70,17 +70,15 @@ class CheckpointStore:
         *,
         backend: ChunkBackend = ChunkBackend(),
         retention: Retention | None = None,
-        log_floor: Callable[[], int] = lambda: 0,
         root: RootKey | None = None,
     ) -> None:
-        self._stores = backend.blob_stores(volume_dir)
-        self._quorum = min(ZONE_QUORUM, len(self._stores))
+        self.location = self._stores = ChunkLocation(backend, volume_dir)
         self._directory, self._manifests = volume_dir, Manifests(self._stores)
         self.retention, self.shortening = retention or Retention(), ShorteningRecord(self._stores)
-        self._log_floor = log_floor
         self._root = root
         self.cluster_id = cluster_id
         self.chunks = ChunkStore(self._stores, codec_for(root))
+        self.archive = RedoArchive(self._stores, cluster_id, root)
 
     # -- checkpoints --------------------------------------------------------------------------------------------
 
@@ -93,9 +91,9 @@ class CheckpointStore:
             StorageError: fewer than two stores accepted it; earlier checkpoints stay.
         """
         # Concurrent publishers could leave different manifests for one LSN, and the chunks of only one of them.
-        with self._gc_lock().lock("publishing"):
+        with self.lock("publishing"):
             # A large file takes long to store, so a shared lock lets backtracks and clones pin checkpoints meanwhile.
-            with self._collecting_on_failure(), self._gc_lock().lock("beside_others") as check:
+            with self._collecting_on_failure(), self.lock("beside_others") as check:
                 file_chunks = ByteCounter(read_chunks(file, self._root, CHUNK_BYTES))
                 digests = tuple(self.chunks.put_all(file_chunks))
                 now_us = time.time_ns() // 1000
@@ -128,6 +126,7 @@ class CheckpointStore:
 
     def all(self) -> list[Checkpoint]:
         """Return every readable checkpoint of this cluster, newest first."""
+        self.location.refresh()
         return sorted(
             self._manifests.read_all(CHECKPOINTS, self.cluster_id).values(), key=lambda c: c.lsn, reverse=True
         )
@@ -138,10 +137,12 @@ class CheckpointStore:
 
     def durable_lsn(self) -> int:
         """Return the LSN of the newest checkpoint that a quorum of stores has, or 0 if there is none."""
-        return max((lsn for lsn, count in self._count_stores_by_lsn().items() if count >= self._quorum), default=0)
+        counts = self._count_stores_by_lsn()
+        return max((lsn for lsn, count in counts.items() if count >= write_quorum(self._stores)), default=0)
 
     def _count_stores_by_lsn(self) -> Counter[int]:
         """Count the stores that have each checkpoint, judging by manifest names only."""
+        self.location.refresh()
         counts: Counter[int] = Counter()
         for store in self._stores:
             try:
@@ -164,11 +165,18 @@ class CheckpointStore:
 
         With fewer than two verified checkpoints there is no fallback, so the result is 0 and the whole log is kept.
         """
+        return self._find_needed_lsn(lambda kept: kept[-1])
+
+    def fallback_lsn(self) -> int:
+        """Return :meth:`oldest_checkpoint_lsn` as if only the newest two verified checkpoints were retained."""
+        return self._find_needed_lsn(lambda kept: [one for one in kept if one.proved][MIN_CHECKPOINTS - 1])
+
+    def _find_needed_lsn(self, choose: Callable[[Sequence[Checkpoint]], Checkpoint]) -> int:
         with self._lock_exclusive():
-            kept, pinned = self.all(), self._gc_lock().pins()
+            kept, pinned = self.all(), self.list_pins()
         if sum(checkpoint.proved for checkpoint in kept) < MIN_CHECKPOINTS:
             return 0
-        return min([kept[-1].lsn, *(checkpoint.lsn for checkpoint in pinned)])
+        return min(checkpoint.lsn for checkpoint in (choose(kept), *pinned))
 
     def record_shortening(self, cause: str) -> bool:
         """Give up the history before the oldest checkpoint. Return True if that is news, and shortens the window."""
@@ -265,7 +273,8 @@ class CheckpointStore:
     def scrub_batch(self, after: str, count: int, stats: ChunkScrubStats) -> str:
         """Check and repair the next `count` referenced chunks whose names sort after `after`.
 
-        The first call of a round (`after` is empty) also repairs manifests. The stores may change between calls.
+        The first call of a round (`after` is empty) also repairs manifests. The last calls check one object of
+        archived redo each. The stores may change between calls.
 
         Returns:
             The `after` for the next call; empty at the end of the round.
@@ -274,8 +283,11 @@ class CheckpointStore:
             StorageError: no store can be read.
         """
         with self._lock_exclusive():
+            if after.startswith(ARCHIVE_PREFIX):
+                return self.archive.scrub_next(after, stats)
             kept, snapshots = self.all(), self.snapshots()
             if not after:
+                self.location.repair()
                 self.shortening.repair()
                 for checkpoint in kept:
                     self._manifests.write(CHECKPOINTS, f"{checkpoint.lsn:020d}", checkpoint)
@@ -284,21 +296,27 @@ class CheckpointStore:
             remaining = {name for state in (*kept, *snapshots) for name in state.all_chunks if name > after}
             names = heapq.nsmallest(count, remaining)
             self.chunks.scrub(names, stats)
-            return names[-1] if len(names) < len(remaining) else ""
+            if len(names) < len(remaining):
+                return names[-1]
+            # A bucket has no second replica to repair the archive from.
+            return ARCHIVE_PREFIX if not self.location.is_bucket and any(self.archive.list_ranges()) else ""
 
     def replicate(self) -> None:
-        """Copy every checkpoint and snapshot to every store, after a zone has moved to another machine.
+        """Copy all checkpoints, snapshots and archived redo to every store, after a zone has moved to another machine.
 
         Raises:
             StorageError, OSError: a store or a chunk is unavailable.
         """
         done: set[str] = set()
-        with self._gc_lock().lock("beside_others") as check:
+        with self.lock("beside_others") as check:
             self._replicate(done, check)
         with self._lock_exclusive() as check:  # picks up checkpoints that were published meanwhile
             self._replicate(done, check)
 
     def _replicate(self, done: set[str], check: Callable[[], None]) -> None:
+        self.location.repair()
+        if not self.location.is_bucket:
+            self.archive.replicate()
         for kind, cluster_id in ((CHECKPOINTS, self.cluster_id), (SNAPSHOTS, None)):
             for name, state in self._manifests.read_all(kind, cluster_id, require_quorum=True).items():
                 for chunk in set(state.all_chunks) - done:
@@ -320,6 +338,7 @@ class CheckpointStore:
 
     def snapshots(self) -> list[Checkpoint]:
         """Return every readable snapshot, sorted by name."""
+        self.location.refresh()
         by_name = self._manifests.read_all(SNAPSHOTS, None)
         return [by_name[name] for name in sorted(by_name)]
 
@@ -336,6 +355,7 @@ class CheckpointStore:
             raise StorageError(
                 f"{name!r} is not a valid snapshot name: a letter, then letters, digits, '-', '_' or '.'"
             )
+        self.location.refresh()
         if self._manifests.has_snapshot(name):
             raise StorageError(f"there is a snapshot {name!r} already")
 
@@ -418,6 +438,24 @@ class CheckpointStore:
             self._manifests.drop(SNAPSHOTS, lambda key: key == f"{SNAPSHOTS}/{name}.json")
             return self._collect_chunks(check)
 
+    # -- archived redo ------------------------------------------------------------------------------------------
+
+    def add_redo(self, span: RedoRange, data: bytes) -> None:
+        """Archive the encoded records of `span`. Raises StorageError."""
+        with self._prevent_move() as check:
+            self.archive.put(span, data)
+            check()
+
+    def expire_redo(self, below_lsn: int) -> None:
+        """Delete the archived redo below `below_lsn`. Raises StorageError."""
+        if below_lsn > 1:
+            with self._prevent_move():
+                self.archive.remove_below(below_lsn)
+
+    def _prevent_move(self) -> AbstractContextManager[Callable[[], None]]:
+        """Keep the stores where they are. A bucket never moves, so its archive waits for no garbage collection."""
+        return nullcontext(lambda: None) if self.location.is_bucket else self.lock("beside_others")
+
     # -- pins ---------------------------------------------------------------------------------------------------
 
     @contextmanager
@@ -428,10 +466,21 @@ class CheckpointStore:
         """
         gc_lock = self._gc_lock()
         with ExitStack() as pin:
-            with gc_lock.lock("beside_others"):
+            with self.lock("beside_others"):
                 checkpoint = choose(self.all())
                 pin.enter_context(gc_lock.pin(checkpoint))
             yield checkpoint
+
+    def list_pins(self) -> list[Checkpoint]:
+        """Return the pinned checkpoints. The caller holds the exclusive lock."""
+        return self._gc_lock().pins()
+
+    @contextmanager
+    def lock(self, kind: LockKind) -> Iterator[Callable[[], None]]:
+        """Take a GC lock, and yield a function that raises StorageError if it is lost."""
+        with self._gc_lock().lock(kind) as check:
+            self.location.refresh()
+            yield check
 
     # -- internals ----------------------------------------------------------------------------------------------
 
@@ -449,12 +498,9 @@ class CheckpointStore:
 
     def _apply_retention(self, now_us: int) -> None:
         checkpoints = self._manifests.read_all(CHECKPOINTS, self.cluster_id, require_quorum=True).values()
-        points, floor_lsn = _to_points(checkpoints), self._log_floor()
-        kept = choose_retained(points, now_us, round(self.retention.window_s * 1e6), floor_lsn)
+        kept = choose_retained(_to_points(checkpoints), now_us, round(self.retention.window_s * 1e6))
         retained_keys = {SHORTENING_KEY, *(f"{CHECKPOINTS}/{lsn:020d}.json" for lsn in kept)}
         self._manifests.drop(CHECKPOINTS, lambda key: key not in retained_keys)
-        if floor_lsn and len(kept) >= MIN_CHECKPOINTS:
-            self.record_shortening(REDO_LIMIT)
 
     @contextmanager
     def _collecting_on_failure(self) -> Iterator[None]:
@@ -475,14 +521,14 @@ class CheckpointStore:
                 if key.endswith(".json") and manifest_name(key) not in snapshots:
                     log.warning("chunks are not collected, since %s in %s can't be read", key, store)
                     return 0
-        states = [*checkpoints.values(), *snapshots.values(), *self._gc_lock().pins()]
+        states = [*checkpoints.values(), *snapshots.values(), *self.list_pins()]
         return self.chunks.keep_only((name for state in states for name in state.all_chunks), check)
 
     def _gc_lock(self) -> LocalGcLock | DistributedGcLock:
         return get_locator(self._directory.parent).gc_lock(self._directory)
 
     def _lock_exclusive(self) -> AbstractContextManager[Callable[[], None]]:
-        return self._gc_lock().lock("alone")
+        return self.lock("alone")
 
 
 def _to_points(checkpoints: Iterable[Checkpoint]) -> list[RestorePoint]:

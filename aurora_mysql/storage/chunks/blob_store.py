@@ -9,15 +9,28 @@ from __future__ import annotations
 import errno
 import logging
 import os
-from collections.abc import Iterator
+import shutil
+from collections.abc import Iterator, Sized
 from pathlib import Path
 from typing import Protocol
 
+from aurora_mysql.network.roster import ZONE_QUORUM
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import sync_directory, write_durably
 
 #: Errors that mean a hard link is impossible here (other file system, unsupported, too many), so copy instead.
 _NO_LINK = (errno.EXDEV, errno.EPERM, errno.EMLINK, errno.ENOTSUP, errno.ENOSYS)
+
+ARCHIVE_PREFIX = "redo"
+#: The directories of a blob store that hold backups.
+BACKUP_PREFIXES = ("checkpoints", "snapshots", ARCHIVE_PREFIX, "chunks")
+#: Archived redo leaves this share of a disk free, up to the maximum, so that it never stops the commits on that disk.
+_RESERVED_SHARE, _MAX_RESERVED_BYTES = 0.1, 8 << 30
+
+
+def write_quorum(stores: Sized) -> int:
+    """Return the number of `stores` that must accept a write: two zones, or the only store."""
+    return min(ZONE_QUORUM, len(stores))
 
 
 def log_level_for(error: OSError) -> int:
@@ -47,8 +60,8 @@ class BlobStore(Protocol):
         """Remove the object if it exists."""
         ...
 
-    def list_names(self, prefix: str) -> Iterator[str]:
-        """List all names under ``prefix/``, including leftovers of interrupted writes."""
+    def list_names(self, prefix: str, after: str = "") -> Iterator[str]:
+        """List the names under ``prefix/`` that follow `after`, in order, including leftovers of interrupted writes."""
         ...
 
     def share(self, other: BlobStore, name: str) -> bool:
@@ -81,15 +94,22 @@ class LocalBlobStore:
         return path_checks.exists(self._root / name)
 
     def write(self, name: str, data: bytes) -> None:
+        if name.startswith(f"{ARCHIVE_PREFIX}/"):
+            self._root.mkdir(parents=True, exist_ok=True)
+            usage = shutil.disk_usage(self._root)
+            if usage.free - len(data) < min(usage.total * _RESERVED_SHARE, _MAX_RESERVED_BYTES):
+                raise OSError(errno.ENOSPC, "the disk's reserve is reached", str(self._root))
         write_durably(self._root / name, data)
 
     def remove(self, name: str) -> None:
         (self._root / name).unlink(missing_ok=True)
 
-    def list_names(self, prefix: str) -> Iterator[str]:
+    def list_names(self, prefix: str, after: str = "") -> Iterator[str]:
+        names: list[str] = []
         for directory, _, files in os.walk(self._root / prefix):
             below = Path(directory).relative_to(self._root)
-            yield from (f"{below}/{file}" for file in files)
+            names += (f"{below}/{file}" for file in files)
+        return iter(sorted(name for name in names if name > after))
 
     def share(self, other: BlobStore, name: str) -> bool:
         if not isinstance(other, LocalBlobStore):

@@ -1,6 +1,6 @@
 """Store keyrings as ``keyrings/<root key id>.json`` in every zone. A write needs two zones.
 
-Keyrings stay next to the redo even if chunks are in an object store, so access to that store reveals no wrapped key.
+An object store gets a copy of them for restores (cluster/state/recovery_file.py).
 """
 
 from __future__ import annotations

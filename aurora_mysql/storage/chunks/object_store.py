@@ -68,6 +68,7 @@ class ObjectStore:
         endpoint: overrides the vendor's default endpoint.
         region: the bucket's region; if empty, it comes from the environment.
         allow_http: allows an endpoint without TLS.
+        credentials: obstore's settings, such as ``aws_access_key_id``, which override the environment.
 
     Raises:
         ConfigError: obstore is not installed, or rejects the URL or a setting.
@@ -75,9 +76,17 @@ class ObjectStore:
 
     concurrency = CONCURRENCY
 
-    def __init__(self, url: str, *, endpoint: str = "", region: str = "", allow_http: bool = False) -> None:
+    def __init__(
+        self,
+        url: str,
+        *,
+        endpoint: str = "",
+        region: str = "",
+        allow_http: bool = False,
+        credentials: Mapping[str, str] | None = None,
+    ) -> None:
         parts = urlsplit(url)
-        settings = {"endpoint": endpoint, "region": region}
+        settings = {"endpoint": endpoint, "region": region, **(credentials or {})}
         self._obstore, self._store = open_bucket(url, settings, allow_http=allow_http, label="chunk store")
         self._errors = self._obstore.exceptions
         self._url, self._bucket = url, (parts.scheme, parts.netloc, endpoint)
@@ -111,7 +120,8 @@ class ObjectStore:
 
     def write(self, name: str, data: bytes) -> None:
         try:
-            self._obstore.put(self._store, self._key(name), data)
+            # One request for any size: an interrupted multipart upload would leave parts that no listing shows.
+            self._obstore.put(self._store, self._key(name), data, use_multipart=False)
         except self._errors.BaseError as error:
             raise self._to_os_error("writing", name, error) from error
 
@@ -134,10 +144,10 @@ class ObjectStore:
         except self._errors.BaseError as error:
             raise self._to_os_error("removing", name, error) from error
 
-    def list_names(self, prefix: str) -> Iterator[str]:
+    def list_names(self, prefix: str, after: str = "") -> Iterator[str]:
         skip = len(self._path) + 1 if self._path else 0
         try:
-            for batch in self._obstore.list(self._store, self._key(prefix)):
+            for batch in self._obstore.list(self._store, self._key(prefix), offset=self._key(after) if after else None):
                 yield from (entry["path"][skip:] for entry in batch)
         except self._errors.BaseError as error:
             raise self._to_os_error("listing", prefix, error) from error
@@ -171,11 +181,16 @@ class ObjectStore:
                 self.remove(probe)
             if self.create(_OWNER, json.dumps({"cluster_id": cluster_id}).encode()):
                 return
-            owner = json.loads(self.read(_OWNER) or b"{}").get("cluster_id")
+            owner = self.read_owner()
         except (OSError, ValueError) as error:
             raise ConfigError(f"chunk store {self._url} can't be used: {error}") from None
         if owner != cluster_id:
             raise ConfigError(f"{self._url} belongs to cluster {owner}: give each cluster a path of its own")
+
+    def read_owner(self) -> str | None:
+        """Return the id of the cluster that has claimed this path, or None. Raises OSError or ValueError."""
+        owner: str | None = json.loads(self.read(_OWNER) or b"{}").get("cluster_id")
+        return owner
 
 
 def first_line(error: Exception) -> str:

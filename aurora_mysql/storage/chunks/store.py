@@ -16,11 +16,10 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from aurora_mysql.errors import StorageError
-from aurora_mysql.network.roster import ZONE_QUORUM
-from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for
+from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for, write_quorum
 from aurora_mysql.storage.chunks.codec import CHUNK_BYTES, PLAIN_CHUNKS, ChunkCodec, ChunkNameCache, is_intact
 
-__all__ = ["CHUNK_BYTES", "ChunkScrubStats", "ChunkStore"]
+__all__ = ["CHUNK_BYTES", "ChunkScrubStats", "ChunkStore", "map_ordered"]
 log = logging.getLogger(__name__)
 
 _DIRECTORY = "chunks"
@@ -50,7 +49,6 @@ class ChunkStore:
 
     def __init__(self, stores: Sequence[BlobStore], codec: ChunkCodec = PLAIN_CHUNKS) -> None:
         self._stores = stores
-        self._quorum = min(ZONE_QUORUM, len(stores))
         self.codec = codec
         self._names = ChunkNameCache(codec)
 
@@ -76,24 +74,17 @@ class ChunkStore:
         """Yield the named chunks in order, with read-ahead. A caller is waiting, so every core decompresses."""
         return self._map_ordered(self.get, names, os.cpu_count() or 1)
 
+    def copy_all(self, source: ChunkStore, names: Iterable[str]) -> Iterator[str]:
+        """Call :meth:`copy_from` for each name, concurrently if the backend benefits, and yield the names in order."""
+
+        def copy(name: str) -> str:
+            self.copy_from(source, name)
+            return name
+
+        return self._map_ordered(copy, names, max(store.concurrency for store in source._stores))
+
     def _map_ordered(self, work: Callable[[T], R], items: Iterable[T], min_threads: int = 1) -> Iterator[R]:
-        """Map `work` over `items` on a thread pool, in order, with at most two items in flight per thread."""
-        threads = max(min_threads, *(store.concurrency for store in self._stores))
-        if threads == 1:
-            yield from map(work, items)
-            return
-        with ThreadPoolExecutor(threads, thread_name_prefix="chunks") as pool:
-            in_flight: deque[Future[R]] = deque()
-            try:
-                for item in items:
-                    if len(in_flight) >= 2 * threads:
-                        yield in_flight.popleft().result()
-                    in_flight.append(pool.submit(work, item))
-                while in_flight:
-                    yield in_flight.popleft().result()
-            finally:
-                for future in in_flight:
-                    future.cancel()
+        return map_ordered(work, items, max(min_threads, *(store.concurrency for store in self._stores)))
 
     def _store(self, name: str, pack: Callable[[], bytes]) -> None:
         packed: bytes | None = None
@@ -108,7 +99,7 @@ class ChunkStore:
                 stored += 1
             except OSError as error:
                 log.log(log_level_for(error), "chunk not stored in %s: %s", store, error)
-        if stored < self._quorum:
+        if stored < write_quorum(self._stores):
             raise StorageError(f"only {stored} of {len(self._stores)} blob stores could store a chunk")
 
     def copy_from(self, source: ChunkStore, name: str) -> None:
@@ -217,6 +208,25 @@ class ChunkStore:
             except OSError as error:  # the next collection removes the rest
                 log.log(log_level_for(error), "chunks not collected in %s: %s", store, error)
         return removed
+
+
+def map_ordered(work: Callable[[T], R], items: Iterable[T], threads: int) -> Iterator[R]:
+    """Map `work` over `items` on a thread pool, in order, with at most two items in flight per thread."""
+    if threads == 1:
+        yield from map(work, items)
+        return
+    with ThreadPoolExecutor(threads, thread_name_prefix="chunks") as pool:
+        in_flight: deque[Future[R]] = deque()
+        try:
+            for item in items:
+                if len(in_flight) >= 2 * threads:
+                    yield in_flight.popleft().result()
+                in_flight.append(pool.submit(work, item))
+            while in_flight:
+                yield in_flight.popleft().result()
+        finally:
+            for future in in_flight:
+                future.cancel()
 
 
 def _object_key(name: str) -> str:

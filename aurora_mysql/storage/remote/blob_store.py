@@ -35,8 +35,7 @@ class RemoteBlobStore:
     def remove(self, name: str) -> None:
         call_remote(self._link, "place", self._zone, "remove", name)
 
-    def list_names(self, prefix: str) -> Iterator[str]:
-        after = ""
+    def list_names(self, prefix: str, after: str = "") -> Iterator[str]:
         while True:
             names = call_remote(self._link, "place", self._zone, "names", prefix, after)
             yield from names

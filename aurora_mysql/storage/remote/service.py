@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import heapq
+import itertools
 import logging
 import shutil
 from collections.abc import Callable, Iterator, Sequence
@@ -12,7 +12,7 @@ from typing import Any
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.network.roster import ZONES
-from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
+from aurora_mysql.storage.chunks.blob_store import BACKUP_PREFIXES, LocalBlobStore
 from aurora_mysql.storage.chunks.gc_lock import LocalGcLock, LockKind
 from aurora_mysql.storage.chunks.manifest import decode_manifest, encode_manifest
 from aurora_mysql.storage.remote import wire
@@ -24,7 +24,7 @@ from aurora_mysql.util import path_checks
 log = logging.getLogger(__name__)
 
 #: The directories of a zone other than its copies and keyrings.
-_ZONE_DIRECTORIES = ("chunks", "checkpoints", "snapshots")
+_ZONE_DIRECTORIES = (*BACKUP_PREFIXES, "location")
 
 
 class StorageHandler:
@@ -78,7 +78,7 @@ class StorageHandler:
             raise StorageError(f"{zone}/{name} is not a valid object name")
         store = LocalBlobStore(self._root / "volume" / zone)
         if method == "names":
-            return heapq.nsmallest(NAMES_PER_PAGE, (key for key in store.list_names(name) if key > more[0]))
+            return list(itertools.islice(store.list_names(name, more[0]), NAMES_PER_PAGE))
         methods: dict[str, Callable[..., Any]] = {
             "read": store.read, "has": store.has, "write": store.write, "remove": store.remove,
         }  # fmt: skip

@@ -50,6 +50,7 @@ def vanished(*instances: str) -> dict[tuple[str, str], str]:
         ({("a1", 'copy_state copy="2",state="ok"'): ZERO}, [("CopiesMissing", "a")]),
         ({("b3", "crashed_tables"): ONE}, [("TableCrashed", "b")]),
         ({("a1", "binlog_replica_error"): ONE}, [("ReplicationFailed", "a")]),
+        ({("a1", "archive_lag_seconds"): "61+0x30"}, [("BackupBehind", "a")]),
         ({("a1", "restore_window_shortened"): ONE}, [("RestoreWindowShortened", "a")]),
         ({("a3", "etcd_available"): ZERO}, [("EtcdUnavailable", "a")]),
         ({("b1", 'etcd_member_up machine="m2"'): ZERO}, [("EtcdMemberDown", "b")]),

@@ -6,6 +6,7 @@ import asyncio
 import logging
 import time
 from dataclasses import dataclass
+from datetime import datetime
 
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.errors import AuroraError
@@ -104,10 +105,18 @@ async def _add_windows(manager: Manager, cluster: ClusterRef, description: Param
         log.debug("cluster %s is described without its backup windows: %r", cluster.identifier, error)
         return
     # Many clients keep only milliseconds, and must be able to send these times back.
-    description["LatestRestorableTime"] = windows.now_us // 1000 / 1e3
+    description["LatestRestorableTime"] = _find_latest_us(manager, cluster, windows) // 1000 / 1e3
     description["EarliestRestorableTime"] = -(-windows.restore_from_us // 1000) / 1e3
     if windows.backtrack_from_us is not None:
         description["EarliestBacktrackTime"] = -(-windows.backtrack_from_us // 1000) / 1e3
+
+
+def _find_latest_us(manager: Manager, cluster: ClusterRef, windows: Windows) -> int:
+    """Return the time up to which the cluster's bucket is complete, or the present if it has none."""
+    volume = (manager.get_component(Observer).get_last(cluster.resource_id) or {}).get("volume") or {}
+    if until := volume.get("archive", {}).get("complete_until"):
+        return max(round(datetime.fromisoformat(until).timestamp() * 1e6), windows.restore_from_us + 1000)
+    return windows.now_us
 
 
 async def _report_shortening(manager: Manager, cluster: ClusterRef) -> None:

@@ -1,4 +1,4 @@
-"""Test checkpoint retention: the window is covered, old checkpoints thin out, and the redo limit takes priority."""
+"""Test checkpoint retention: the window is covered and old checkpoints thin out. The redo limit bounds the volume."""
 
 from __future__ import annotations
 
@@ -37,12 +37,6 @@ def test_kept_checkpoints_cover_the_window(minutes: list[float], window: int, ke
 def test_the_order_of_the_list_does_not_matter() -> None:
     points = checkpoints_aged(0, 90, 5, 70, 50)
     assert choose_retained(points, NOW, 60 * MINUTE_US) == choose_retained(points[::-1], NOW, 60 * MINUTE_US)
-
-
-def test_redo_limit_drops_checkpoints_except_the_newest_two() -> None:
-    points = checkpoints_aged(50, 40, 30, 5, 0)
-    assert choose_retained(points, NOW, 60 * MINUTE_US, floor_lsn=9_965) == {9_970, 9_995, 10_000}
-    assert choose_retained(points, NOW, 60 * MINUTE_US, floor_lsn=20_000) == {9_995, 10_000}
 
 
 def test_checkpoints_thin_out_over_a_day() -> None:

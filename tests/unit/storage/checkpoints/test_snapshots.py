@@ -145,8 +145,6 @@ def test_the_window_keeps_checkpoints_and_their_redo(tmp_path: Path, monkeypatch
     publish(root, 46, b"z", retention=Retention(window_s=25))
     assert [c.lsn for c in store.all()] == [46, 40, 30, 20]
     assert store.oldest_lsn() == 20
-    publish(root, 47, b"y", retention=Retention(window_s=25), log_floor=lambda: 31)
-    assert [c.lsn for c in store.all()] == [47, 46, 40]
 
 
 @pytest.mark.parametrize("work", ["publish", "delete"])

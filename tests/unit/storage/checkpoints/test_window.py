@@ -21,12 +21,12 @@ DAY_S = 86_400
 
 @pytest.fixture
 def world(tmp_path, monkeypatch):
-    """Return a cluster's store, with a clock and a redo floor that the test sets."""
+    """Return a cluster's store, with a clock that the test sets."""
     directory, file = DataDir(tmp_path / "data"), tmp_path / "file"
     create_empty(directory, "pw", "")
-    world, cluster_id = SimpleNamespace(now_s=0, floor_lsn=0), directory.load().cluster_id
+    world, cluster_id = SimpleNamespace(now_s=0), directory.load().cluster_id
     monkeypatch.setattr(time, "time_ns", lambda: (1_800_000_000 + world.now_s) * 10**9)
-    store = world.store = CheckpointStore(directory.root / "volume", cluster_id, log_floor=lambda: world.floor_lsn)
+    store = world.store = CheckpointStore(directory.root / "volume", cluster_id)
 
     def publish(*seconds):
         """Take checkpoints at these times, which are also their LSNs."""
@@ -55,25 +55,16 @@ def test_the_redo_before_the_first_checkpoint_stays_for_the_window(world, window
     assert world.list_problems() == []
 
 
-@pytest.mark.parametrize(("floor_lsn", "oldest_lsn"), [(2, 3), (7, 9), (100, 9)])
-def test_the_redo_limit_is_a_health_problem_until_the_window_is_complete_again(world, floor_lsn, oldest_lsn):
-    world.store.retention = Retention(35 * DAY_S)
-    world.publish(3, 6, 9)
-    world.floor_lsn = floor_lsn
-    world.publish(12)
-    world.floor_lsn = 0
+def test_a_shortened_window_is_a_health_problem_until_it_is_complete_again(world):
+    world.store.retention, oldest_lsn = Retention(35 * DAY_S), 9
+    world.publish(9, 12)
+    world.store.record_shortening("redo_limit")  # as earlier releases did
     assert world.store.oldest_lsn() == oldest_lsn
     world.publish(DAY_S)
     assert world.list_problems() == ["the redo limit (redo_limit_bytes) has shortened the restore window"]
     assert world.list_problems(window_s=3600) == []
     world.now_s = 35 * DAY_S + oldest_lsn
     assert world.list_problems() == world.list_problems(window_s=70 * DAY_S) == []
-
-
-def test_the_redo_limit_is_no_problem_if_it_removes_only_what_has_expired(world):
-    world.store.retention, world.floor_lsn = Retention(10), 2
-    world.publish(3, 20, 25)
-    assert (world.store.oldest_lsn(), world.list_problems()) == (3, [])
 
 
 def test_a_full_disk_is_named_as_the_cause(world):

@@ -1,0 +1,168 @@
+"""The commands that name a bucket: `restore --from` and `bucket move`."""
+
+from __future__ import annotations
+
+import argparse
+import importlib
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from aurora_mysql.backup.history import find_in_bucket
+from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, prepare_directory
+from aurora_mysql.backup.progress import Progress
+from aurora_mysql.backup.times import format_instant
+from aurora_mysql.cluster.commands.manager_state import TRANSFER_MODULE
+from aurora_mysql.cluster.commands.subcommands import add_action
+from aurora_mysql.cluster.state.cluster_key import key_for_new_cluster, unlock_cluster
+from aurora_mysql.cluster.state.config import ClusterConfig
+from aurora_mysql.cluster.state.config_checks import check_backup_bucket
+from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.guards import write_guards
+from aurora_mysql.cluster.state.recovery_file import RecoveredState, RecoveryFile, RecoveryUploader
+from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG
+from aurora_mysql.cluster.state.restored_dir import finish_restored_dir
+from aurora_mysql.encryption.keyring import unlock
+from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.errors import ConfigError, StorageError
+from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.storage.checkpoints.relocation import Relocation
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.util.durable_files import write_durably
+
+_OPTIONS = ("endpoint", "region", "allow_http", "credentials_file")
+
+
+def add_bucket_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--endpoint", default="", metavar="URL", help="address of a service other than the vendor's")
+    parser.add_argument("--region", default="", help="the bucket's region")
+    parser.add_argument("--allow-http", action="store_true", help="allow an endpoint without TLS")
+    text = "file with lines such as AWS_ACCESS_KEY_ID=... (default: the environment)"
+    parser.add_argument("--credentials-file", default="", metavar="FILE", help=text)
+
+
+def has_bucket_options(options: argparse.Namespace) -> bool:
+    return any(getattr(options, name) for name in _OPTIONS)
+
+
+def _to_backend(url: str, options: argparse.Namespace) -> ChunkBackend:
+    if "://" not in url:
+        raise ConfigError(f"{url!r} is not the address of a bucket, such as s3://bucket/path")
+    credentials = options.credentials_file and str(Path(options.credentials_file).expanduser().absolute())
+    return ChunkBackend(url.rstrip("/"), options.endpoint, options.region, options.allow_http, credentials)
+
+
+class BucketCommands:
+    """The `bucket` command. `ask` sends a request to the supervisor."""
+
+    def __init__(self, load_config: Callable[[argparse.Namespace], ClusterConfig], ask: Callable[..., Any]) -> None:
+        self._load_config, self._call_supervisor = load_config, ask
+
+    def add_to(self, command: Callable[..., argparse.ArgumentParser]) -> None:
+        parser = command("bucket", None, "Keep the cluster's backups in an object store.")
+        actions = parser.add_subparsers(required=True, metavar="ACTION")
+        text = "Move the running cluster's checkpoints, snapshots and archived redo to a bucket."
+        move = add_action(actions, "move", text, self.move)
+        move.add_argument("url", help="an empty path in a bucket, such as s3://bucket/path")
+        add_bucket_options(move)
+
+    def move(self, options: argparse.Namespace) -> int:
+        config, backend = self._load_config(options), _to_backend(options.url, options)
+        directory = DataDir(config.data_dir)
+        state = directory.load()
+        check_backup_bucket(config, backend)
+        store = CheckpointStore(directory.root / "volume", state.cluster_id, backend=state.medium)
+        root = unlock_cluster(directory, state, key=config.encryption_key)
+        progress = Progress("move", 0, unit="objects")
+        relocation = Relocation(store, backend, progress.add)
+        relocation.check_destination()
+        self._call_supervisor(options, "claim_bucket", backend=backend.to_json())
+        relocation.run()
+        progress.finish()
+        upload_recovery_file(directory, root, backend)
+        print(f"the backups are now in {backend.url}")
+        return 0
+
+
+def upload_recovery_file(directory: DataDir, root: RootKey | None, backend: ChunkBackend) -> None:
+    """Update the keyrings and settings in the cluster's bucket now. Raises AuroraError."""
+    try:
+        RecoveryUploader(directory, root).upload(backend.open_bucket())
+    except OSError as error:
+        raise StorageError(f"the keyrings and settings in {backend.url} are not up to date: {error}") from error
+
+
+def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int | None) -> CreatedCluster:
+    """Create a cluster in `target` from the bucket's state at `until_us`, or from its snapshot. It writes no object.
+
+    Raises:
+        AuroraError: the bucket can't be read, lacks that state, or its key is unavailable.
+    """
+    backend, source_key = _to_backend(options.source, options), options.source_key or ""
+    file = _read_recovery_file(backend)
+    recovered = file.open(source_key)
+    store = CheckpointStore(target / "volume", file.cluster_id, backend=backend)
+    snapshot = store.snapshot(options.snapshot) if until_us is None else None
+    root_id = snapshot.root if snapshot else file.root_key_id or next((one.root for one in store.all()), "")
+    keyring = file.find_keyring(root_id) if root_id else None
+    root = None if keyring is None else unlock([keyring], also=source_key)
+    key = key_for_new_cluster(keyring, root, target, key=options.key or "", source_key=source_key if root else "")
+    store = CheckpointStore(target / "volume", file.cluster_id, backend=backend, root=root)
+    point = find_in_bucket(store, until_us or 0) if snapshot is None else None
+    base = snapshot if point is None else point.base
+    assert base is not None
+    prepare_directory(target)
+    progress = Progress("restore", len(set(base.all_chunks)), unit="chunks")
+    created = create_from_checkpoint(
+        target,
+        store.chunks,
+        base,
+        None if point is None else point.redo_chunks(),
+        lambda: (base.lsn, base.time_us) if point is None else (point.lsn, point.time_us),
+        share=False,
+        progress=progress.add,
+        root=key.root,
+        reencrypt=key.reencrypt,
+    )
+    progress.finish()
+    if options.no_guards:
+        recovered = RecoveredState(recovered.guards.drop_all(), password=recovered.password)
+    directory = DataDir(target)
+    write_guards(directory, key.root, recovered.guards)
+    if recovered.toml:
+        write_durably(target / RESTORED_CONFIG, recovered.toml.encode(), mode=0o600)
+    finish_restored_dir(directory, created.cluster_id, file.name, recovered.password, key)
+    _report_settings(directory, recovered, has_secrets=file.sealed is not None)
+    if point is not None and point.is_latest:
+        print(f"the bucket has no commit after {format_instant(created.time_us)}")
+    return created
+
+
+def _read_recovery_file(backend: ChunkBackend) -> RecoveryFile:
+    bucket = backend.open_bucket()
+    try:
+        if (file := RecoveryFile.try_read(bucket)) is not None:
+            return file
+        owner = bucket.read_owner()
+    except (OSError, ValueError) as error:
+        raise StorageError(f"{backend.url} can't be read: {error}") from error
+    if owner is None:
+        raise ConfigError(f"{backend.url} has no cluster's backups")
+    return RecoveryFile(owner)  # an earlier release has written only checkpoints and snapshots
+
+
+def _report_settings(directory: DataDir, recovered: RecoveredState, *, has_secrets: bool) -> None:
+    """Install the manager's state, and print what the new cluster has and lacks."""
+    kept, omitted = recovered.guards.describe_kept(), list(recovered.guards.omitted)
+    if recovered.toml:
+        kept.append(f"the settings, in {directory.root / RESTORED_CONFIG}")
+    if recovered.manager is not None:
+        omitted += importlib.import_module(TRANSFER_MODULE).restore_state(recovered.manager, directory)
+        kept.append("the manager's state")
+    elif not has_secrets:
+        omitted.append("the manager's state and the file admin-password, which need [chunk_store] key")
+    for text in omitted:
+        print(f"aurora-mysql: warning: not copied: {text}", file=sys.stderr)
+    for text in kept:
+        print(f"kept: {text}")

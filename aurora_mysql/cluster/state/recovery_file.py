@@ -1,0 +1,158 @@
+"""The bucket's `recovery.json`, which has what a restore needs besides the data (docs/formats.md, "The bucket").
+
+Secrets are always encrypted: with the cluster's root key, or in an unencrypted cluster with a key that the operator's
+`[chunk_store] key` wraps. Without either key they stay out of the bucket.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any
+
+from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings
+from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.guards import Guards, parse_guards, read_guards
+from aurora_mysql.cluster.state.manager_dir import ManagerDir
+from aurora_mysql.cluster.state.restored_config import format_settings
+from aurora_mysql.cluster.state.restored_dir import read_initial_password
+from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
+from aurora_mysql.encryption.keyring import Keyring, unlock
+from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.errors import ConfigError, VolumeFormatError
+from aurora_mysql.storage.chunks.blob_store import BlobStore
+
+FORMAT_VERSION = 1
+_KEY = "recovery.json"
+_PURPOSE = "recovery file"
+#: The file is built again when one of these changes.
+_SOURCES = ("run/config.json", "admin-password", "managed/*", "manager/state", "manager/*key", "volume/*/keyrings/*")
+
+
+class RecoveryUploader:
+    """Keeps the file of one cluster current. Use it from one thread at a time."""
+
+    def __init__(self, directory: DataDir, root: RootKey | None) -> None:
+        self._directory, self._root = directory, root
+        self._own_key: tuple[str, RootKey, Keyring] | None = None
+        self._uploaded_versions: list[tuple[Path, int, int]] | None = None
+
+    def upload(self, bucket: BlobStore) -> None:
+        """Replace the file unless its sources are unchanged. Raises AuroraError or OSError."""
+        paths = sorted(path for pattern in _SOURCES for path in self._directory.root.glob(pattern))
+        stats = [(path, path.stat()) for path in paths if path.suffix != ".tmp"]
+        versions = [(path, stat.st_mtime_ns, stat.st_ino) for path, stat in stats]
+        if versions != self._uploaded_versions:
+            bucket.write(_KEY, json.dumps(self._build_document()).encode())
+            self._uploaded_versions = versions
+
+    def _build_document(self) -> dict[str, Any]:
+        directory, root, state = self._directory, self._root, self._directory.load()
+        config, store = _read_config(directory), open_keyrings(directory)
+        keyrings = [keyring for root_id in store.root_ids() for keyring in store.read(root_id)[:1]]
+        settings = {
+            "guards": asdict(read_guards(directory, root, omit_settings=False)),
+            "toml": format_settings(config),
+        }
+        key = root
+        if key is None and (name := config.get("chunk_store_key")):
+            if self._own_key is None or self._own_key[0] != name:
+                self._own_key = (name, *make_key(directory.root, name))
+            key, keyrings = self._own_key[1], [*keyrings, self._own_key[2]]
+        document: dict[str, Any] = {
+            "format_version": FORMAT_VERSION,
+            "cluster_id": state.cluster_id,
+            "name": state.name,
+            "root_key_id": state.root_key_id,
+            "keyrings": [keyring.encode().decode() for keyring in keyrings],
+            "settings": settings if root is None else None,
+            "sealed": None,
+        }
+        if key is not None:
+            password, manager = read_initial_password(directory, root), ManagerDir(directory).read_content(root)
+            text = json.dumps({"settings": settings, "password": password, "manager": manager})
+            ciphertext = encrypt_bytes(key, _PURPOSE, text.encode(), state.cluster_id.encode())
+            document["sealed"] = {"root_id": key.id, "data": base64.b64encode(ciphertext).decode()}
+        return document
+
+
+def _read_config(directory: DataDir) -> dict[str, Any]:
+    path = directory.run / "config.json"
+    try:
+        return dict(json.loads(path.read_text()))
+    except FileNotFoundError:  # the cluster has never run
+        return {}
+    except ValueError as error:
+        raise ConfigError(f"{path} can't be read: {error}") from None
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveredState:
+    """A cluster's settings and secrets. `manager` is what :meth:`ManagerDir.read_content` returned."""
+
+    guards: Guards
+    toml: str = ""
+    password: str = ""
+    manager: dict[str, Any] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryFile:
+    """The content of a bucket's file. `sealed` has the id of a key, and what that key encrypts."""
+
+    cluster_id: str
+    name: str = "aurora"
+    root_key_id: str = ""
+    keyrings: tuple[Keyring, ...] = ()
+    settings: dict[str, Any] | None = None
+    sealed: tuple[str, bytes] | None = None
+
+    @classmethod
+    def try_read(cls, bucket: BlobStore) -> RecoveryFile | None:
+        """Return the file, or None if the bucket has none. Raises AuroraError or OSError."""
+        if (data := bucket.read(_KEY)) is None:
+            return None
+        source = f"{bucket}/{_KEY}"
+        try:
+            document = json.loads(data)
+            if document["format_version"] > FORMAT_VERSION:
+                raise VolumeFormatError(f"{source} was written by a newer version")
+            keyrings = tuple(Keyring.decode(text.encode(), source) for text in document["keyrings"])
+            sealed = document["sealed"] and (
+                document["sealed"]["root_id"],
+                base64.b64decode(document["sealed"]["data"]),
+            )
+            names = (str(document[name]) for name in ("cluster_id", "name", "root_key_id"))
+            return cls(next(names), next(names), next(names), keyrings, document["settings"], sealed)
+        except (ValueError, KeyError, TypeError, AttributeError) as error:
+            raise ConfigError(f"{source} is damaged: {error!r}") from None
+
+    def find_keyring(self, root_id: str) -> Keyring:
+        """Return the keyring of a root key. Raises ConfigError if the bucket lacks it."""
+        for keyring in self.keyrings:
+            if keyring.root_id == root_id:
+                return keyring
+        raise ConfigError(f"the bucket has no keyring for the root key {root_id}: restore from the data directory")
+
+    def open(self, moved_key: str) -> RecoveredState:
+        """Return the settings and secrets. `moved_key` is tried besides the key that the keyring names.
+
+        Raises:
+            KeyUnavailableError: no key unlocks them. ConfigError: they are damaged.
+        """
+        content: dict[str, Any] = {"settings": self.settings}
+        if self.sealed is not None:
+            root_id, ciphertext = self.sealed
+            key = unlock([self.find_keyring(root_id)], also=moved_key)
+            if (text := decrypt_bytes(key, _PURPOSE, ciphertext, self.cluster_id.encode())) is None:
+                raise ConfigError(f"the bucket's {_KEY} is damaged")
+            content = json.loads(text)
+        if (settings := content["settings"]) is None:
+            return RecoveredState(Guards(omitted=["security groups and settings, which this bucket does not record"]))
+        try:
+            guards, toml = parse_guards(settings["guards"]), str(settings["toml"])
+        except (ValueError, KeyError, TypeError) as error:
+            raise ConfigError(f"the bucket's {_KEY} is damaged: {error!r}") from None
+        return RecoveredState(guards, toml, content.get("password", ""), content.get("manager"))

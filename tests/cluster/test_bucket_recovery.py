@@ -1,0 +1,159 @@
+"""A cluster that has lost all its directories is restored from its bucket, on a real S3 server."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+from contextlib import closing
+from datetime import datetime
+
+import pymysql
+import pytest
+
+from aurora_mysql.cluster.state.cluster_key import unlock_cluster
+from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.manager_dir import ManagerDir
+from aurora_mysql.encryption.local_key import create_key_file
+from tests.support.cluster import Cluster, wait_for
+from tests.support.forked_cli import can_fork, run_forked
+from tests.support.marked_load import MarkedLoad, digest
+from tests.support.seaweedfs import WEED, run_seaweedfs
+
+pytestmark = [pytest.mark.cluster, pytest.mark.skipif(WEED is None, reason="not installed: seaweedfs")]
+
+CONFIG = """
+[volume]
+checkpoint_interval_s = 3.0
+segment_bytes = 1048576
+[sessions]
+max_connections = 77
+[manager]
+enabled = true
+[[security_group]]
+sources = ["127.0.0.1/32"]
+"""
+SECRET_ROW = "a row that only the key may read"
+
+
+@pytest.fixture(scope="module")
+def seaweed(tmp_path_factory):
+    with run_seaweedfs(tmp_path_factory.mktemp("seaweedfs") / "server") as server:
+        yield server
+
+
+def run_cli(cluster, *arguments):
+    result = cluster.cli(*arguments)
+    assert result.returncode == 0, result.stderr
+    return result.stdout
+
+
+def run_alone(directory, *arguments):
+    """Run a command that knows no configuration file and no other data directory."""
+    if can_fork(arguments):
+        return run_forked(arguments, env=dict(os.environ), cwd=directory, timeout_s=120)
+    command = [sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments]
+    return subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=120)
+
+
+def wait_for_backup(cluster, time_s):
+    def is_complete():
+        until = ((cluster.status()["volume"] or {}).get("archive") or {}).get("complete_until")
+        return until and datetime.fromisoformat(until).timestamp() >= time_s
+
+    wait_for(is_complete, 60, "the bucket to catch up", every_s=0.3)
+
+
+def read_admin_key(data_dir):
+    manager = ManagerDir(DataDir(data_dir))
+    return manager.read_admin_key(manager.open_key("", may_write=False))
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain and moved", "encrypted"])
+def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
+    path, old_key, key = f"cluster-{is_encrypted}", tmp_path / "old.key", tmp_path / "new.key"
+    url, bucket = seaweed.medium(path).url, seaweed.medium(path).open_bucket()
+    for file in (old_key, key):
+        create_key_file(file)
+    config = f'[chunk_store]\nkey = "local:{key}"\n'
+    if is_encrypted:
+        config = f'{seaweed.format_config(path)}[encryption]\nkey = "local:{old_key}"\n'
+    with closing(Cluster(tmp_path / "source", readers=1, config=CONFIG + config)) as cluster:
+        cluster.start()
+        load = MarkedLoad(cluster.connect, workers=1)
+        load.create()
+        cluster.query(f"CREATE TABLE past.note (v TEXT) SELECT '{SECRET_ROW}' v")
+        cluster.query("CREATE USER someone IDENTIFIED BY 'secret'")
+        load.start()
+        load.run_for(30)
+        early = load.mark()
+        wait_for(lambda: "checkpoint at LSN" in cluster.logs(), 60, "a checkpoint")
+        run_cli(cluster, "snapshot", "create", "kept")
+        if is_encrypted:
+            run_cli(cluster, "key", "rotate", "--key", f"local:{key}")
+        else:
+            missing = cluster.cli("bucket", "move", url, *seaweed.flags[:-1], str(tmp_path / "absent"))
+            assert "credentials file" in missing.stderr
+            run_cli(cluster, "bucket", "move", url, *seaweed.flags)
+            assert not list(cluster.data_dir.glob("volume/*/chunks/*/*"))
+        wait_for_backup(cluster, early.time_s)
+        with seaweed.paused():
+            load.run_for(30)
+            status = cluster.status()
+            assert status["backup"] is None and status["volume"]["archive"]["lag_s"] > 0
+            cluster.kill(next(one["id"] for one in status["instances"] if one["role"] == "writer"))
+            load.run_for(30, timeout_s=25)  # a request to the bucket times out after 30 s
+            late = load.mark()
+        wait_for_backup(cluster, late.time_s)
+        assert f"in {url}" in run_cli(cluster, "status")
+        admin_key, directory = read_admin_key(cluster.data_dir), DataDir(cluster.data_dir)
+        root = unlock_cluster(directory, directory.load())
+        cluster.assert_clean_logs()
+        cluster.kill_everything()
+        load.stop()
+    shutil.rmtree(tmp_path / "source")
+
+    stored = b"".join(bucket.read(name) for name in ("recovery.json", *bucket.list_names("redo")))
+    assert not is_encrypted or SECRET_ROW.encode() not in stored
+    assert admin_key["secret"].encode() not in stored
+    restore = ["restore", "--from", url, *seaweed.flags]
+    key = key.rename(tmp_path / "moved.key")
+    refused = run_alone(tmp_path, *restore, "--to", "now", "--source-key", f"local:{old_key}", "refused")
+    assert refused.returncode == 5 and not (tmp_path / "refused").exists(), refused.stderr
+    assert root is None or (root.to_line().split()[-1] not in stored and b"max_connections" not in stored)
+    for name, state in [
+        ("snapshot", "--snapshot=kept"),
+        ("now", "--to=now"),
+        ("early", f"--to={early.text}"),
+        ("late", f"--to={late.text}"),
+    ]:
+        done = run_alone(tmp_path, *restore, state, "--source-key", f"local:{key}", f"{name}/data")
+        assert done.returncode == 0 and "kept: the manager's state" in done.stdout, done.stderr
+    assert read_admin_key(tmp_path / "late" / "data") == admin_key
+
+    # Without --config, the restored settings apply.
+    start = run_alone(tmp_path / "late", "start", "--detach", "--port=0", "--reader-port=0", "--readers=0")
+    try:
+        assert start.returncode == 0, start.stderr
+        port = json.loads((tmp_path / "late" / "data" / "cluster.json").read_text())["port"]
+        password = run_alone(tmp_path / "late", "key", "admin-password").stdout.strip()
+
+        def connect(**options):
+            return pymysql.connect(
+                **{"host": "127.0.0.1", "port": port, "user": "admin", "password": password, **options}
+            )
+
+        assert digest(connect) == late.digest
+        with connect(user="someone", password="secret") as session, session.cursor() as cursor:
+            cursor.execute("SELECT @@max_connections")
+            assert cursor.fetchall() == ((77,),)
+        with pytest.raises(pymysql.OperationalError):
+            connect(bind_address="127.0.0.2", connect_timeout=5, read_timeout=5)
+    finally:
+        run_alone(tmp_path / "late", "stop")
+
+    before = run_alone(tmp_path, *restore, f"--to={time.time() - 3600}", "--source-key", f"local:{key}", "before")
+    assert "before the earliest time" in before.stderr
