@@ -229,7 +229,8 @@ class SqlServer(ConnectionOwner):
         self.is_draining, self.is_transferring = True, self.relays is not None
         for connection in self._sessions.values():
             connection.leave_core()
-        self.services.engine.native.take_back_all()  # those of other protocols
+        if self.other_sessions:
+            self.services.engine.native.take_back_all()
         await asyncio.sleep(0)  # the statements that waited for locks in the core start again
         await self.remove_unix_listener()
         for host, port in list(self._listeners):

@@ -25,7 +25,7 @@ def make_status(states, *, is_settled=True):
 def plan(instances, status, *, operations=(), **shared):
     cluster = {
         "is_home": False,
-        "attributes": {"Status": "available", "Port": 3306},
+        "attributes": {"Status": "available", "Port": 3306, "Engine": "aurora-mysql"},
         "operations": [{"kind": kind} for kind in operations],
         "last_writer": "one",
         "machines": {"founder": "a", "is_spread": True, "token_until_s": 3600.0, **shared},

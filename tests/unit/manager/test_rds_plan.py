@@ -11,7 +11,7 @@ def plan(instances, members, *, status="available", operations=(), restarts=(), 
     """Plan for `instances` (name: status) and `members` (name: state, the writer first; None if nothing runs)."""
     cluster = {
         "is_home": is_home,
-        "attributes": {"Status": status, "Port": 3306},
+        "attributes": {"Status": status, "Port": 3306, "Engine": "aurora-mysql"},
         "operations": [{"kind": kind} for kind in operations],
         "last_writer": next(iter(members or ()), None),
     }

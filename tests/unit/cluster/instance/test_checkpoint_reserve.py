@@ -28,7 +28,8 @@ class Writer:
         self.file, self.checkpoints, self.binlog = root / "file", [], Mock(pending_transactions=0)
         self.volume = SimpleNamespace(vdl=0, usage=VolumeSize(), has_free_space=True)
         instance = self.instance = Mock(config=ClusterConfig(), engine=AsyncMock(), data_bytes=AsyncMock())
-        instance.directory.root, instance.state.medium.url, instance.locator.node_dir.exists = root, "", False
+        instance.directory.root, instance.locator.node_dir.exists = root, False
+        instance.checkpoints.location.is_bucket = False
         instance.engine.column_store.path, instance.replication.binlog = self.file, self.binlog
         instance.checkpoints.all = lambda: self.checkpoints
         self.reserve = CheckpointReserve(instance, self.volume)

@@ -177,7 +177,7 @@ def test_data_directory_of_a_newer_format_or_another_cluster_is_refused(tmp_path
     assert directory.load(config).cluster_id == state.cluster_id
     with pytest.raises(ConfigError, match="belongs to cluster 'aurora'"):
         directory.load(load_config(None, {"name": "other"}))
-    with pytest.raises(ConfigError, match=r"are in its volume, as chosen at creation; .* s3://bucket/path"):
+    with pytest.raises(ConfigError, match=r"are in its volume; .* s3://bucket/path: move them"):
         directory.load(load_config(None, {"chunk_store_url": "s3://bucket/path"}))
     document = json.loads(directory.state_path.read_text())
     directory.state_path.write_text(json.dumps({**document, "format_version": 9}))
