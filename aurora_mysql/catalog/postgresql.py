@@ -24,12 +24,14 @@ class PostgresqlColumn:
         base_name: the type that a domain is based on, "enum" for an enum, and otherwise `type_name`.
         default: the expression of a default that the endpoint computes.
         has_sequence: the AUTO_INCREMENT counter is a sequence, which the ids that PostgreSQL clients store don't move.
+        needs_value: the type is a domain that rejects NULL or has a default.
     """
 
     type_name: str = ""
     base_name: str = ""
     default: str = ""
     has_sequence: bool = False
+    needs_value: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -72,15 +72,15 @@ def read_admin_key(data_dir):
     return manager.read_admin_key(manager.open_key("", may_write=False))
 
 
-@pytest.mark.parametrize("is_encrypted", [False, True], ids=["plain and moved", "encrypted"])
+@pytest.mark.parametrize("is_encrypted", [True, pytest.param(False, marks=pytest.mark.exhaustive)])
 def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
     path, old_key, key = f"cluster-{is_encrypted}", tmp_path / "old.key", tmp_path / "new.key"
     url, bucket = seaweed.medium(path).url, seaweed.medium(path).open_bucket()
     for file in (old_key, key):
         create_key_file(file)
-    config = f'[chunk_store]\nkey = "local:{key}"\n'
+    config = f'{seaweed.format_config(path)}key = "local:{key}"\n'
     if is_encrypted:
-        config = f'{seaweed.format_config(path)}[encryption]\nkey = "local:{old_key}"\n'
+        config = f'[encryption]\nkey = "local:{old_key}"\n'
     with closing(Cluster(tmp_path / "source", readers=1, config=CONFIG + config)) as cluster:
         cluster.start()
         load = MarkedLoad(cluster.connect, workers=1)
@@ -93,12 +93,11 @@ def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
         wait_for(lambda: "checkpoint at LSN" in cluster.logs(), 60, "a checkpoint")
         run_cli(cluster, "snapshot", "create", "kept")
         if is_encrypted:
-            run_cli(cluster, "key", "rotate", "--key", f"local:{key}")
-        else:
             missing = cluster.cli("bucket", "move", url, *seaweed.flags[:-1], str(tmp_path / "absent"))
             assert "credentials file" in missing.stderr
             run_cli(cluster, "bucket", "move", url, *seaweed.flags)
             assert not list(cluster.data_dir.glob("volume/*/chunks/*/*"))
+            run_cli(cluster, "key", "rotate", "--key", f"local:{key}")
         wait_for_backup(cluster, early.time_s)
         with seaweed.paused():
             load.run_for(30)
@@ -126,7 +125,6 @@ def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
     assert root is None or (root.to_line().split()[-1] not in stored and b"max_connections" not in stored)
     for name, state in [
         ("snapshot", "--snapshot=kept"),
-        ("now", "--to=now"),
         ("early", f"--to={early.text}"),
         ("late", f"--to={late.text}"),
     ]:

@@ -242,7 +242,7 @@ def test_a_key_limits_each_value(pg):
 
 
 def test_mysql_reads_all_types_and_writes_only_valid_values(pg, mysql):
-    pg.execute("CREATE SCHEMA s; CREATE TYPE e AS ENUM ('a'); CREATE DOMAIN d AS int CHECK (VALUE > 0)")
+    pg.execute("CREATE SCHEMA s; CREATE TYPE e AS ENUM ('a'); CREATE DOMAIN d AS int CHECK (coalesce(VALUE, 0) > 0)")
     pg.execute("CREATE TABLE s.t (n int, u uuid DEFAULT gen_random_uuid(), e e, j json, a int[], z timestamptz)")
     cursor = mysql.cursor()
     cursor.execute("INSERT INTO `s.t` (n, e, j, z) VALUES (1, 'a', '[ 1]', '2100-01-01')")
@@ -261,6 +261,8 @@ def test_mysql_reads_all_types_and_writes_only_valid_values(pg, mysql):
         with pytest.raises(pymysql.Error, match="1235"):
             cursor.execute(sql)
     assert cursor.execute("UPDATE w SET n = 2") == 1
+    pg.execute("ALTER TABLE w ADD empty int")
+    assert run_statement(pg, "ALTER TABLE w ALTER empty TYPE d") == "0A000"
     row = pg.execute("UPDATE s.t SET a = '{1}' RETURNING u, e::text, j::text, z::text").fetchone()
     assert (row[0].version, *row[1:]) == (4, "a", "[ 1]", "2100-01-01 00:00:00+00")
     cursor.execute("ALTER TABLE `s.t` RENAME COLUMN a TO b, MODIFY e varchar(9)")

@@ -372,7 +372,8 @@ def _declare(column: Column, described: PgColumn, default: str) -> Column:
     """Return `column` with the type and the computed `default` that its MySQL definition doesn't show."""
     is_shown = described.type_name == map_type(column.type)
     names = ("", "") if is_shown else (described.type_name, described.base_name)
-    declared = PostgresqlColumn(*names, default, column.postgresql is not None and column.postgresql.has_sequence)
+    has_sequence = column.postgresql is not None and column.postgresql.has_sequence
+    declared = PostgresqlColumn(*names, default, has_sequence, described.needs_value)
     return replace(column, postgresql=None if declared == PostgresqlColumn() else declared)
 
 

@@ -94,7 +94,7 @@ def find_inexact_values(
     source, target = strip_modifiers(old_name), strip_modifiers(new_name)
     is_text, was_text = target in _STRINGS, source in _STRINGS
     if new_name not in (described.type_name, "enum"):
-        return f"{value} IS NOT NULL"  # only the mirror can check a domain
+        return "true" if described.needs_value else f"{value} IS NOT NULL"  # only the mirror can check a domain
     if (old.type.charset and not was_text) or (new.charset and not is_text):
         if new_name == "enum" and (was_text or old_name == "enum"):
             return f"{value} NOT IN ({', '.join(map(quote_literal, labels))})" if labels else f"{value} IS NOT NULL"

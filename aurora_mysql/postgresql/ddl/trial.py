@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -30,13 +31,18 @@ _CLIENT_SETTINGS = (
 _LIST_SEQUENCE_OWNERS = """
     SELECT objid, refobjid FROM pg_catalog.pg_depend JOIN pg_catalog.pg_sequence ON seqrelid = objid
     WHERE classid = refclassid AND classid = 'pg_catalog.pg_class'::pg_catalog.regclass"""
+_NEEDS_VALUE = """
+    SELECT typdefaultbin IS NOT NULL OR EXISTS (SELECT FROM mirror_try($1)) FROM pg_type WHERE oid = $2::regtype"""
 #: The account's other sessions may be waiting for the trial to end.
 _LIMITS = {"statement_timeout": "30s"}
 
 
 @dataclass
 class PgColumn:
-    """A column. `value` is the text of its constant default or of its sequence's position, after the statement."""
+    """A column. `value` is the text of its constant default or of its sequence's position, after the statement.
+
+    `needs_value` is that of `PostgresqlColumn`, after the statement.
+    """
 
     number: int
     name: str
@@ -53,6 +59,7 @@ class PgColumn:
     start: int | None
     comment: str
     value: str | None = field(default=None, compare=False)
+    needs_value: bool = field(default=False, compare=False)
 
 
 @dataclass
@@ -223,6 +230,11 @@ def _check_supported(description: dict[str, Any]) -> dict[str, Any]:
 
 async def _compute_values(connection: MirrorConnection, table: PgTable) -> None:
     for column in table.columns:
+        if column.base_name not in (column.type_name, "enum"):
+            cast = json.dumps([f"SELECT NULL::{column.type_name}"])
+            column.needs_value = (await connection.query(_NEEDS_VALUE, [cast, column.type_name])).decode_rows()[0][
+                0
+            ] == "t"
         if column.identity:
             sequence = f"{quote_name(table.schema)}.{quote_name(str(column.sequence_name))}"
             column.value = await _select(connection, f"last_value FROM {sequence}")

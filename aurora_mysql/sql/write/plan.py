@@ -16,7 +16,7 @@ from aurora_mysql.sql.lower_rows.assembler import Data
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.row_expressions.row_expression import PYTHON_ONLY, RowExpression
 from aurora_mysql.sql.write.description import TableDescription
-from aurora_mysql.sql.write.postgresql_columns import is_domain, refuse_unchecked
+from aurora_mysql.sql.write.postgresql_columns import refuse_unchecked
 from aurora_mysql.sql.write.table_writer import TableWriter
 
 #: Computes a value from the input row and the table's row so far.
@@ -71,8 +71,8 @@ class WritePlan:
     def __post_init__(self) -> None:
         if self.writer.checks_postgresql_types:
             refuse_unchecked([*self.targets, *(self.writer.columns[one.position] for one in self.assignments or ())])
-            if self.inserts:  # a domain also has rules for a value that is left out
-                refuse_unchecked(filter(is_domain, self.writer.columns))
+            if self.inserts:
+                refuse_unchecked(one for one in self.writer.columns if one.postgresql and one.postgresql.needs_value)
 
     @cached_property
     def positions(self) -> list[int]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import json
 import random
 import shutil
 import tomllib
@@ -13,16 +14,22 @@ from aurora_mysql.backup import archiver as archiver_module
 from aurora_mysql.backup.archived_redo import find_last_commit, read_archive
 from aurora_mysql.backup.archiver import Archiver
 from aurora_mysql.backup.history import BackupHistory, find_in_bucket
+from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_file import load_config
+from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.recovery_file import RecoveryFile, RecoveryUploader
 from aurora_mysql.cluster.state.restored_config import format_settings
+from aurora_mysql.encryption.local_key import create_key_file
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, StorageError
+from aurora_mysql.manager.services.rds.reconciler.directory import create_empty
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.redo_archive import RedoRange
 from aurora_mysql.storage.checkpoints.relocation import Relocation
 from aurora_mysql.storage.checkpoints.retention import Retention
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
+from tests.support.exhaustive import mark_seeds
 from tests.support.redo_cluster import CLUSTER_ID
 from tests.unit.backup.test_new_cluster import instant_us, read_ids, restore_to, with_writer
 
@@ -141,7 +148,7 @@ def test_zones_without_space_shorten_the_window_or_keep_the_redo(tmp_path, monke
     with_writer(tmp_path, work)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", mark_seeds(range(4), default=[2]))
 def test_failures_failovers_and_a_move_leave_no_gap(tmp_path, bucket, seed):
     async def work(writer):
         world, chance, stale = World(writer), random.Random(seed), None
@@ -236,3 +243,17 @@ def test_restored_settings_equal_the_source_without_its_secrets(tmp_path, groups
     assert "hidden" not in text and "chunk_store" not in tomllib.loads(text)
     for name in ("admin_user", "require_secure_transport", "backup_retention_s", "instances", "security_rules"):
         assert getattr(load_config(path), name) == getattr(source, name)
+
+
+@pytest.mark.parametrize("has_key", [False, True])
+def test_an_unencrypted_cluster_uploads_its_secrets_only_with_a_key(tmp_path, bucket, has_key):
+    directory, key = DataDir(tmp_path / "data"), tmp_path / "key"
+    create_empty(directory, "the-password", "")
+    create_key_file(key)
+    directory.prepare_run()
+    config = ClusterConfig(chunk_store_key=f"local:{key}" * has_key, port=7, said=frozenset({"port"}))
+    (directory.run / "config.json").write_text(json.dumps(config.to_json()))
+    RecoveryUploader(directory, None).upload(bucket)
+    assert b"the-password" not in bucket.read("recovery.json")
+    recovered = RecoveryFile.try_read(bucket).open(f"local:{key.rename(tmp_path / 'moved')}")
+    assert (recovered.password, recovered.toml) == ("the-password" * has_key, "[endpoints]\nport = 7\n")
