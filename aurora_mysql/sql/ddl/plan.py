@@ -16,6 +16,7 @@ from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower_duckdb.parameters import statement_time
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 
 SYSTEM_SCHEMAS = {"information_schema", "mysql", "performance_schema", "sys"}
@@ -99,7 +100,7 @@ class DdlRun:
         if ctx.draft is None:
             await self.engine.commit_schema(ctx, delta, statements, lock=lock, changes=changes)
         else:
-            await ctx.draft.add(delta, statements, lock, changes, text=ctx.ddl_text, time=ctx.statement_time)
+            await ctx.draft.add(delta, statements, lock, changes, text=ctx.ddl_text, time=statement_time(ctx))
 
 
 Action = Callable[[DdlRun], Awaitable[Result]]

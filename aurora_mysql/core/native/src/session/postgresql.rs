@@ -88,7 +88,7 @@ pub fn describe_request(command: &[u8]) -> Source {
         Some(Request { subject: Subject::Query(sql), .. }) => Source::Text(sql.to_vec()),
         request => {
             let Binding { values, formats, .. } = request.and_then(|request| request.binding).unwrap_or_default();
-            let convert = |(at, value): (usize, _)| match Option::<&[u8]>::from(value) {
+            let convert = |(at, value): (usize, Option<_>)| match value {
                 Some(data) if formats.is_binary(at) || str::from_utf8(data).is_err() => Value::Bytes(data),
                 text => text.map_or(Value::Null, Value::Text),
             };
