@@ -129,7 +129,6 @@ def test_disconnect_leaves_nothing(endpoint, database, pg):
     assert count_drafts(endpoint) == 0
 
 
-@pytest.mark.system
 def test_failover_keeps_committed_changes_and_drops_the_others(programs, tmp_path):
     with run_endpoint(tmp_path, readers=1) as endpoint:
         database, cluster = endpoint.create_database(), endpoint.cluster
@@ -155,7 +154,6 @@ def test_failover_keeps_committed_changes_and_drops_the_others(programs, tmp_pat
         cluster.assert_clean_logs()
 
 
-@pytest.mark.system
 def test_backtrack_into_a_transaction_finds_the_state_before_it(programs, tmp_path):
     with run_endpoint(tmp_path) as endpoint:
         database, cluster = endpoint.create_database(), endpoint.cluster

@@ -61,7 +61,6 @@ def test_other_sessions_see_nothing(endpoint, database, pg, mysql):
     wait_for(lambda: count_drafts(endpoint) == 0, 30, "the temporary tables to be dropped")
 
 
-@pytest.mark.system
 def test_the_binary_log_and_the_next_writer_have_no_temporary_tables(programs, tmp_path):
     with run_endpoint(tmp_path, readers=1) as endpoint:
         database, cluster = endpoint.create_database(), endpoint.cluster
