@@ -9,7 +9,7 @@ from tests.support.cluster import wait_for
 from tests.support.manager import MASTER_PASSWORD, MASTER_USER
 from tests.support.skips import require_postgresql
 
-pytestmark = pytest.mark.system
+pytestmark = pytest.mark.cluster
 ENGINE = "aurora-postgresql"
 
 
