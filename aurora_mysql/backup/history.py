@@ -154,8 +154,8 @@ class BackupHistory:
             yield RestorePoint(self.store, partial(self.read_redo, self._reader.read), base, vdl, until_us)
 
 
-def find_in_bucket(store: CheckpointStore, until_us: int) -> RestorePoint:
-    """Return the state at `until_us` from checkpoints and archived redo alone. Nothing is pinned.
+def find_in_bucket(store: CheckpointStore, until_us: int | None) -> RestorePoint:
+    """Return the state at `until_us` (None for the last) from checkpoints and archived redo alone. Nothing is pinned.
 
     Raises:
         StorageError: if that time is no longer retained, or the bucket can't be read.

@@ -279,7 +279,9 @@ class BackupCommands:
         target = _resolve_target(options)
         now_us = time.time_ns() // 1000
         if options.source is not None:
-            began_s, time_us = time.monotonic(), None if options.to is None else _parse_target_time(options.to, now_us)
+            # Commits have the lost writer's times. If this machine's clock is behind, "now" must still include them.
+            is_latest = options.to is None or options.to.strip().lower() == "now"
+            began_s, time_us = time.monotonic(), None if is_latest else _parse_target_time(options.to, now_us)
             created = restore_from_bucket(options, target, time_us)
             _print_new_cluster(created, target, time.monotonic() - began_s, share_requested=False)
             return 0

@@ -94,7 +94,9 @@ def upload_recovery_file(directory: DataDir, root: RootKey | None, backend: Chun
 
 
 def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int | None) -> CreatedCluster:
-    """Create a cluster in `target` from the bucket's state at `until_us`, or from its snapshot. It writes no object.
+    """Create a cluster in `target` from the bucket, which is only read.
+
+    The cluster gets the snapshot that `options` names, or else the state at `until_us` (None for the last commit).
 
     Raises:
         AuroraError: the bucket can't be read, lacks that state, or its key is unavailable.
@@ -103,13 +105,13 @@ def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int
     file = _read_recovery_file(backend)
     recovered = file.open(source_key)
     store = CheckpointStore(target / "volume", file.cluster_id, backend=backend)
-    snapshot = store.snapshot(options.snapshot) if until_us is None else None
+    snapshot = None if options.snapshot is None else store.snapshot(options.snapshot)
     root_id = snapshot.root if snapshot else file.root_key_id or next((one.root for one in store.all()), "")
     keyring = file.find_keyring(root_id) if root_id else None
     root = None if keyring is None else unlock([keyring], also=source_key)
     key = key_for_new_cluster(keyring, root, target, key=options.key or "", source_key=source_key if root else "")
     store = CheckpointStore(target / "volume", file.cluster_id, backend=backend, root=root)
-    point = find_in_bucket(store, until_us or 0) if snapshot is None else None
+    point = find_in_bucket(store, until_us) if snapshot is None else None
     base = snapshot if point is None else point.base
     assert base is not None
     prepare_directory(target)
@@ -133,7 +135,12 @@ def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int
     if recovered.toml:
         write_durably(target / RESTORED_CONFIG, recovered.toml.encode(), mode=0o600)
     finish_restored_dir(directory, created.cluster_id, file.name, recovered.password, key)
-    _report_settings(directory, recovered, has_secrets=file.sealed is not None)
+    omitted = list(recovered.guards.omitted)
+    if recovered.manager is not None:  # its key is sealed with the new cluster's, so cluster.json comes first
+        omitted += importlib.import_module(TRANSFER_MODULE).restore_state(recovered.manager, directory)
+    elif file.sealed is None:
+        omitted.append("the manager's state and the file admin-password, which need [chunk_store] key")
+    _print_settings(directory, recovered, omitted)
     if point is not None and point.is_latest:
         print(f"the bucket has no commit after {format_instant(created.time_us)}")
     return created
@@ -152,16 +159,13 @@ def _read_recovery_file(backend: ChunkBackend) -> RecoveryFile:
     return RecoveryFile(owner)  # an earlier release has written only checkpoints and snapshots
 
 
-def _report_settings(directory: DataDir, recovered: RecoveredState, *, has_secrets: bool) -> None:
-    """Install the manager's state, and print what the new cluster has and lacks."""
-    kept, omitted = recovered.guards.describe_kept(), list(recovered.guards.omitted)
+def _print_settings(directory: DataDir, recovered: RecoveredState, omitted: list[str]) -> None:
+    """Print what the new cluster has and lacks."""
+    kept = recovered.guards.describe_kept()
     if recovered.toml:
         kept.append(f"the settings, in {directory.root / RESTORED_CONFIG}")
     if recovered.manager is not None:
-        omitted += importlib.import_module(TRANSFER_MODULE).restore_state(recovered.manager, directory)
         kept.append("the manager's state")
-    elif not has_secrets:
-        omitted.append("the manager's state and the file admin-password, which need [chunk_store] key")
     for text in omitted:
         print(f"aurora-mysql: warning: not copied: {text}", file=sys.stderr)
     for text in kept:

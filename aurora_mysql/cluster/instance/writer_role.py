@@ -1,4 +1,4 @@
-"""What an instance has only as the writer: the open volume, the redo stream, the archiver and the scrubber."""
+"""Run the parts that only the writer has: the open volume, the redo stream, the archiver and the scrubber."""
 
 from __future__ import annotations
 

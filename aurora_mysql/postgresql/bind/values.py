@@ -30,7 +30,7 @@ _CLOCK_TYPES = {0: types.DATE, 3: types.TIMESTAMPTZ, 4: types.TIMESTAMPTZ, 7: ty
 
 
 def cast(value: Bound, target: ValueType, *opcodes: Opcode) -> Bound:
-    """Return a value of another type, which the opcodes compute in turn."""
+    """Convert a value to another type by applying the opcodes in order."""
     expr = value.expr
     for opcode in opcodes:
         expr = tree.Cast(target.sql_type, (expr,), opcode=opcode)

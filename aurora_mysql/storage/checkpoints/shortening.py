@@ -14,8 +14,8 @@ from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for
 
 log = logging.getLogger(__name__)
 
-#: The causes. They are stored, and appear in the status. Only earlier releases record the redo limit.
-REDO_LIMIT, FULL_DISK = "redo_limit", "full_disk"
+#: The cause, which is stored and appears in the status. Earlier releases also stored "redo_limit".
+FULL_DISK = "full_disk"
 #: Without the suffix .json, no release takes the object for a manifest.
 SHORTENING_KEY = f"{CHECKPOINTS}/window-shortened"
 

@@ -177,6 +177,7 @@ def test_failures_failovers_and_a_move_leave_no_gap(tmp_path, bucket, seed):
         alone = CheckpointStore(tmp_path / "nowhere", CLUSTER_ID, backend=BUCKET)
         for until_us, lsn in world.marks:
             world.check(find_in_bucket(alone, until_us), lsn)
+        world.check(find_in_bucket(alone, None), world.marks[-1][1])
 
     with_writer(tmp_path, work)
 
