@@ -98,6 +98,9 @@ def format_window(from_us: int, now_us: int) -> str:
 async def _add_windows(manager: Manager, cluster: ClusterRef, description: Params) -> None:
     if cluster.attributes["Status"] not in READABLE_STATUSES:
         return
+    # An unreachable bucket hides the windows, which is when this time matters most.
+    if (archived_us := _find_archived_us(manager, cluster)) is not None:
+        description["LatestRestorableTime"] = archived_us // 1000 / 1e3
     try:
         async with asyncio.timeout(_VIEW_TIMEOUT_S):
             windows = await fetch_windows(manager, cluster, _CACHE_S)
@@ -105,18 +108,18 @@ async def _add_windows(manager: Manager, cluster: ClusterRef, description: Param
         log.debug("cluster %s is described without its backup windows: %r", cluster.identifier, error)
         return
     # Many clients keep only milliseconds, and must be able to send these times back.
-    description["LatestRestorableTime"] = _find_latest_us(manager, cluster, windows) // 1000 / 1e3
+    latest_us = windows.now_us if archived_us is None else max(archived_us, windows.restore_from_us + 1000)
+    description["LatestRestorableTime"] = latest_us // 1000 / 1e3
     description["EarliestRestorableTime"] = -(-windows.restore_from_us // 1000) / 1e3
     if windows.backtrack_from_us is not None:
         description["EarliestBacktrackTime"] = -(-windows.backtrack_from_us // 1000) / 1e3
 
 
-def _find_latest_us(manager: Manager, cluster: ClusterRef, windows: Windows) -> int:
-    """Return the time up to which the cluster's bucket is complete, or the present if it has none."""
+def _find_archived_us(manager: Manager, cluster: ClusterRef) -> int | None:
+    """Return the time up to which the cluster's bucket is complete, or None if it has none or that is not known."""
     volume = (manager.get_component(Observer).get_last(cluster.resource_id) or {}).get("volume") or {}
-    if until := volume.get("archive", {}).get("complete_until"):
-        return max(round(datetime.fromisoformat(until).timestamp() * 1e6), windows.restore_from_us + 1000)
-    return windows.now_us
+    until = volume.get("archive", {}).get("complete_until")
+    return None if until is None else round(datetime.fromisoformat(until).timestamp() * 1e6)
 
 
 async def _report_shortening(manager: Manager, cluster: ClusterRef) -> None:
