@@ -83,8 +83,11 @@ class InstanceHandle:
 
     @property
     def is_unknown(self) -> bool:
-        """True if the process was adopted and has not reported its role yet, so it may be the writer."""
-        return self.process is not None and self._adopted and not self.heartbeat
+        """True if the process was adopted and has not answered `hello` with its role yet, so it may be the writer.
+
+        Its first heartbeat can arrive before that answer.
+        """
+        return self.process is not None and self._adopted and self.control is None
 
     @property
     def link_target(self) -> Target | None:

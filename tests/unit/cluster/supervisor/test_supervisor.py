@@ -66,3 +66,23 @@ def test_routers_learn_of_each_change_of_routes(tmp_path: Path) -> None:
         assert await asyncio.wait_for(answer, 1) == Routes().to_json()
 
     asyncio.run(main())
+
+
+def test_adopted_writer_is_not_replaced_if_its_heartbeat_precedes_its_answer(tmp_path: Path) -> None:
+    async def main() -> None:
+        supervisor = Supervisor(ClusterConfig(), DataDir(tmp_path), ClusterState("id", "name", last_writer="writer"))
+        for name in ("writer", "reader"):
+            member = supervisor.members[name] = InstanceHandle(
+                InstanceSpec(name), supervisor.directory, detector=Mock, forks=Mock()
+            )
+            member.process, member._adopted = Mock(pid=1), True
+            member.record_heartbeat({"pid": 1, "state": "available", "role": name})
+        supervisor.members["reader"].control = AsyncMock()
+        supervisor._had_writer, supervisor.promote = True, AsyncMock()
+        await supervisor._elect(0.0)
+        supervisor.promote.assert_not_called()
+        supervisor.members["writer"].process = None
+        await supervisor._elect(0.0)
+        supervisor.promote.assert_called_once()
+
+    asyncio.run(main())
