@@ -15,7 +15,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from aurora_mysql.errors import ConfigError
-from aurora_mysql.storage.chunks.blob_store import BlobStore
+from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX, BlobStore
 
 #: Concurrent requests. They wait for the network and use little CPU.
 CONCURRENCY = 8
@@ -127,14 +127,18 @@ class ObjectStore:
 
     def create(self, name: str, data: bytes) -> bool:
         """Store the object durably, or return False if it exists. Of callers with distinct `data`, one succeeds."""
-        try:
-            self._obstore.put(self._store, self._key(name), data, mode="create")
-        except self._errors.AlreadyExistsError:
-            # The object may be ours: the first attempt can have succeeded although it reported a failure.
-            return self.read(name) == data
-        except self._errors.BaseError as error:
-            raise self._to_os_error("creating", name, error) from error
-        return True
+        for _ in range(RETRIES):
+            try:
+                self._obstore.put(self._store, self._key(name), data, mode="create")
+                return True
+            except self._errors.AlreadyExistsError:
+                # The object may be ours: the first attempt can have succeeded although it reported a failure.
+                # Or there is none: S3 refuses a write that overlaps with another (409), which may fail too.
+                if (existing := self.read(name)) is not None:
+                    return existing == data
+            except self._errors.BaseError as error:
+                raise self._to_os_error("creating", name, error) from error
+        raise OSError(errno.EIO, f"creating {self._url}/{name}: it keeps conflicting with other requests")
 
     def remove(self, name: str) -> None:
         try:
@@ -145,10 +149,15 @@ class ObjectStore:
             raise self._to_os_error("removing", name, error) from error
 
     def list_names(self, prefix: str, after: str = "") -> Iterator[str]:
-        skip = len(self._path) + 1 if self._path else 0
+        skip, previous = len(self._path) + 1 if self._path else 0, after
         try:
             for batch in self._obstore.list(self._store, self._key(prefix), offset=self._key(after) if after else None):
-                yield from (entry["path"][skip:] for entry in batch)
+                for name in (entry["path"][skip:] for entry in batch):
+                    # The archive's readers depend on the order, which S3's directory buckets don't keep.
+                    if prefix == ARCHIVE_PREFIX and name <= previous:
+                        raise OSError(errno.ENOTSUP, f"{self._url} doesn't list objects in order")
+                    previous = name
+                    yield name
         except self._errors.BaseError as error:
             raise self._to_os_error("listing", prefix, error) from error
 
