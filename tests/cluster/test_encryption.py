@@ -20,7 +20,7 @@ pytestmark = pytest.mark.cluster
 
 CONFIG = """
 [volume]
-checkpoint_interval_s = 2.0
+checkpoint_interval_s = 4.0
 segment_bytes = 1048576
 [engine]
 memory_limit_bytes = 67108864

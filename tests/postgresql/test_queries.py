@@ -103,7 +103,7 @@ def check_round(endpoint, reference, seed, *, is_warm=False):
     assert sum(verdict in AGREEMENTS for verdict, _ in results) >= 0.9 * len(results)
 
 
-@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0, 1)))
+@pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0,)))
 def test_random_statements(endpoint, reference, seed):
     check_round(endpoint, reference, seed, is_warm=True)
 

@@ -63,8 +63,18 @@ def count_drafts(endpoint):
     return int(count)
 
 
-@pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
-@pytest.mark.parametrize("name", CHANGES)
+#: These changes are committed by default, and the others are rolled back.
+COMMITTED = ("columns", "rows first", "new tables", "savepoints", "large", "upsert")
+
+
+@pytest.mark.parametrize(
+    ("name", "end"),
+    [
+        pytest.param(name, end, marks=() if (name in COMMITTED) == (end == "COMMIT") else pytest.mark.exhaustive)
+        for name in CHANGES
+        for end in ("COMMIT", "ROLLBACK")
+    ],
+)
 def test_transaction_matches_postgresql(endpoint, pg, oracle, name, end):
     setup = SETUP if name == "large" else SETUP.replace("30000", "9")
     assert_same_results(pg, oracle, f"{setup} BEGIN; {CHANGES[name]}; {end}; {AFTERWARDS}")
