@@ -32,8 +32,16 @@ class QuorumLostError(StorageError):
     """Fewer copies than the quorum answered; the caller may retry when copies return."""
 
 
+class ChunkUnavailableError(StorageError):
+    """The stores that may have a chunk don't answer. Unlike the loss of a chunk, this may be temporary."""
+
+
 class CheckpointBlockedError(StorageError):
     """The DuckDB file can't be checkpointed yet, because an older transaction is open or the disk is full."""
+
+
+class DamagedFileError(StorageError):
+    """A DuckDB file, or a checkpoint of one, has failed its verification."""
 
 
 class FencedError(StorageError):
@@ -88,6 +96,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     1008: ("HY000", "Can't drop database '%s'; database doesn't exist"),
     1016: ("HY000", "Can't open file: '%s' (errno: %s)"),
     1022: ("23000", "Can't write; duplicate key in table '%s'"),
+    1030: ("HY000", "Got error %d - '%s' from storage engine"),
     1032: ("HY000", "Can't find record in '%s'"),
     1036: ("HY000", "Table '%s' is read only"),
     1040: ("08004", "Too many connections"),

@@ -7,7 +7,9 @@ import itertools
 import json
 import logging
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
 
 import duckdb
@@ -18,25 +20,35 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME as ROW_STORE_NAME
 from aurora_mysql.errors import AuroraError, StorageError, UnappliableError
-from aurora_mysql.redo.codec import archived_commits
+from aurora_mysql.redo.codec import CommitAssembler, archived_commits
 from aurora_mysql.redo.record import Commit
+from aurora_mysql.storage.cache.block_file import INCOMPLETE_MARKER, BlockFile, is_reusable
+from aurora_mysql.storage.cache.fetcher import ChunkFetcher
+from aurora_mysql.storage.cache.worker import CacheWorker, hydrate
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
-from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
+from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util import path_checks
+from replicas.checkpointer import IN_PROGRESS_MARKER
 from replicas.unusable import UNUSABLE
 
 log = logging.getLogger(__name__)
 
 FILE_NAME = "materialisation.duckdb"
-#: A marker file that forbids reusing the DuckDB file, because its hydration is incomplete.
-_HYDRATING = "hydrating"
-_OWN_FILE, _HYDRATED_CHECKPOINT, _CHECKPOINT, _EMPTY_FILE = (
-    "own file",
-    "hydrated checkpoint",
-    "checkpoint",
-    "empty file",
-)
 _BATCH_COMMITS = 500
+
+
+@dataclass(frozen=True, slots=True)
+class _Source:
+    """The instance's own file, a checkpoint, or else an empty file. Unless `is_lazy`, all chunks are read first."""
+
+    is_own: bool = False
+    checkpoint: Checkpoint | None = None
+    is_lazy: bool = False
+
+    def __str__(self) -> str:
+        if self.checkpoint is not None:
+            return f"checkpoint at LSN {self.checkpoint.lsn}"
+        return "own file" if self.is_own else "empty file"
 
 
 async def open_engine(
@@ -49,60 +61,53 @@ async def open_engine(
     first_lsn: int,
     hydrate_above_bytes: int,
     redo: RedoSource | None = None,
+    read_archive: Callable[[int], Iterable[Record]] = lambda _: (),
 ) -> Engine:
     """Return an engine that can continue with the log, which begins at `first_lsn`.
 
     A DuckDB file that can't be opened or is older than the log is discarded. A checkpoint larger than
-    `hydrate_above_bytes` is used immediately, while its chunks are fetched in the background (hydration). If that
-    fails, or the file was marked unusable, the checkpoint is restored and verified in full first.
+    `hydrate_above_bytes` is used immediately, and its chunks are fetched later. If that fails, or the file was marked
+    unusable, all chunks are verified first, and a checkpoint that has lost one gives way to an older one.
+    `read_archive` yields the records from an LSN on, for a checkpoint that is older than the log.
 
     Raises:
-        StorageError: if no file or checkpoint reaches the start of the log.
+        StorageError: if no file or checkpoint reaches the start of the log, or the disk fails.
     """
-    file = directory / FILE_NAME
     failed_before = _read_failed_lsns(directory)
-    for origin in _origins(directory):
-        if origin != _OWN_FILE:
-            await asyncio.to_thread(_discard, directory)
-        restored: Checkpoint | None = None
-        hydrating: HydratingFile | None = None
-        if origin == _CHECKPOINT:
-            restored = await asyncio.to_thread(checkpoints.restore, file)
-            if restored is None:
-                continue
-            log.info("restored the checkpoint at LSN %d", restored.lsn)
-        elif origin == _HYDRATED_CHECKPOINT:
-            begun = await asyncio.to_thread(_hydrate, directory, checkpoints, hydrate_above_bytes)
-            if begun is None:
-                continue
-            restored, hydrating = begun
-            log.info("hydrating the checkpoint at LSN %d, %d bytes", restored.lsn, restored.size_bytes)
+    sources = _list_sources(directory, checkpoints, hydrate_above_bytes)
+    while (source := await asyncio.to_thread(next, sources, None)) is not None:
+        file: BlockFile | None = None
         engine: Engine | None = None
         try:
+            file = await asyncio.to_thread(_open_file, directory, source, checkpoints, options)
             engine = await Engine.open(
                 directory,
                 instance_id=instance_id,
                 options=options,
                 bootstrap=bootstrap,
-                hydrating=hydrating,
+                file=file,
                 failed_before=failed_before,
                 redo=redo,
             )
-            if restored is not None:
-                await _replay_checkpoint_redo(engine, checkpoints, restored)
+            if source.checkpoint is not None and source.checkpoint.redo:
+                await _ingest(engine, archived_commits(checkpoints.read_redo(source.checkpoint)))
+            if not source.is_own and engine.visible_lsn < first_lsn - 1:
+                await _ingest(engine, _read_until(read_archive(engine.visible_lsn + 1), first_lsn - 1))
+            if engine.visible_lsn >= first_lsn - 1:
+                return engine
+            log.warning("the %s ends at LSN %d, the log begins at %d", source, engine.visible_lsn, first_lsn)
         except (duckdb.Error, AuroraError) as error:
-            log.warning("the %s can't be used: %s", origin, error)
-            if engine is not None:
-                if isinstance(engine.failure, UnappliableError):
-                    failed_before = engine.failure.lsns
-                await engine.close()
-            elif hydrating is not None:
-                hydrating.close()
-            continue
-        if engine.visible_lsn >= first_lsn - 1:
-            return engine
-        log.warning("the %s ends at LSN %d, the log begins at %d", origin, engine.visible_lsn, first_lsn)
-        await engine.close()
+            log.warning("the %s can't be used: %s", source, error)
+            if engine is not None and isinstance(engine.failure, UnappliableError):
+                failed_before = engine.failure.lsns
+        except OSError as error:
+            if not source.is_own:
+                raise StorageError(f"the {source} can't be written to {directory}: {error}") from error
+            log.warning("the %s can't be used: %s", source, error)
+        if engine is not None:
+            await engine.close()
+        elif file is not None:
+            file.close()
     raise StorageError(f"the log begins at LSN {first_lsn} and no checkpoint reaches it")
 
 
@@ -113,35 +118,81 @@ def _read_failed_lsns(directory: Path) -> range:
         return range(0)
 
 
-def _origins(directory: Path) -> list[str]:
-    """Return the sources to try, in order."""
+def _list_sources(directory: Path, checkpoints: CheckpointStore, hydrate_above_bytes: int) -> Iterator[_Source]:
+    """Yield the sources to try, in order."""
     marker = directory / UNUSABLE
-    if path_checks.exists(marker):
+    may_be_lazy = not path_checks.exists(marker)
+    if not may_be_lazy:
         log.warning("discarding this instance's file: %s", marker.read_text(errors="replace"))
-        return [_CHECKPOINT, _EMPTY_FILE]
-    has_own_file = path_checks.exists(directory / FILE_NAME) and not path_checks.exists(directory / _HYDRATING)
-    return [*([_OWN_FILE] if has_own_file else []), _HYDRATED_CHECKPOINT, _CHECKPOINT, _EMPTY_FILE]
+    elif is_reusable(directory / FILE_NAME):
+        yield _Source(is_own=True)
+    tried: set[int] = set()
+    # List again each time: a publisher may have replaced the checkpoints.
+    while (checkpoint := checkpoints.find_newest(lambda one: one.lsn not in tried)) is not None:
+        is_lazy, may_be_lazy = may_be_lazy and checkpoint.size_bytes > hydrate_above_bytes, False
+        if not is_lazy:
+            tried.add(checkpoint.lsn)
+        yield _Source(checkpoint=checkpoint, is_lazy=is_lazy)
+    yield _Source()
 
 
-def _hydrate(
-    directory: Path, checkpoints: CheckpointStore, above_bytes: int
-) -> tuple[Checkpoint, HydratingFile] | None:
-    newest = next(iter(checkpoints.all()), None)
-    if newest is None or newest.size_bytes <= above_bytes:
-        return None
-    marker = directory / _HYDRATING
-    marker.touch()
-    return checkpoints.hydrate(directory / FILE_NAME, marker.unlink)
+def _open_file(directory: Path, source: _Source, store: CheckpointStore, options: EngineOptions) -> BlockFile:
+    if source.is_own:
+        (directory / IN_PROGRESS_MARKER).unlink(missing_ok=True)
+    else:
+        _discard(directory)
+    file = BlockFile(directory / FILE_NAME, options.root_key, ChunkFetcher(store), options.block_cache_bytes)
+    try:
+        if (checkpoint := source.checkpoint) is not None:
+            store.check_key(checkpoint)
+            if not source.is_lazy:
+                _verify_chunks(store, checkpoint.redo)
+            if checkpoint.chunks:
+                _start_from(file, checkpoint, store, is_lazy=source.is_lazy)
+        CacheWorker(file, store).start()
+    except BaseException:
+        file.close()
+        raise
+    return file
 
 
-async def _replay_checkpoint_redo(engine: Engine, checkpoints: CheckpointStore, checkpoint: Checkpoint) -> None:
-    """Ingest the redo that belongs to a checkpoint."""
-    if not checkpoint.redo:
+def _start_from(file: BlockFile, checkpoint: Checkpoint, store: CheckpointStore, *, is_lazy: bool) -> None:
+    with ExitStack() as pin:
+        # A file that is fetched at once needs no pin, and so no majority of the machines.
+        is_fetched_now = not is_lazy and file.fits_easily(checkpoint.size_bytes)
+        if not is_fetched_now:
+            with store.lock("beside_others"):
+                if store.find_newest(lambda one: one.lsn == checkpoint.lsn) is None:
+                    raise StorageError("it has expired meanwhile")
+                pin.enter_context(store.pin_chunks(checkpoint.chunks))
+        file.start_from(checkpoint, pin.pop_all())
+    if is_fetched_now:
+        hydrate(file)
+        log.info("restored the checkpoint at LSN %d", checkpoint.lsn)
         return
-    commits = archived_commits(checkpoints.read_redo(checkpoint))
+    if not is_lazy:
+        _verify_chunks(store, checkpoint.chunks)
+    log.info("hydrating the checkpoint at LSN %d, %d bytes", checkpoint.lsn, checkpoint.size_bytes)
+
+
+def _verify_chunks(store: CheckpointStore, names: Iterable[str]) -> None:
+    """Raise StorageError if a chunk is lost, while another checkpoint can still be chosen."""
+    for _ in store.chunks.get_all(names):
+        pass
+
+
+def _read_until(records: Iterable[Record], lsn: int) -> Iterator[Commit]:
+    """Yield the commits up to the first that reaches `lsn`."""
+    for commit in filter(None, map(CommitAssembler().feed, records)):
+        yield commit
+        if commit.lsn >= lsn:
+            return
+
+
+async def _ingest(engine: Engine, commits: Iterator[Commit]) -> None:
     while batch := await asyncio.to_thread(_next_batch, commits):
-        await engine.ingest(batch, checkpoint.lsn)
-    log.info("replayed the checkpoint's redo to LSN %d", engine.visible_lsn)
+        await engine.ingest(batch, batch[-1].lsn)
+    log.info("replayed the archived redo to LSN %d", engine.visible_lsn)
 
 
 def _next_batch(commits: Iterator[Commit]) -> list[Commit]:
@@ -153,8 +204,8 @@ def _discard(directory: Path) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     if path_checks.exists(directory / ROW_STORE_NAME):
         log.warning("the row store's file is discarded: the DuckDB file from which it was loaded is replaced")
-    for path in [*directory.glob(FILE_NAME + "*"), directory / "checkpoint.copy", directory / ROW_STORE_NAME]:
+    for path in [*directory.glob(FILE_NAME + "*"), directory / IN_PROGRESS_MARKER, directory / ROW_STORE_NAME]:
         path.unlink(missing_ok=True)
     shutil.rmtree(directory / "spill", ignore_errors=True)
-    for marker in (_HYDRATING, UNUSABLE):
+    for marker in (INCOMPLETE_MARKER, UNUSABLE):
         (directory / marker).unlink(missing_ok=True)

@@ -1,67 +1,177 @@
-"""Takes checkpoints of a running instance by copying its DuckDB file into the chunk store."""
+"""Takes checkpoints of a running instance: it stores the changed chunks of its DuckDB file, and verifies them."""
 
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import logging
 import time
-from pathlib import Path
+from collections.abc import AsyncIterator, Callable
+from contextlib import ExitStack, asynccontextmanager, suppress
+from typing import TypeVar
 
-from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.errors import StorageError
-from aurora_mysql.storage.checkpoints.store import CheckpointStore
-from replicas.proof import verify_copy
+from aurora_mysql.errors import CheckpointBlockedError, DamagedFileError, StorageError
+from aurora_mysql.storage.cache.upload import upload_checkpoint
+from aurora_mysql.storage.checkpoints.retention import is_mostly_new, is_proof_due, list_changed_chunks
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+from aurora_mysql.util.threads import ThreadPool, create_on_thread
+from replicas.proof import verify_checkpoint
 
 log = logging.getLogger(__name__)
 
-#: The copy of an instance's file, which exists while the instance takes a checkpoint.
-COPY_NAME = "checkpoint.copy"
-#: Verification may use this share of a core, which delays the next checkpoint. Short verifications are exempt.
-_VERIFY_CPU_SHARE = 0.1
-_SHORT_VERIFY_S = 5.0
+_T = TypeVar("_T")
+
+#: An empty file that exists while the instance takes a checkpoint. Earlier releases kept a copy under this name.
+IN_PROGRESS_MARKER = "checkpoint.copy"
+#: A file of up to this size is proved at every checkpoint, and costs any instance about the same to store.
+SMALL_FILE_BYTES = 64 << 20
+#: Proofs of larger files may use this share of a core. Short proofs are exempt.
+_PROOF_CPU_SHARE, _SHORT_PROOF_S = 0.1, 5.0
+#: After this many blocked or damaged checkpoints in a row, another instance should try.
+_MAX_FAILURES = 3
 
 
 class Checkpointer:
     """Takes checkpoints of `engine` on request, one at a time, while reads and writes continue.
 
-    Each is verified before it is published, because older redo is then deleted.
+    The changed blocks of each are checked before it is published. A proof reads all tables: at once if that costs
+    little more, and otherwise in the background. The store keeps the newest proved checkpoint and all later redo.
     """
 
-    def __init__(self, engine: Engine, store: CheckpointStore, root: RootKey | None = None) -> None:
-        self._engine = engine
-        self._store = store
-        self._root = root
-        self._lock = asyncio.Lock()
-        self._next_allowed_s = 0.0
+    def __init__(self, engine: Engine, store: CheckpointStore) -> None:
+        self._engine, self._store, self._file = engine, store, engine.column_store.file
+        self._lock, self._threads = asyncio.Lock(), ThreadPool(2, "checkpoint")
+        self._next_proof_s, self._failures, self._is_suspect = 0.0, 0, False
+        #: The proof that is running in the background, or the last one.
+        self.proof: asyncio.Task[None] | None = None
 
-    async def take(self) -> int:
-        """Publish a checkpoint at the visible LSN, unless one exists already or the rate limit forbids it.
+    @property
+    def rank(self) -> int:
+        """The instance with the highest rank has the least to store. 0 asks for another, and 1 is that of a small file.
+
+        Each instance lays out its blocks in its own way, so only one with a recent checkpoint's layout is cheap.
+        """
+        if self._failures >= _MAX_FAILURES:
+            return 0
+        return 1 if self._file.size() <= SMALL_FILE_BYTES else 2 + self._file.base_lsn
+
+    async def take(self, *, needs_proof: bool = False) -> int:
+        """Publish a checkpoint at the visible LSN, unless one exists already.
+
+        With `needs_proof` it is proved if the rate limit allows, so that the earlier ones and their redo can go.
 
         Returns:
             The LSN of the oldest restore point, above which redo must be kept. 0 means the whole log.
 
         Raises:
-            StorageError: if the file can't be copied, verified or stored. Earlier checkpoints are unaffected.
+            StorageError: if the file can't be stored or verified. Earlier checkpoints are unaffected.
         """
         async with self._lock:
-            newest = await asyncio.to_thread(lambda: next(iter(self._store.all()), None))
-            if newest is None or (newest.lsn < self._engine.visible_lsn and time.monotonic() >= self._next_allowed_s):
-                await self._publish()
+            newest = next(iter(await asyncio.to_thread(self._store.summarize)), None)
+            if newest is None or newest.lsn < self._engine.visible_lsn:
+                await self._publish_or_clean_up(needs_proof)
+            if self._may_prove():
+                self.proof = asyncio.create_task(self._prove_if_due(needs_proof), name="checkpoint-proof")
             return await asyncio.to_thread(self._store.oldest_lsn)
 
-    async def _publish(self) -> None:
-        began_s = time.monotonic()
-        target: Path = self._engine.directory / COPY_NAME
+    def stop(self) -> None:
+        if self.proof is not None:
+            self.proof.cancel()
+
+    async def _publish_or_clean_up(self, needs_proof: bool) -> None:
+        marker = self._engine.directory / IN_PROGRESS_MARKER
         try:
-            lsn, time_us = await self._engine.copy_file(target)
-            verify_s = await verify_copy(target, lsn, time_us, self._root)
-            if verify_s > _SHORT_VERIFY_S:
-                self._next_allowed_s = time.monotonic() + verify_s / _VERIFY_CPU_SHARE
-            checkpoint = await asyncio.to_thread(self._store.publish, target, lsn, time_us=time_us)
-        except OSError as error:
-            raise StorageError(f"failed to take a checkpoint: {error}") from error
+            marker.touch()
+            await self._publish(needs_proof)
+            self._failures = 0
+        except CheckpointBlockedError:
+            self._failures += 1
+            raise
+        except (OSError, StorageError) as error:
+            self._failures += isinstance(error, DamagedFileError)
+            # The new chunks may have filled the disk. A bucket keeps them, so that a throttled upload can continue.
+            if not self._store.location.is_bucket:
+                with suppress(StorageError):  # the first error says more, and the next checkpoint collects too
+                    await asyncio.to_thread(self._store.collect)
+            if isinstance(error, OSError):
+                raise StorageError(f"failed to take a checkpoint: {error}") from error
+            raise
         finally:
-            target.unlink(missing_ok=True)
-        elapsed_s = time.monotonic() - began_s
-        log.info("checkpoint at LSN %d, %d bytes, took %.1f s", lsn, checkpoint.size_bytes, elapsed_s)
+            marker.unlink(missing_ok=True)
+
+    async def _publish(self, needs_proof: bool) -> None:
+        store, began_s = self._store, time.monotonic()
+        frozen, lsn, time_us = await self._engine.freeze_file()
+        async with self._pinning(lambda pins: upload_checkpoint(self._file, frozen, store, pins)) as names:
+            now_us, root_id = time.time_ns() // 1000, store.chunks.codec.root_id
+            new = Checkpoint(lsn, frozen.size_bytes, now_us, store.cluster_id, names, time_us, root=root_id)
+            base = await asyncio.to_thread(store.find_newest, lambda one: one.is_verified)
+            changed = list(range(len(names))) if base is None else list_changed_chunks(new, base)
+            if base is None or self._should_prove_now(new, base, needs_proof):
+                await self._prove(new)
+                new = dataclasses.replace(new, proved=True)
+            else:
+                await verify_checkpoint(store, new, self._engine.directory, changed)
+                new = dataclasses.replace(new, checked=True)
+            await asyncio.to_thread(store.publish, new)
+        await asyncio.to_thread(self._file.record_checkpoint, lsn)
+        text = "checkpoint at LSN %d, %d bytes, %d new chunks, %s, took %.1f s"
+        how = "proved" if new.proved else "checked"
+        log.info(text, lsn, new.size_bytes, len(changed), how, time.monotonic() - began_s)
+
+    def _should_prove_now(self, new: Checkpoint, base: Checkpoint, needs_proof: bool) -> bool:
+        if new.size_bytes <= SMALL_FILE_BYTES or self._is_suspect:
+            return True
+        return self._may_prove() and (needs_proof or is_mostly_new(new, base))
+
+    def _may_prove(self) -> bool:
+        return time.monotonic() >= self._next_proof_s and (self.proof is None or self.proof.done())
+
+    async def _prove(self, checkpoint: Checkpoint) -> None:
+        cpu_s = await verify_checkpoint(self._store, checkpoint, self._engine.directory, None)
+        self._is_suspect = False
+        if cpu_s > _SHORT_PROOF_S:
+            self._next_proof_s = time.monotonic() + cpu_s / _PROOF_CPU_SHARE
+
+    async def _prove_if_due(self, is_needed: bool) -> None:
+        store = self._store
+        try:
+            async with self._pinning(lambda pins: self._pin_if_due(pins, is_needed)) as newest:
+                if newest is None:
+                    return
+                try:
+                    await self._prove(newest)
+                except DamagedFileError as error:
+                    self._is_suspect, self._failures = True, _MAX_FAILURES
+                    count = await asyncio.to_thread(store.withdraw_unproved)
+                    log.error("%s; the %d checkpoints since the last proved one are withdrawn", error, count)
+                    return
+                await asyncio.to_thread(store.record_proof, newest)
+                log.info("the checkpoint at LSN %d is proved", newest.lsn)
+        except (OSError, StorageError) as error:
+            log.warning("the proof of a checkpoint is repeated after the next one: %s", error)
+
+    def _pin_if_due(self, pins: ExitStack, is_needed: bool) -> Checkpoint | None:
+        store = self._store
+        if not any(one.checked and not one.proved for one in store.summarize()[:1]):
+            return None
+        newest, proved = store.find_newest(lambda _: True), store.find_newest(lambda one: one.proved)
+        now_us, window_us = time.time_ns() // 1000, round(store.retention.window_s * 1e6)
+        if newest is None or not (is_needed or is_proof_due(newest, proved, now_us, window_us)):
+            return None
+        return pins.enter_context(store.pin(lambda kept: kept[0] if kept else newest))
+
+    @asynccontextmanager
+    async def _pinning(self, work: Callable[[ExitStack], _T]) -> AsyncIterator[_T]:
+        """Run `work` on a thread, and keep the pins that it adds until the context ends."""
+
+        def run() -> tuple[_T, ExitStack]:
+            with ExitStack() as pins:
+                return work(pins), pins.pop_all()
+
+        result, pins = await create_on_thread(self._threads, run, lambda unused: unused[1].close())
+        try:
+            yield result
+        finally:
+            await asyncio.shield(asyncio.to_thread(pins.close))

@@ -1,75 +1,99 @@
-"""Verifies a copy of an instance's DuckDB file by reading all of it in a subprocess.
+"""Verifies a checkpoint in a subprocess, because DuckDB may crash on a damaged file.
 
-DuckDB checks each block's checksum on reading, and may crash on a damaged file.
+A proof reads all tables, and DuckDB tests the checksum of each block that it reads. A check loads the catalog and the
+layout of all tables, and tests the checksums of their blocks in the changed chunks.
 """
 
 from __future__ import annotations
 
 import argparse
 import asyncio
+import json
 import os
+import signal
 import sys
 import time
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 import duckdb
+import numpy as np
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore.database import open_read_only
+from aurora_mysql.engine.columnstore.file_errors import find_file_failure
 from aurora_mysql.engine.columnstore.memory_limit import MemoryLimit
-from aurora_mysql.errors import StorageError
+from aurora_mysql.errors import DamagedFileError, StorageError
 from aurora_mysql.redo.catalog_codec import decode_catalog
+from aurora_mysql.storage.cache.fetcher import ChunkFetcher, StoredFile
+from aurora_mysql.storage.cache.geometry import BLOCK_BYTES, list_pages, locate_page
+from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+from aurora_mysql.storage.chunks.codec import CHUNK_BYTES
+from aurora_mysql.storage.chunks.manifest import decode_manifest, encode_manifest
+from aurora_mysql.storage.remote.locator import get_locator
 from aurora_mysql.util import subprocesses
 from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.redaction import redact
+from aurora_mysql.util.unused_packages import hide_pandas
 
-#: The lowest scheduling priority.
-_NICE = 19
+#: The lowest scheduling priority. At that priority, a late answer of another machine means nothing.
+_NICE, _MACHINE_TIMEOUT_S = 19, 60.0
 _MEMORY_BYTES = 256 << 20
+#: Any other failure, such as an unreachable store or a lack of memory, says nothing about the file.
+_EXIT_DAMAGED = 3
+_DAMAGE_CODES = (_EXIT_DAMAGED, -signal.SIGSEGV, -signal.SIGBUS, -signal.SIGABRT)
+_CHECKSUM_SEED, _CHECKSUM_FACTOR = 5381, 0xBF58476D1CE4E5B9
 
 
-async def verify_copy(copy: Path, lsn: int, time_us: int, root: RootKey | None) -> float:
-    """Verify `copy` in a subprocess, and return the CPU time used in seconds.
+async def verify_checkpoint(
+    store: CheckpointStore, checkpoint: Checkpoint, directory: Path, changed: Sequence[int] | None
+) -> float:
+    """Check the `changed` chunks of the stored and pinned `checkpoint`, or prove all of it if that is None.
 
-    Args:
-        lsn, time_us: the LSN and time of the last commit that the file must contain.
+    DuckDB may spill below `directory`. Return the CPU time used, in seconds.
 
     Raises:
-        StorageError: if `copy` is damaged or holds a different state.
+        DamagedFileError: the file is damaged or holds another state. StorageError: it can't be read.
     """
+    # A manifest has no time for a file without commits, or for one that its own redo continues.
+    time_us = checkpoint.time_us if 0 < checkpoint.base_lsn == checkpoint.lsn else 0
+    arguments = [str(directory / "checkpoint"), str(checkpoint.base_lsn), str(time_us)]
+    arguments += ["--volume", str(store.directory), "--medium", store.location.backend.to_json()]
+    key_line = b"\n" if store.root is None else store.root.to_line()
     process = await asyncio.create_subprocess_exec(
-        *subprocesses.module_command("replicas.proof", str(copy), str(lsn), str(time_us)),
+        *subprocesses.module_command("replicas.proof", *arguments),
         stdin=asyncio.subprocess.PIPE,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
     )
     try:
-        stdout, stderr = await process.communicate(b"\n" if root is None else root.to_line())
+        request = key_line + encode_manifest(checkpoint) + b"\n" + json.dumps(changed).encode()
+        stdout, stderr = await process.communicate(request)
     except BaseException:
         process.kill()
         await process.wait()
         raise
     if process.returncode:
         reason = stderr.decode(errors="replace").strip()[-500:] or f"the verifier exited with {process.returncode}"
-        raise StorageError(f"the copy at LSN {lsn} failed verification: {reason}")
+        kind = DamagedFileError if process.returncode in _DAMAGE_CODES else StorageError
+        raise kind(f"the checkpoint at LSN {checkpoint.lsn} failed verification: {reason}")
     return float(stdout)
 
 
-def check(copy: Path, lsn: int, time_us: int, root: RootKey | None) -> None:
-    """Verify `copy` in this process, which DuckDB may crash. Raises StorageError or duckdb.Error."""
-    with open_read_only(copy, root) as connection:
-        memory = MemoryLimit(connection, _MEMORY_BYTES)
-        meta = dict(connection.execute("SELECT k, v FROM aurora_meta").fetchall())
-        last_commit = (
-            connection.execute("SELECT lsn FROM aurora_applied").fetchall()[0][0],
-            int.from_bytes(meta["commit_time_us"], "little"),
-        )
-        if last_commit != (lsn, time_us):
-            raise StorageError(f"it ends with the commit {last_commit}, not {(lsn, time_us)}")
-        catalog = decode_catalog(meta["catalog"])
-        for name in sorted({table.storage_name for table in catalog.tables.values()}):
-            _scan_table(connection, memory, name)
+def _verify(connection: duckdb.DuckDBPyConnection, lsn: int, time_us: int, needs_scan: Callable[[str], bool]) -> None:
+    memory = MemoryLimit(connection, _MEMORY_BYTES)
+    meta = dict(connection.execute("SELECT k, v FROM aurora_meta").fetchall())
+    last_commit = (
+        connection.execute("SELECT lsn FROM aurora_applied").fetchall()[0][0],
+        int.from_bytes(meta["commit_time_us"], "little"),
+    )
+    if last_commit != (lsn, time_us or last_commit[1]):
+        raise DamagedFileError(f"it ends with the commit {last_commit}, not {(lsn, time_us)}")
+    catalog = decode_catalog(meta["catalog"])
+    for name in filter(needs_scan, sorted({table.storage_name for table in catalog.tables.values()})):
+        _scan_table(connection, memory, name)
 
 
 def _scan_table(connection: duckdb.DuckDBPyConnection, memory: MemoryLimit, table: str) -> None:
@@ -83,23 +107,68 @@ def _scan_table(connection: duckdb.DuckDBPyConnection, memory: MemoryLimit, tabl
                 raise
 
 
+def _list_pages(connection: duckdb.DuckDBPyConnection, table: str) -> set[int]:
+    """Return the pages with the table's values. This reads only metadata."""
+    sql = "SELECT DISTINCT unnest(list_append(additional_block_ids, block_id)) FROM pragma_storage_info($1)"
+    return {block + 1 for (block,) in connection.execute(sql, [table]).fetchall() if block is not None and block >= 0}
+
+
+def has_valid_checksum(block: bytes) -> bool:
+    """Return True if the first eight bytes of a DuckDB block are the checksum of the others."""
+    if len(block) != BLOCK_BYTES:
+        return False
+    words = np.frombuffer(block, "<u8")
+    return int(words[0]) == _CHECKSUM_SEED ^ int(np.bitwise_xor.reduce(words[1:] * np.uint64(_CHECKSUM_FACTOR)))
+
+
+def _verify_stored(
+    options: argparse.Namespace, root: RootKey | None, manifest: bytes, changed: Iterable[int] | None
+) -> None:
+    checkpoint = decode_manifest(manifest, "the new manifest")
+    get_locator(options.volume.parent).set_heartbeat_timeout(_MACHINE_TIMEOUT_S)
+    store = CheckpointStore(options.volume, checkpoint.cluster_id, backend=options.medium, root=root)
+    file = StoredFile(ChunkFetcher(store), checkpoint.chunks, checkpoint.size_bytes)
+    pages = {page for index in changed or () for page in list_pages(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES)}
+    with open_read_only(options.file, root, file) as connection:
+
+        def needs_scan(table: str) -> bool:
+            if changed is None:
+                return True
+            # If a checksum differs, DuckDB has the last word: a later version may compute them in another way.
+            blocks = (file.read(BLOCK_BYTES, locate_page(n)) for n in sorted(_list_pages(connection, table) & pages))
+            return not all(map(has_valid_checksum, blocks))
+
+        _verify(connection, options.lsn, options.time_us, needs_scan)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser()
-    parser.add_argument("copy", type=Path)
+    parser.add_argument("file", type=Path)
     parser.add_argument("lsn", type=int)
     parser.add_argument("time_us", type=int)
+    parser.add_argument("--volume", type=Path)
+    parser.add_argument("--medium", type=ChunkBackend.from_json)
     options = parser.parse_args()
     root = RootKey.from_line(sys.stdin.buffer.readline())
     os.nice(_NICE)
     try:
-        check(options.copy, options.lsn, options.time_us, root)
+        if options.volume is not None:
+            _verify_stored(options, root, sys.stdin.buffer.readline(), json.loads(sys.stdin.buffer.readline()))
+        else:  # during an upgrade, an instance of an earlier release asks for the proof of its copy
+            with open_read_only(options.file, root) as connection:
+                _verify(connection, options.lsn, options.time_us, lambda _: True)
+    except DamagedFileError as error:
+        print(error, file=sys.stderr)
+        return _EXIT_DAMAGED
     except (StorageError, duckdb.Error) as error:
-        print(error if root is None else redact(error), file=sys.stderr)
-        return 1
+        failure = find_file_failure(error)
+        print(failure or (error if root is None else redact(error)), file=sys.stderr)
+        return 1 if failure or isinstance(error, StorageError | duckdb.OutOfMemoryException) else _EXIT_DAMAGED
     print(time.process_time())
     return 0
 
 
 if __name__ == "__main__":
+    hide_pandas()
     keep_files_private()
     sys.exit(main())

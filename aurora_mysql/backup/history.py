@@ -129,7 +129,7 @@ class BackupHistory:
         Raises:
             StorageError: if there is neither a complete log nor a checkpoint.
         """
-        return self._earliest(self.store.all())
+        return self._earliest(self.store.summarize())
 
     def _earliest(self, checkpoints: Sequence[Checkpoint]) -> tuple[int, int]:
         if self._reader.first_lsn() <= 1:
@@ -210,7 +210,7 @@ def backup_status(history: BackupHistory, retention_s: float, backtrack_window_s
         "earliest_restorable": format_instant(max(begin_us, now_us - round(retention_s * 1e6))),
         "retention_s": retention_s,
         "shortened_by": history.store.shortening.find_cause(max(retention_s, backtrack_window_s)),
-        "checkpoints": len(history.store.all()),
+        "checkpoints": len(history.store.summarize()),
         "snapshots": [snapshot.name for snapshot in history.store.snapshots()],
         "backtrack": {
             "window_s": backtrack_window_s,

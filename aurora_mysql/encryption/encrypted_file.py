@@ -21,6 +21,7 @@ from cryptography.exceptions import InvalidTag
 
 from aurora_mysql.encryption.root_key import NONCE_BYTES, SALT_BYTES, TAG_BYTES, RootKey
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
+from aurora_mysql.util.sparse_files import punch_hole
 
 FORMAT_VERSION = 1
 HEAD_BYTES = 64
@@ -118,11 +119,11 @@ class EncryptedFile:
     def size(self) -> int:
         return self.geometry.plain_size(os.fstat(self._fd).st_size)
 
-    def read(self, size: int, offset: int, *, damaged_as_zeros: bool = False) -> bytes:
+    def read(self, size: int, offset: int) -> bytes:
         """Read up to `size` bytes at offset `offset`; fewer at the end of the file.
 
         Raises:
-            CorruptRecordError: a page fails authentication. With `damaged_as_zeros` it reads as zeros instead.
+            CorruptRecordError: a page fails authentication.
         """
         end = min(offset + size, self.size())
         if offset >= end:
@@ -130,7 +131,7 @@ class EncryptedFile:
         parts: list[bytes | memoryview] = []
         while offset < end:
             number, begin, length = self.geometry.page_of(offset)
-            page = self._read_page(number, begin, length, damaged_as_zeros)
+            page = self._read_page(number, begin, length)
             page = page.ljust(min(length, end - begin), b"\0")
             last = min(length, end - begin)
             parts.append(page if offset == begin and last == len(page) else memoryview(page)[offset - begin : last])
@@ -152,7 +153,7 @@ class EncryptedFile:
                 self._write_page(number, begin, part)
             else:
                 with self._lock:
-                    page = self._read_page(number, begin, length, False)
+                    page = self._read_page(number, begin, length)
                     # A hole in the middle of the file becomes a full page.
                     merged = bytearray(page.ljust(max(offset, min(length, self._end - begin)), b"\0"))
                     merged[offset : offset + len(part)] = part
@@ -168,6 +169,19 @@ class EncryptedFile:
             number, begin, _ = self.geometry.page_of(size_bytes - 1)
             os.ftruncate(self._fd, self.geometry.stored_offset(number, begin) + EXTRA_BYTES + size_bytes - begin)
             self._end = size_bytes
+
+    def truncate(self, size_bytes: int) -> None:
+        """Shorten the file to `size_bytes`, which is the end of a page."""
+        with self._lock:
+            os.ftruncate(self._fd, self._locate(size_bytes))
+            self._end = size_bytes
+
+    def discard(self, begin: int, end: int) -> None:
+        """Turn the whole pages between the offsets into holes."""
+        punch_hole(self._fd, self._locate(begin), self._locate(end))
+
+    def _locate(self, page_offset: int) -> int:
+        return self.geometry.stored_offset(self.geometry.page_of(page_offset)[0], page_offset)
 
     def sync(self) -> None:
         os.fdatasync(self._fd)
@@ -192,18 +206,16 @@ class EncryptedFile:
         number, begin, length = self.geometry.page_of(end - 1)
         if end - begin < length and at >= begin + length:
             with self._lock:
-                page = self._read_page(number, begin, length, False)
+                page = self._read_page(number, begin, length)
                 self._write_page(number, begin, page.ljust(length, b"\0"))
 
-    def _read_page(self, number: int, begin: int, length: int, damaged_as_zeros: bool) -> bytes:
+    def _read_page(self, number: int, begin: int, length: int) -> bytes:
         stored = os.pread(self._fd, length + EXTRA_BYTES, self.geometry.stored_offset(number, begin))
         try:
             return self._cipher.decrypt(stored[:NONCE_BYTES], stored[NONCE_BYTES:], _PAGE.pack(number))
         except (InvalidTag, ValueError):
             if not stored.strip(b"\0"):
                 return b""  # a hole
-            if damaged_as_zeros:
-                return bytes(length)
             raise CorruptRecordError(f"page {number} of {self.path} is not what was written there") from None
 
     def _write_page(self, number: int, begin: int, plain: bytes | bytearray | memoryview) -> None:

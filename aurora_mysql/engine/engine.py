@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import subprocess
 import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
@@ -32,7 +31,9 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.registry import XaRegistry
 from aurora_mysql.errors import CheckpointBlockedError, MySQLError, StalePlanError, StorageError, mysql_error
 from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
-from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
+from aurora_mysql.storage.cache.block_file import BlockFile
+from aurora_mysql.storage.cache.frozen_file import FrozenFile
+from aurora_mysql.util.threads import create_on_thread
 
 log = logging.getLogger(__name__)
 
@@ -58,13 +59,13 @@ class Engine(EngineState):
         instance_id: str,
         options: EngineOptions,
         bootstrap: Sequence[Bootstrap] = (),
-        hydrating: HydratingFile | None = None,
+        file: BlockFile | None = None,
         failed_before: range = range(0),
         redo: RedoSource | None = None,
     ) -> Engine:
         """Open or create the column store in `directory`, start the applier, and return the engine as a reader.
 
-        `hydrating` is the file if it is still being fetched (see :class:`Hydration`). `failed_before` has the LSNs of
+        `file` is the DuckDB file, if the caller has opened it over the chunk store. `failed_before` has the LSNs of
         the redo that made the instance exit last time (see :class:`CrashedTables`). With `redo`, the row store
         survives the process.
         """
@@ -73,15 +74,19 @@ class Engine(EngineState):
             instance_id=instance_id,
             options=options,
             bootstrap=bootstrap,
-            hydrating=hydrating,
+            file=file,
             failed_before=failed_before,
             redo=redo,
         )
         engine.native_commits = NativeCommits(engine)
         await engine.row_store.open()
         engine.apply_queue.start()
-        if engine.hydration is not None:
-            engine.hydration.start()
+        loop = asyncio.get_running_loop()
+
+        def report_failure(error: Exception) -> None:
+            loop.call_soon_threadsafe(engine._handle_failure, error)
+
+        engine.column_store.file.on_failure = report_failure
         return engine
 
     # --- transactions ----------------------------------------------------------------------------------------
@@ -358,35 +363,19 @@ class Engine(EngineState):
             await self.checkpoint()
         except CheckpointBlockedError as error:
             log.info("skipped the shutdown checkpoint: %s", error)
-        except (duckdb.IOException, duckdb.FatalException) as error:
+        except duckdb.Error as error:
             log.warning("failed to write the shutdown checkpoint (%s)", type(error).__name__)
 
-    async def copy_file(self, target: Path) -> tuple[int, int]:
-        """Checkpoint the file and copy it to `target`. Return its LSN and last commit time in Unix microseconds.
+    async def freeze_file(self) -> tuple[FrozenFile, int, int]:
+        """Checkpoint the file, and return that state with its LSN and last commit time in Unix microseconds.
 
-        Reads and writes continue. A subprocess makes the copy, because closing a second descriptor here would drop
-        DuckDB's POSIX lock. Between checkpoints DuckDB never overwrites a live block, so only checkpoints must wait.
-
-        Raises:
-            StorageError: if the copy fails or the file is still being hydrated.
+        Reads, writes and later checkpoints continue. The caller must thaw the state. Raises like :meth:`checkpoint`.
         """
-        if not self.column_store.is_hydrated:
-            raise StorageError(f"{self.column_store.path} is still being hydrated")
+        file, queue = self.column_store.file, self.apply_queue
         await self.checkpoint()
-        async with self.apply_queue.file_lock:
-            lsn, time_us = self.apply_queue.checkpointed_lsn, self.apply_queue.checkpointed_time_us
-            process = await asyncio.create_subprocess_exec(
-                "cp",
-                "--reflink=auto",
-                "--sparse=always",
-                str(self.column_store.path),
-                str(target),
-                stderr=subprocess.PIPE,
-            )
-            _, stderr = await process.communicate()
-        if process.returncode:
-            raise StorageError(f"copying {self.column_store.path} failed: {stderr.decode(errors='replace').strip()}")
-        return lsn, time_us
+        async with queue.file_lock:
+            frozen = await create_on_thread(self.executor, file.freeze, file.thaw)
+            return frozen, queue.checkpointed_lsn, queue.checkpointed_time_us
 
     async def close(self) -> None:
         """Roll back open transactions, stop the applier and close DuckDB."""
@@ -396,8 +385,7 @@ class Engine(EngineState):
             await Transaction(self, NoSession(), handle).rollback()
         self.read_views.release_all()
         self.become_reader()
-        if self.hydration is not None:
-            await self.hydration.stop()
+        self.column_store.file.stop_waiting()
         await self.row_store.close()
         await self.apply_queue.close()
         await self.abandoned_queries.wait()

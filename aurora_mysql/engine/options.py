@@ -20,6 +20,7 @@ class EngineOptions:
         row_store_bytes: memory for the row store's page cache and memtables (`innodb_buffer_pool_size`).
         plan_cache_bytes: size of the caches of plans and statement texts.
         cache_file_bytes: size limit of the row store's file; 0 keeps the file in memory.
+        disk_cache_bytes: size limit of the DuckDB file's blocks and the row store's file together; 0 for none.
         dirty_rows_limit: unapplied rows above which commits wait. They are throttled from half of this.
         apply_interval_s: how long a commit waits for the applier if no query needs it. A few times longer under
             heavy writes without DuckDB reads.
@@ -42,6 +43,7 @@ class EngineOptions:
     long_queries: int = 2
     row_store_bytes: int = 128 << 20
     cache_file_bytes: int = 1 << 40
+    disk_cache_bytes: int = 0
     plan_cache_bytes: int = 64 << 20
     dirty_rows_limit: int = 400_000
     apply_interval_s: float = 1.0
@@ -54,3 +56,16 @@ class EngineOptions:
     metadata_wait_timeout_s: float = 31_536_000.0
     commit_timeout_s: float = 10.0
     root_key: RootKey | None = None
+
+    @property
+    def row_file_bytes(self) -> int:
+        """The size limit of the row store's file: half of the disk cache, unless memory can hold more than that."""
+        if not self.disk_cache_bytes:
+            return self.cache_file_bytes
+        share_bytes = min(self.cache_file_bytes, self.disk_cache_bytes // 2)
+        return share_bytes if share_bytes >= self.row_store_bytes // 2 else 0
+
+    @property
+    def block_cache_bytes(self) -> int:
+        """The size limit of the DuckDB file's blocks on the disk, or 0 if there is none."""
+        return self.disk_cache_bytes and self.disk_cache_bytes - self.row_file_bytes

@@ -23,7 +23,6 @@ from aurora_mysql.engine.columnstore.admission import AdmissionControl
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import Bootstrap, ColumnStore
-from aurora_mysql.engine.columnstore.hydration import Hydration
 from aurora_mysql.engine.columnstore.table_sizes import TableSizes
 from aurora_mysql.engine.commit_log import CommitLog, InFlight
 from aurora_mysql.engine.keys import TableKeys
@@ -39,7 +38,7 @@ from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, Throttle
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Commit
-from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
+from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.util.threads import ThreadPool
 
 #: Maximum number of threads for DuckDB calls. A thread is started only when all others are busy.
@@ -64,7 +63,7 @@ class EngineState:
         instance_id: str,
         options: EngineOptions,
         bootstrap: Sequence[Bootstrap] = (),
-        hydrating: HydratingFile | None = None,
+        file: BlockFile | None = None,
         failed_before: range = range(0),
         redo: RedoSource | None = None,
     ) -> None:
@@ -77,7 +76,7 @@ class EngineState:
             memory_limit_bytes=options.memory_limit_bytes,
             bootstrap=bootstrap,
             root=options.root_key,
-            hydrating=hydrating,
+            file=file,
         )
         self._applier = Applier(self.column_store, failed_before)
         # Admission control limits the threads used by statements. The engine's own calls bypass it.
@@ -122,7 +121,6 @@ class EngineState:
             on_applied=self._handle_applied,
             on_failure=self._handle_failure,
         )
-        self.hydration = None if hydrating is None else Hydration(hydrating, self.apply_queue, self._handle_failure)
         self.row_store = RowStore(
             directory,
             options,

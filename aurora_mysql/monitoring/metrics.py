@@ -103,7 +103,7 @@ def collect_fallbacks(recorder: StatementRecorder) -> Sequence[Family]:
 
 def collect_engine(engine: Engine) -> Sequence[Family]:
     """Return the metrics for commits, locks, the row store and DuckDB's applied LSN."""
-    rows, locks = engine.row_store, engine.locks.statistics
+    rows, blocks, locks = engine.row_store, engine.column_store.file, engine.locks.statistics
     families = [
         gauge("visible_lsn", engine.visible_lsn, "LSN of the newest commit that queries see here."),
         gauge("applied_lsn", engine.applied_lsn, "LSN of the newest commit applied to the DuckDB file."),
@@ -119,6 +119,11 @@ def collect_engine(engine: Engine) -> Sequence[Family]:
         ),
         gauge("cache_file_bytes", rows.file.size_bytes, "Size of the row store's file."),
         counter("cache_file_reads", rows.file.reads, "Pages read from the row store's file."),
+        gauge(
+            "database_file_bytes", blocks.size(), "Size of the DuckDB file, including the blocks that aren't cached."
+        ),
+        gauge("block_cache_bytes", blocks.disk_bytes, "The part of the DuckDB file that is on this instance's disk."),
+        counter("block_cache_fetched_bytes", blocks.fetched_bytes, "Bytes fetched from the chunk store."),
         gauge("row_store_warm_ratio", rows.warming.percent / 100, "Share of the rows in use that the row store has."),
         counter("deadlocks", locks.deadlocks, "Deadlocks: deadlocks detected and resolved."),
         counter("lock_waits", locks.waits, "BlockedTransactions: lock requests that had to wait."),

@@ -18,7 +18,10 @@ from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import ManagerDir
 from aurora_mysql.encryption.local_key import create_key_file
+from aurora_mysql.storage.chunks.blob_store import BACKUP_PREFIXES, LocalBlobStore
+from tests.cluster.test_released_data import RELEASED, query_as, unpack
 from tests.support.cluster import Cluster, wait_for
+from tests.support.exhaustive import mark_seeds
 from tests.support.forked_cli import can_fork, run_forked
 from tests.support.marked_load import MarkedLoad, digest
 from tests.support.seaweedfs import WEED, run_seaweedfs
@@ -155,3 +158,20 @@ def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
 
     before = run_alone(tmp_path, *restore, f"--to={time.time() - 3600}", "--source-key", f"local:{key}", "before")
     assert "before the earliest time" in before.stderr
+
+
+@pytest.mark.parametrize("release", mark_seeds(["c8aa619", "c48d5da", "0cb672b"], default=["0cb672b"]))
+def test_bucket_of_an_earlier_release_is_restored(seaweed, tmp_path, release):
+    """Those releases put into a bucket what they put into a zone, and its owner."""
+    name, _ = unpack(RELEASED / release / "plain.tar.zst", tmp_path)
+    data_dir, backend = tmp_path / name / "data", seaweed.medium(release)
+    backend.claim(json.loads((data_dir / "cluster.json").read_text())["cluster_id"])
+    zone, bucket = LocalBlobStore(data_dir / "volume" / "az-a"), backend.open_bucket()
+    for key in (key for prefix in BACKUP_PREFIXES for key in zone.list_names(prefix)):
+        bucket.write(key, zone.read(key))
+    with closing(Cluster(tmp_path / "restored", readers=0)) as restored:
+        source = ["--from", backend.url, *seaweed.flags, "--snapshot", "first"]
+        done = run_alone(tmp_path, "restore", *source, str(restored.data_dir))
+        assert done.returncode == 0, done.stderr
+        restored.start()
+        assert query_as(restored, "admin", "SELECT COUNT(*) > 0 FROM shop.orders") == ((1,),)

@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
+import sys
 from contextlib import closing
 from pathlib import Path
 
 import pymysql
 import pytest
 
+from aurora_mysql.storage.cache.block_file import BlockFile
+from aurora_mysql.storage.cache.fetcher import ChunkFetcher
+from aurora_mysql.storage.cache.upload import upload_for_eviction
+from aurora_mysql.storage.checkpoints.redo_archive import RedoRange
+from aurora_mysql.storage.checkpoints.retention import Retention
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from tests.support.block_files import ModelFile
+from tests.support.checkpoints import publish_file
 from tests.support.cluster import PASSWORD, Cluster
 from tests.support.installation import install
 from tests.support.skips import needs_programs
@@ -51,3 +62,28 @@ def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, last_release: Pa
         with cluster.connect(autocommit=True) as session:
             load.check_rows(session)
         cluster.assert_clean_logs()
+
+
+@needs_programs("git")
+def test_last_release_collects_nothing_that_this_one_needs(tmp_path: Path, last_release: Path) -> None:
+    store = CheckpointStore(tmp_path / "volume", "c", retention=Retention(3600))
+    model = ModelFile(BlockFile(tmp_path / "instance" / "file", None, ChunkFetcher(store), 1 << 30), seed=1)
+    with closing(model.file):
+        for lsn in (1, 2):
+            model.write_page(lsn)
+            publish_file(store, model.file.path, lsn, proved=lsn == 1)
+        store.add_redo(RedoRange(9, 3, 0), b"redo")
+        model.write_page(7)
+        upload_for_eviction(model.file, store)
+        before = set((tmp_path / "volume").rglob("*"))
+        install(last_release, tmp_path / "site")
+        script = (
+            "from pathlib import Path; from aurora_mysql.storage.checkpoints.store import *;"
+            "from aurora_mysql.storage.checkpoints.retention import Retention;"
+            "store = CheckpointStore(Path('volume'), 'c', retention=Retention(3600)); Path('file').write_text('old');"
+            "store.publish(Path('file'), 3); print(store.scrub(), [(one.lsn, one.proved) for one in store.all()])"
+        )
+        environment = {**os.environ, "PYTHONPATH": str(tmp_path / "site")}
+        output = subprocess.check_output([sys.executable, "-c", script], cwd=tmp_path, env=environment, text=True)
+        assert output == "[] [(3, True), (2, False), (1, True)]\n"
+        assert before <= set((tmp_path / "volume").rglob("*"))

@@ -47,7 +47,7 @@ from aurora_mysql.cluster.state.managed_overrides import BACKUP, apply_backup_wi
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from aurora_mysql.cluster.state.restored_dir import finish_restored_dir, read_initial_password
 from aurora_mysql.errors import ConfigError, KeyUnavailableError
-from aurora_mysql.storage.checkpoints.store import Checkpoint
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.codec import ChunkCodec, codec_for
 from aurora_mysql.storage.chunks.keyrings import Keyrings
 from aurora_mysql.storage.chunks.store import ChunkStore
@@ -183,7 +183,8 @@ class BackupCommands:
                 print(f"the administrator's initial password was not copied: {error}", file=sys.stderr)
                 password = ""
             guards = _select_guards(options, self._find_snapshot_guards(options, directory))
-            return self._create_cluster(password, state.name, chunks, snapshot, target, key, guards)
+            source = None if options.copy else history.store
+            return self._create_cluster(password, state.name, chunks, snapshot, target, key, guards, source=source)
 
     def copy(self, options: argparse.Namespace) -> int:
         directory, history = self._open_history(options, offline=True)
@@ -273,7 +274,7 @@ class BackupCommands:
         target = _resolve_target(options)
         directory, history = self._open_history(options)
         with history.at(None) as state:
-            return self._create_from_history(options, directory, history, state, target, share=True)
+            return self._create_from_history(options, directory, history, state, target, is_clone=True)
 
     def restore(self, options: argparse.Namespace) -> int:
         target = _resolve_target(options)
@@ -305,14 +306,17 @@ class BackupCommands:
         state: RestorePoint,
         target: Path,
         *,
-        share: bool = False,
+        is_clone: bool = False,
         new_key: str = "",
     ) -> int:
         key = key_for_new_cluster(open_keyrings(directory), history.key, target, key=new_key)
         name, chunks = directory.load().name, history.store.chunks
         password = read_initial_password(directory, history.key)
         guards = _select_guards(options, read_guards(directory, history.key))
-        return self._create_cluster(password, name, chunks, state.base, target, key, guards, state=state, share=share)
+        source = None if options.copy else history.store
+        return self._create_cluster(
+            password, name, chunks, state.base, target, key, guards, state=state, source=source, is_clone=is_clone
+        )
 
     def _create_cluster(
         self,
@@ -325,21 +329,24 @@ class BackupCommands:
         guards: Guards,
         *,
         state: RestorePoint | None = None,
-        share: bool = False,
+        source: CheckpointStore | None = None,
+        is_clone: bool = False,
     ) -> int:
+        """Create the cluster. It shares the chunks of `source` if that is given, and otherwise gets copies."""
         began_s = time.monotonic()
         prepare_directory(target)
-        progress = Progress("clone" if share else "restore", len(set(base.all_chunks)), unit="chunks")
+        progress = Progress("clone" if is_clone else "restore", len(set(base.all_chunks)), unit="chunks")
         created = create_from_checkpoint(
             target,
             chunks,
             base,
             state.redo_chunks() if state is not None else None,
             _end_position_getter(state) if state is not None else lambda: (base.lsn, base.time_us),
-            share=share,
+            share=source is not None,
             progress=progress.add,
             root=key.root,
             reencrypt=key.reencrypt,
+            origin=source,
         )
         write_guards(DataDir(target), key.root, guards)
         finish_restored_dir(DataDir(target), created.cluster_id, name, password, key)
@@ -347,7 +354,7 @@ class BackupCommands:
         _warn_of_omitted(guards)
         for text in guards.describe_kept():
             print(f"kept: {text}")
-        _print_new_cluster(created, target, time.monotonic() - began_s, share_requested=share)
+        _print_new_cluster(created, target, time.monotonic() - began_s, share_requested=is_clone and source is not None)
         return 0
 
     # -- helpers ------------------------------------------------------------------------------------------------
@@ -424,6 +431,8 @@ def _add_target_options(parser: argparse.ArgumentParser) -> None:
     )
     text = "don't give the new cluster the source's security groups and parameters"
     parser.add_argument("--no-guards", action="store_true", help=text)
+    text = "copy and verify all data now, instead of sharing the source's files or reading from its bucket at first"
+    parser.add_argument("--copy", action="store_true", help=text)
 
 
 def _select_guards(options: argparse.Namespace, guards: Guards) -> Guards:
@@ -470,6 +479,9 @@ def _snapshot_to_json(snapshot: Checkpoint) -> dict[str, Any]:
 def _print_new_cluster(created: CreatedCluster, target: Path, elapsed_s: float, *, share_requested: bool) -> None:
     if share_requested and not created.shared:
         print("the chunks could not be shared (another file system?) and were copied")
+    if created.origin_snapshot:
+        print("once started, the cluster copies its data from the source's bucket, and needs access to it until then")
+        print(f"if you never start it, delete the source's snapshot {created.origin_snapshot}")
     print(f"cluster {created.cluster_id} in {target}: LSN {created.lsn}, last commit {format_instant(created.time_us)}")
     command = f"aurora-mysql start --data-dir {shlex.quote(str(target))} --port 0 --reader-port 0"
     print(f"took {elapsed_s:.1f} s; start it on free ports with `{command}`")

@@ -55,7 +55,7 @@ class FleetRequests:
             return lambda: self._forward_to_writer(op, args)
         handlers: dict[str, Callable[..., Awaitable[Any]]] = {
             "report": self._report,
-            "checkpoint": lambda: request_checkpoint(self._supervisor.choose_checkpoint_worker()),
+            "checkpoint": lambda **options: request_checkpoint(self._supervisor.choose_checkpoint_worker(), **options),
             "take_over": self._take_over,
             "keep_password": self._save_password,
             "machines": self.machines,

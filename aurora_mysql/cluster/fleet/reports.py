@@ -34,6 +34,7 @@ class Report:
         has_room: its disk has enough free space for a writer.
         etcd_fault: why its etcd member does not run (see etcd_health.py); empty if it runs, or there is none.
         link_targets: its instances that accept links from routers and forwarding readers.
+        checkpoint_rank: that of the instance that would take its checkpoint; 0 without one, or in an earlier release.
     """
 
     version: tuple[int, int, int]
@@ -50,6 +51,7 @@ class Report:
     has_room: bool = True
     etcd_fault: str = ""
     link_targets: tuple[str, ...] = ()
+    checkpoint_rank: int = 0
 
     @property
     def readers(self) -> list[str]:

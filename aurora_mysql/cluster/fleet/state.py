@@ -121,6 +121,7 @@ class FleetState:
             self._has_space,
             self.etcd.own_fault,
             tuple(m.id for m in members if m.link_target is not None),
+            0 if (worker := supervisor.choose_checkpoint_worker()) is None else worker.checkpoint_rank,
         )
 
     def view(self) -> ElectionView:

@@ -19,17 +19,18 @@ from aurora_mysql.errors import AuroraError
 from aurora_mysql.network.roster import ZONES
 from aurora_mysql.storage.checkpoints.retention import MIN_CHECKPOINTS
 from aurora_mysql.storage.volume.volume import Volume
-from replicas.checkpointer import COPY_NAME
+from replicas.checkpointer import IN_PROGRESS_MARKER
 
 log = logging.getLogger(__name__)
 
 _REDO_COPIES = 2 * len(ZONES)
-#: Besides its chunks, new data takes space in the file of the instance that checkpoints it, and in that file's copy.
+#: Besides its chunks, new data takes space in the file of the instance that checkpoints it, and as much again for
+#: the blocks that DuckDB rewrites meanwhile.
 _FILES = 2
 #: The data is measured once the worst estimate needs half of the free space, beyond this margin for the ballast.
 _MEASURE_MARGIN_BYTES = 512 << 20
 _MIN_MEASURED_BYTES, _MEASURE_INTERVAL_S = 4 << 20, 1.0
-#: The writer learns of a checkpoint this soon after its copy is gone.
+#: The writer learns of a checkpoint this soon after its marker is gone.
 _PUBLISH_DELAY_S = 3.0
 _MAX_SAMPLES = 8192
 
@@ -58,7 +59,7 @@ class CheckpointReserve:
         self._growth = 1.0
         #: By the LSNs of the newest checkpoints, newest first, how much of each the database still has at most.
         self._published: dict[int, _Size] = {}
-        self._copy_seen_s = -_PUBLISH_DELAY_S
+        self._marker_seen_s = -_PUBLISH_DELAY_S
         self._measuring: asyncio.Task[None] | None = None
 
     @property
@@ -71,7 +72,7 @@ class CheckpointReserve:
 
     async def note_checkpoints(self, data_bytes: int | None = None) -> None:
         """Take note of new checkpoints. `data_bytes` is the newest one's data, if known. Raises StorageError."""
-        newest = (await asyncio.to_thread(self._instance.checkpoints.all))[:MIN_CHECKPOINTS]
+        newest = (await asyncio.to_thread(self._instance.checkpoints.summarize))[:MIN_CHECKPOINTS]
         self._sample()
         known = self._published
         if newest and newest[0].lsn not in known:
@@ -79,7 +80,7 @@ class CheckpointReserve:
             total_bytes = self._total_bytes - self._count_redo_after(newest[0].lsn)
             file_bytes = newest[0].size_bytes
             self._set_size(_Size(file_bytes if data_bytes is None else data_bytes, file_bytes), total_bytes)
-            self._copy_seen_s = -_PUBLISH_DELAY_S
+            self._marker_seen_s = -_PUBLISH_DELAY_S
 
     async def measure(self) -> None:
         """Write the database to its file, which also releases dropped data, and note its size.
@@ -99,15 +100,15 @@ class CheckpointReserve:
     async def update(self) -> int:
         """Return the bytes to keep free now. Raises OSError."""
         self._sample()
-        free_bytes, is_copying = await asyncio.to_thread(_inspect_disk, self._instance.directory.root)
+        free_bytes, has_marker = await asyncio.to_thread(_inspect_disk, self._instance.directory.root)
         # Among several machines, a full disk makes the writer move instead.
         is_alone = not self._instance.locator.node_dir.exists
         if free_bytes is None or not is_alone or not self._instance.config.shorten_windows_when_full:
             self._volume.spare_bytes = None
             return 0
-        if is_copying:
-            self._copy_seen_s = time.monotonic()
-        is_publishing = time.monotonic() - self._copy_seen_s < _PUBLISH_DELAY_S
+        if has_marker:
+            self._marker_seen_s = time.monotonic()
+        is_publishing = time.monotonic() - self._marker_seen_s < _PUBLISH_DELAY_S
         unmeasured_bytes, backlog_bytes = self._total_bytes - self._measured_total_bytes, self._count_log_backlog()
         unwritten_bytes = (_FILES + self._chunk_copies) * (unmeasured_bytes + backlog_bytes)
         # A checkpoint in progress is already taking its space. Rows that were refused for it stay refused meanwhile.
@@ -169,4 +170,4 @@ def _inspect_disk(root: Path) -> tuple[int | None, bool]:
     device, zones = root.stat().st_dev, [root / "volume" / zone for zone in ZONES]
     if not all(zone.exists() and zone.stat().st_dev == device for zone in zones):
         return None, False
-    return shutil.disk_usage(root).free, any(root.glob(f"instances/*/{COPY_NAME}"))
+    return shutil.disk_usage(root).free, any(root.glob(f"instances/*/{IN_PROGRESS_MARKER}"))

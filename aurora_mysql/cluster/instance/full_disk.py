@@ -27,6 +27,8 @@ log = logging.getLogger(__name__)
 
 #: The pause between steps. It also lets the writer fail over to a machine with free space before anything is deleted.
 _STEP_S = 3.0
+#: A checkpoint also stores the chunks with the headers and the metadata.
+_MIN_CHECKPOINT_BYTES = 4 << 20
 
 
 class DiskSpaceReclaimer:
@@ -81,7 +83,7 @@ class DiskSpaceReclaimer:
         elif await asyncio.to_thread(store.drop_older_half):
             await self._release_redo()
             return False
-        checkpoints = (await asyncio.to_thread(store.all))[:MIN_CHECKPOINTS]
+        checkpoints = (await asyncio.to_thread(store.summarize))[:MIN_CHECKPOINTS]
         if len(checkpoints) >= MIN_CHECKPOINTS and checkpoints[-1].lsn >= changed_lsn:
             return False
         if checkpoints and checkpoints[0].lsn == engine.visible_lsn:
@@ -105,6 +107,4 @@ class DiskSpaceReclaimer:
         return True
 
     def _has_space_for_checkpoint(self, chunk_bytes: int) -> bool:
-        """Return whether the file's copy and its new chunks fit."""
-        path = self._instance.engine.column_store.path
-        return shutil.disk_usage(path).free >= path.stat().st_blocks * 512 + chunk_bytes
+        return shutil.disk_usage(self._instance.engine.column_store.path).free >= chunk_bytes + _MIN_CHECKPOINT_BYTES

@@ -14,6 +14,7 @@ from typing import Any
 
 from setproctitle import getproctitle, setproctitle
 
+from aurora_mysql.backup.archived_redo import read_with_archive
 from aurora_mysql.cluster.instance import malloc_tuning
 from aurora_mysql.cluster.instance.backtrack import BacktrackRunner
 from aurora_mysql.cluster.instance.cluster_view import InstanceView
@@ -97,7 +98,7 @@ class Instance(InstanceContext):
         self._parameters: GroupParameters | None = None
         self._backtrack_runner = BacktrackRunner(self, self._role)
         self._assigned_endpoints = {"cluster": False, "reader": False}
-        self._follows_upgrade = False
+        self._follows_upgrade = self._is_listening = False
         self._processes = ProcessList()
         self._executor: Executor | None = None
         self._scheduler: EventScheduler | None = None
@@ -164,13 +165,21 @@ class Instance(InstanceContext):
         assert self.receiver is not None
         await wait_until_caught_up(self.engine, self.receiver, self.volume_reader.recoverable_vdl)
         self.engine.row_store.mark_current()
+        async with self._role_lock:
+            await self._listen_on_own_address()
         await wait_until_warm(self.engine, self.receiver, self.config.warm_timeout_s)
+
+    async def _listen_on_own_address(self) -> None:
+        """Serve the clients that ask for this instance, even while it is cold. The caller holds the role lock."""
+        if not self._is_listening and not self._stopping.is_set():
+            await self.server.add_listener(self.spec.host, self.spec.port)
+            self._is_listening = True
 
     async def _accept_clients(self) -> None:
         """Listen on this instance's address and on the endpoints assigned so far. The caller holds the role lock."""
         if self.accepts_clients:
             return
-        await self.server.add_listener(self.spec.host, self.spec.port)
+        await self._listen_on_own_address()
         self.accepts_clients = True
         await self._endpoints.listen(self.server, self._postgresql, **self._assigned_endpoints)
         await self._custom_endpoints.update(self._postgresql)
@@ -219,6 +228,7 @@ class Instance(InstanceContext):
             memory_limit_bytes=config.memory_limit_bytes,
             row_store_bytes=config.row_store_bytes,
             cache_file_bytes=config.cache_file_bytes,
+            disk_cache_bytes=config.disk_cache_bytes,
             plan_cache_bytes=config.plan_cache_bytes,
             core_threads=config.core_threads,
             query_threads=config.query_threads,
@@ -235,12 +245,15 @@ class Instance(InstanceContext):
             first_lsn=first_lsn,
             hydrate_above_bytes=config.hydrate_above_bytes,
             redo=RedoSource(self.state.cluster_id, reader.read),
+            read_archive=lambda lsn: read_with_archive(
+                reader.read, reader.first_lsn, self.checkpoints.archive, lsn, vdl
+            ),
         )
         engine.on_failure = self._on_engine_failure
         if engine.failure is not None:
             self._on_engine_failure(engine.failure)
         self._engine = engine
-        self._checkpointer = Checkpointer(engine, self.checkpoints, self.root)
+        self._checkpointer = Checkpointer(engine, self.checkpoints)
         self.receiver = Receiver(
             engine,
             reader,
@@ -290,6 +303,8 @@ class Instance(InstanceContext):
     async def _stop(self) -> None:
         """Drain, close sessions, checkpoint, close the volume."""
         self._status = "stopping"
+        if self._checkpointer is not None:
+            self._checkpointer.stop()
         async with self._role_lock:
             if self._server is not None:
                 await self._server.drain(self.config.drain_timeout_s)
@@ -342,8 +357,10 @@ class Instance(InstanceContext):
                 part is not None and part.wants_checkpoint for part in (volume, self._role.space_reclaimer)
             ),
             "warm_percent": 0.0 if engine is None else engine.row_store.warming.percent,
-            "is_warm": engine is not None and engine.row_store.warming.is_warm,
-            "hydrating": engine is not None and not engine.column_store.is_hydrated,
+            "is_warm": engine is not None
+            and engine.row_store.warming.is_warm
+            and not engine.column_store.file.should_hydrate,
+            "checkpoint_rank": 0 if self._checkpointer is None else self._checkpointer.rank,
             # Gateways and routers send clients as soon as they learn this port.
             **({"passed_port": self._routing.port} if self.accepts_clients else {}),
             **({} if (term := self._role.term) is None else term.report()),
@@ -391,7 +408,7 @@ class Instance(InstanceContext):
         if op == "volume_status":
             return await asyncio.to_thread(self._new_view().volume_status, _DISK_STATUS_TIMEOUT_S)
         if op == "checkpoint":
-            return await self._checkpoint()
+            return await self._checkpoint(needs_proof=bool(args.get("needs_proof")))
         if op == "found_volume":
             return await self._multi_node.seed_volume()
         if op == "collect":  # runs without the role lock, so that slow disks can't block a failover
@@ -503,11 +520,11 @@ class Instance(InstanceContext):
             self.receiver.follow(port, 0 if writer is None else int(writer["epoch"]))
         return True
 
-    async def _checkpoint(self) -> dict[str, int]:
+    async def _checkpoint(self, *, needs_proof: bool) -> dict[str, int]:
         """Publish a checkpoint of the database file. Return the LSN above which redo is needed, and the data size."""
         if self._checkpointer is None:
             raise ControlError(f"{self.spec.id} is starting")
-        kept_lsn = await self._checkpointer.take()
+        kept_lsn = await self._checkpointer.take(needs_proof=needs_proof)
         return {"kept_lsn": kept_lsn, "data_bytes": await self.data_bytes()}
 
 

@@ -147,7 +147,7 @@ class InstanceMetrics:
         )
         try:
             begin_us, begin_lsn = history.earliest()
-            checkpoints = history.store.all()
+            checkpoints = history.store.summarize()
         except StorageError as error:
             log.warning("failed to collect backup metrics: %s", error)
             return None

@@ -54,13 +54,13 @@ class MultiNodeState:
         records.
         """
         instance = self._instance
-        if instance.receiver is None or not instance.engine.column_store.is_hydrated:
+        if instance.receiver is None or not instance.engine.column_store.file.is_complete:
             raise ControlError(f"{instance.spec.id} does not have all of its data yet")
         await instance.receiver.stop()
         store = CheckpointStore(
             staging_dir(instance.directory) / "volume", instance.state.cluster_id, root=instance.root
         )
-        await Checkpointer(instance.engine, store, instance.root).take()
+        await Checkpointer(instance.engine, store).take()
         (state,) = await asyncio.to_thread(store.all)
         caught_up_us, missed = max(instance.lag.in_sync_us, state.time_us), instance.lag.lag_lsn(state.lsn)
         return {"lsn": state.lsn, "time_us": state.time_us, "level_us": caught_up_us, "missed": missed}

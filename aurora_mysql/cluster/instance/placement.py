@@ -8,6 +8,7 @@ from pathlib import Path
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.network.roster import ZONES, Roster
+from aurora_mysql.storage.checkpoints.repair import StoreRepair
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.quorum.layout import CopyLayout
 from aurora_mysql.storage.quorum.membership import Membership
@@ -77,7 +78,7 @@ class Placement:
             path = Path("volume", zone, f"copy-{membership.next_id}")
             volume.replace_copy(leaving, path, zone, "" if owner == roster.founder else owner)
         elif self.placed != roster.moves:
-            self._checkpoints.replicate()
+            StoreRepair(self._checkpoints).replicate()
             self._discard_moved_data(roster, membership)
             self.placed = roster.moves
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from aurora_mysql.backup.archiver import Archiver
+from aurora_mysql.backup.origin_copy import OriginCopier
 from aurora_mysql.catalog.account_controls import with_login_restored
 from aurora_mysql.catalog.model import CatalogDelta, Grant, User
 from aurora_mysql.catalog.scram import with_password
@@ -27,6 +28,7 @@ from aurora_mysql.sql.access.privileges import BUILT_IN_ROLES, INTERNAL_USER
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.ddl.rows.hidden_table import drop_hidden_tables
+from aurora_mysql.storage.checkpoints.repair import StoreRepair
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubber
 from aurora_mysql.storage.io.ballast import Ballast
 from aurora_mysql.storage.io.disk import LocalDisk
@@ -87,10 +89,11 @@ class WriterTerm:
         instance.engine.get_reader_pressure = self.stream.get_pressure
         self.stream.list_stored_tables = instance.engine.row_store.list_loaded
         self.chunk_scrubber = ChunkScrubber(
-            instance.checkpoints,
+            StoreRepair(instance.checkpoints),
             interval_s=instance.config.scrub_interval_s,
-            bytes_per_s=instance.config.scrub_bytes_per_s,
+            bytes_per_s=_share_scrub_rate(instance.config),
         )
+        self._origin_copier = OriginCopier(instance.checkpoints)
         uploader = RecoveryUploader(instance.directory, instance.root)
         self.archiver = Archiver(
             instance.checkpoints,
@@ -168,6 +171,7 @@ class WriterTerm:
             instance.replication.start(self.volume.read)
         self.chunk_scrubber.start()
         self.archiver.start()
+        self._origin_copier.start()
         self._disk_watch = asyncio.create_task(self._watch_disk_space(), name="watch-room")
         if self.lease is not None:
             self.enable_multi_node()
@@ -277,6 +281,7 @@ class WriterTerm:
             if task is not None:
                 task.cancel()
         self.reserve.stop()
+        self._origin_copier.stop()
         if self._started_lease is not None:
             self._started_lease.end()
         await asyncio.to_thread(self.volume.close)
@@ -322,11 +327,16 @@ class WriterTerm:
         return {"copy": await asyncio.to_thread(self.volume.cancel_replacement)}
 
 
+def _share_scrub_rate(config: ClusterConfig) -> int:
+    """Return the rate for each of the two scrubbers, that of the redo and that of the chunks."""
+    return (config.scrub_bytes_per_s + 1) // 2
+
+
 def _volume_options(config: ClusterConfig) -> VolumeOptions:
     return VolumeOptions(
         segment_bytes=config.segment_bytes,
         scrub_interval_s=config.scrub_interval_s,
-        scrub_bytes_per_s=config.scrub_bytes_per_s,
+        scrub_bytes_per_s=_share_scrub_rate(config),
         slow=SlowCopyPolicy(after_s=config.slow_copy_after_s),
         tail_copies=config.tail_copies,
         limits=VolumeLimits(config.group_bytes, config.max_volume_bytes),

@@ -184,13 +184,14 @@ class InstanceGroup(ABC):
             await self.stop_member(writer)
 
     def choose_checkpoint_worker(self) -> InstanceHandle | None:
-        """Choose a reader, or else the writer. An instance whose file is still being hydrated is not eligible."""
+        """Choose the instance with the least to store; among equals a reader, and the most recent one."""
+        # An instance of an earlier release can't take a checkpoint while it is hydrating.
         eligible = [m for m in self.members.values() if m.available and not m.heartbeat.get("hydrating")]
-        return max(eligible, key=lambda m: (not m.is_writer, m.candidate().lsn), default=None)
+        return max(eligible, key=lambda m: (m.checkpoint_rank, not m.is_writer, m.candidate().lsn), default=None)
 
 
-async def request_checkpoint(worker: InstanceHandle | None) -> Any:
+async def request_checkpoint(worker: InstanceHandle | None, *, needs_proof: bool = False) -> Any:
     """Ask `worker` to take a checkpoint. Raises ControlError."""
     if worker is None or worker.control is None:
         raise ControlError("no instance can take a checkpoint now")
-    return await worker.control.call("checkpoint", timeout_s=CHECKPOINT_TIMEOUT_S)
+    return await worker.control.call("checkpoint", timeout_s=CHECKPOINT_TIMEOUT_S, needs_proof=needs_proof)

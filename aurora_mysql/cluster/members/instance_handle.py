@@ -21,6 +21,8 @@ from aurora_mysql.util.addresses import format_endpoint
 
 log = logging.getLogger(__name__)
 
+_MAX_CHECKPOINT_LAG_MS = 60_000
+
 
 class InstanceHandle:
     """The supervisor's state for one instance. The supervisor sets `is_writer`; `heartbeat` is the last one received.
@@ -78,8 +80,15 @@ class InstanceHandle:
 
     @property
     def is_warm(self) -> bool:
-        """True unless its row store is still loading tables. An instance of an earlier release doesn't say."""
+        """True unless it is still loading tables or blocks. An instance of an earlier release doesn't say."""
         return bool(self.heartbeat.get("is_warm", True))
+
+    @property
+    def checkpoint_rank(self) -> int:
+        """See `Checkpointer.rank`. A reader that lags badly would publish nothing new."""
+        if not self.is_writer and (self.heartbeat.get("lag_ms") or 0) > _MAX_CHECKPOINT_LAG_MS:
+            return 0
+        return int(self.heartbeat.get("checkpoint_rank", 1))
 
     @property
     def is_unknown(self) -> bool:

@@ -117,6 +117,7 @@ class ClusterConfig:
     memory_limit_bytes: int = 1 << 30
     row_store_bytes: int = 128 << 20
     cache_file_bytes: int = 1 << 40
+    disk_cache_bytes: int = 0
     plan_cache_bytes: int = 64 << 20
     core_threads: int = 0
     query_threads: int = 4
@@ -332,6 +333,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "memory_limit_bytes": "memory_limit_bytes",
         "row_store_bytes": "row_store_bytes",
         "cache_file_bytes": "cache_file_bytes",
+        "disk_cache_bytes": "disk_cache_bytes",
         "plan_cache_bytes": "plan_cache_bytes",
         "core_threads": "core_threads",
         "query_threads": "query_threads",

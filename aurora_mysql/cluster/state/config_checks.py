@@ -69,6 +69,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "memory_limit_bytes": (64 << 20, 1 << 46),
     "row_store_bytes": (1 << 20, 1 << 46),
     "cache_file_bytes": (0, 1 << 46),
+    "disk_cache_bytes": (0, 1 << 46),
     "plan_cache_bytes": (1 << 20, 1 << 40),
     "core_threads": (0, 256),
     "query_threads": (1, 64),
@@ -91,6 +92,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "min_examined_row_limit": (0, 1 << 62),
     "query_log_bytes": (64 << 10, 1 << 40),
 }
+_MIN_DISK_CACHE_BYTES = 64 << 20
 
 
 def check(config: ClusterConfig) -> None:
@@ -105,6 +107,8 @@ def check(config: ClusterConfig) -> None:
             f"machine_timeout_s is {config.machine_timeout_s}; it must be 0, or between {MIN_MACHINE_TIMEOUT_S:g} and"
             f" {MAX_MACHINE_TIMEOUT_S:g}"
         )
+    if 0 < config.disk_cache_bytes < _MIN_DISK_CACHE_BYTES:
+        raise ConfigError(f"[engine] disk_cache_bytes is {config.disk_cache_bytes}; it must be 0, or at least 64 MiB")
     for name in HOSTS:
         _check_address(LOCATIONS[name], getattr(config, name))
     if len(os.fsencode(config.socket)) > MAX_PATH_BYTES:

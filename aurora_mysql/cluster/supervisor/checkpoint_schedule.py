@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import time
 
 from aurora_mysql.cluster.fleet.fleet import Fleet
@@ -15,12 +16,14 @@ log = logging.getLogger(__name__)
 
 #: The checkpoint interval when the volume is near its size limit.
 _URGENT_INTERVAL_S = 5.0
+#: A checkpoint of a large file waits this long for an instance that is restarting, which may have the least to store.
+_MAX_RESTART_WAIT_S = 30.0
 
 
 class CheckpointSchedule:
     def __init__(self, supervisor: InstanceGroup) -> None:
         self._supervisor = supervisor
-        self._last_s = time.monotonic()
+        self._last_s, self._due_s = time.monotonic(), math.inf
         self._task: asyncio.Task[None] | None = None
 
     def start_if_due(self, now_s: float, fleet: Fleet | None) -> None:
@@ -28,8 +31,18 @@ class CheckpointSchedule:
         writer, interval_s = self._supervisor.writer(), self._supervisor.config.checkpoint_interval_s
         if writer is not None and writer.heartbeat.get("checkpoint_wanted"):
             interval_s = min(interval_s, _URGENT_INTERVAL_S)
-        if writer is not None and now_s - self._last_s >= interval_s and (self._task is None or self._task.done()):
-            self._last_s, self._task = now_s, asyncio.create_task(self._take(writer, fleet))
+        if writer is None or now_s - self._last_s < interval_s or not (self._task is None or self._task.done()):
+            return
+        self._due_s = min(self._due_s, now_s)
+        if writer.checkpoint_rank > 1 and now_s - self._due_s < _MAX_RESTART_WAIT_S and self._is_any_starting(fleet):
+            return
+        self._last_s, self._due_s, self._task = now_s, math.inf, asyncio.create_task(self._take(writer, fleet))
+
+    def _is_any_starting(self, fleet: Fleet | None) -> bool:
+        reports = () if fleet is None else [peer.report for peer in fleet.peers.values()]
+        remote = (item["state"] for report in reports if report is not None for item in report.instances)
+        is_local = any(not member.available and not member.stopping for member in self._supervisor.members.values())
+        return is_local or any(state in ("starting", "stopped") for state in remote)
 
     def cancel(self) -> None:
         if self._task is not None:
@@ -38,16 +51,33 @@ class CheckpointSchedule:
     async def _take(self, writer: InstanceHandle, fleet: Fleet | None) -> None:
         """Take a checkpoint, then make the writer delete the redo that is no longer needed."""
         worker, control = self._supervisor.choose_checkpoint_worker(), writer.control
-        others = {} if fleet is None or worker not in (None, writer) else fleet.other_readers()
-        if control is None or (worker is None and not others):
+        machine, rank = ("", 0) if fleet is None else _choose_machine(fleet, worker)
+        if control is None or (worker is None and not machine):
             return
-        machine = next(iter(others.values()), "")
+        needs_proof = bool(writer.heartbeat.get("checkpoint_wanted"))
         try:
             if fleet is not None and machine:
-                result = await fleet.peers[machine].call("checkpoint", CHECKPOINT_TIMEOUT_S)
+                options = {"needs_proof": needs_proof} if rank else {}  # an earlier release refuses the argument
+                result = await fleet.peers[machine].call("checkpoint", CHECKPOINT_TIMEOUT_S, **options)
             else:
-                result = await request_checkpoint(worker)
+                result = await request_checkpoint(worker, needs_proof=needs_proof)
+        except ControlError as error:
+            log.warning("checkpoint by %s failed: %s", machine or getattr(worker, "id", ""), error)
+            return
+        try:
             collect_args = {"below_lsn": result["kept_lsn"] + 1, "data_bytes": result["data_bytes"]}
             await control.call("collect", timeout_s=CHECKPOINT_TIMEOUT_S, **collect_args)
         except ControlError as error:
-            log.warning("checkpoint by %s failed: %s", machine or getattr(worker, "id", ""), error)
+            log.warning("%s has deleted no redo after this checkpoint: %s", writer.id, error)
+
+
+def _choose_machine(fleet: Fleet, local: InstanceHandle | None) -> tuple[str, int]:
+    """Return the other machine whose reader should take the checkpoint instead of `local`, if any, and its rank."""
+    reports = fleet.view().reports
+    ranks = {
+        machine: reports[machine].checkpoint_rank for machine in fleet.other_readers().values() if machine in reports
+    }
+    machine, rank = max(ranks.items(), key=lambda item: item[1], default=("", 0))
+    if local is not None and (local.checkpoint_rank, not local.is_writer) >= (rank, True):
+        return "", 0
+    return machine, rank

@@ -155,8 +155,9 @@ class Applier:
         Raises:
             UnappliableError: if DuckDB rejects the batch. The column store is unchanged but can't be used any more.
         """
-        while commits and not self._try_apply(commits, counters, urgent):
-            pass
+        with self._column_store.file.waiting_out_outages():
+            while commits and not self._try_apply(commits, counters, urgent):
+                pass
 
     def _try_apply(self, commits: Sequence[Commit], counters: bytes | None, urgent: bool) -> bool:
         """Apply the batch, or roll back and return False after marking a table crashed or raising the memory limit."""
@@ -281,7 +282,7 @@ class Applier:
         if self._prepared_lsn == self.applied_lsn:
             return
         con = self._column_store.root
-        with self._column_store.memory.relaxed():
+        with self._column_store.file.waiting_out_outages(), self._column_store.memory.relaxed():
             con.execute("BEGIN")
             self._column_store.put_meta({"commit_time_us": self.applied_time_us.to_bytes(8, "little")})
             if self._stored_catalog_version != self.catalog.version:
@@ -296,15 +297,13 @@ class Applier:
             CheckpointHeldUpError: while an open transaction predates a schema change.
         """
         self.prepare_checkpoint()
-        self._column_store.checkpoint()
+        with self._column_store.file.waiting_out_outages():
+            self._column_store.checkpoint()
         self.rows_since_checkpoint = 0
         self._baseline_bytes = self.unevictable_bytes = self._column_store.unevictable_bytes()
         self.checkpointed_rows = sum(self._column_store.memory.run_repeatable(self._column_store.table_rows).values())
         self.checkpointed_time_us = self.applied_time_us
         return self.applied_lsn
-
-    def try_attach_directly(self, timeout_s: float) -> bool:
-        return self._column_store.try_attach_directly(timeout_s)
 
     def _init_value_stats(self, table: Table, dropped: Sequence[Table], statements: Sequence[str]) -> None:
         """Initialize the value statistics of a new table, which may have taken over the rows of a dropped one."""
@@ -345,7 +344,7 @@ class Applier:
             self._current_table_id = table_id
             layout = self._layout(catalog, table_id)
             replaced, new_rows = table_changes.merge()
-            layout.delete(replaced)
+            layout.delete(replaced, avoids_scan=not self._column_store.file.is_complete)
             layout.insert(new_rows)
             rows += max(len(replaced), len(new_rows))
         pending.clear()

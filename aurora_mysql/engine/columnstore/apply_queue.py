@@ -95,7 +95,7 @@ class ApplyQueue:
         #: Starts at the first change after a checkpoint. Each time it fires, it marks the next checkpoint overdue.
         self._overdue_timer: asyncio.TimerHandle | None = None
         self._is_overdue = False
-        #: Held while the file must not be checkpointed (it is being copied).
+        #: Held while the file must not be checkpointed (it is about to be frozen).
         self.file_lock = asyncio.Lock()
         #: Held by the task that is changing DuckDB or its file.
         self._apply_lock = asyncio.Lock()
@@ -243,16 +243,6 @@ class ApplyQueue:
             if self._waiters or self._schema_changes or self._has_full_batch() or self._closing:
                 return
             await asyncio.sleep(_POLL_INTERVAL_S)
-
-    async def try_attach_directly(self, timeout_s: float) -> bool:
-        """Call :meth:`ColumnStore.try_attach_directly` between two batches."""
-        async with self.file_lock, self._apply_lock:
-            try:
-                return await asyncio.get_running_loop().run_in_executor(
-                    self._thread, self._applier.try_attach_directly, timeout_s
-                )
-            except CheckpointBlockedError:
-                return False
 
     async def close(self) -> None:
         """Stop after the batch in progress."""

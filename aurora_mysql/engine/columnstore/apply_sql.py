@@ -21,6 +21,13 @@ from aurora_mysql.redo.record import Row
 
 #: Up to this many keys are deleted one by one, which uses DuckDB's index instead of a scan.
 _POINT_DELETE_KEYS = 4
+#: DuckDB uses the index for a list of keys only if it matches at most this many rows.
+_MAX_LISTED_KEYS = 2000
+
+
+def _can_be_listed(keys: Sequence[Key]) -> bool:
+    """Return False if there are too many keys, or if converting them to one type could change a value."""
+    return len(keys) <= _MAX_LISTED_KEYS and {type(key[0]) for key in keys} in ({int}, {str}, {bytes})
 
 
 class _ArrowSource:
@@ -71,6 +78,7 @@ class RowStatements:
         self._insert = f"INSERT INTO {name} ({columns}) SELECT {', '.join(self.arrow.selected)} FROM {self._rows.name}"
         same = " AND ".join(f"{key} = ${number}" for number, key in enumerate(key_names, 1))
         self._delete_one = f"DELETE FROM {name} WHERE {same}"
+        self._delete_listed = f"DELETE FROM {name} WHERE {key_names[0]} IN " if len(key_names) == 1 else ""
         if len(key_names) == 1:
             self._delete = f"DELETE FROM {name} WHERE {key_names[0]} IN (SELECT k0 FROM {self._keys.name})"
         else:
@@ -80,11 +88,17 @@ class RowStatements:
     def start_net_change(self) -> NetChange:
         return NetChange(*self._key_projections)
 
-    def delete(self, keys: Sequence[Key]) -> None:
-        """Delete the rows with these keys, if they exist."""
+    def delete(self, keys: Sequence[Key], *, avoids_scan: bool = False) -> None:
+        """Delete the rows with these keys, if they exist.
+
+        A join is the cheapest way, but reads all keys of the table. Pass `avoids_scan` if it may have to fetch them.
+        """
         if len(keys) <= _POINT_DELETE_KEYS:
             for key in keys:
                 self._con.execute(parse_cached(self._con, self._delete_one), [to_duckdb_param(value) for value in key])
+        elif avoids_scan and self._delete_listed and _can_be_listed(keys):
+            placeholders = ", ".join("?" * len(keys))
+            self._con.execute(f"{self._delete_listed}({placeholders})", [key[0] for key in keys])
         else:
             self._keys.run(self._delete, self.arrow.keys(keys))
 

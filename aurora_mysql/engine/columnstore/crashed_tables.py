@@ -12,6 +12,8 @@ from __future__ import annotations
 import duckdb
 import msgpack
 
+from aurora_mysql.engine.columnstore.file_errors import find_file_failure
+
 #: Errors caused by the machine or by DuckDB's state, not by a row.
 _SYSTEM_ERRORS = (
     duckdb.IOException,
@@ -41,7 +43,7 @@ class CrashedTables:
     def should_mark_crashed(self, error: Exception, lsns: range) -> bool:
         """Return True if this redo has failed before and `error` can be blamed on a row."""
         again = max(lsns.start, self._failed_before.start) < min(lsns.stop, self._failed_before.stop)
-        return again and not isinstance(error, _SYSTEM_ERRORS)
+        return again and not isinstance(error, _SYSTEM_ERRORS) and find_file_failure(error) is None
 
     def add(self, table_id: int) -> None:
         self.ids |= {table_id}

@@ -1,8 +1,8 @@
 """An instance's DuckDB file: a disposable columnar copy of the data at `applied_lsn`.
 
 The file is attached as ``vol`` without a write-ahead log. After a crash it reverts to the last CHECKPOINT, including
-its `applied_lsn` and catalog, and the redo log is replayed. DuckDB writes the file only at explicit checkpoints, so it
-can be copied while commits are applied.
+its `applied_lsn` and catalog, and the redo log is replayed. Between explicit checkpoints DuckDB writes only free
+blocks, so the last checkpoint's state can be stored while commits are applied.
 
 The locked configuration keeps SQL away from other files, extensions and Python variables, but it is no sandbox. SQL can
 still read the database file itself (``read_blob``), read any table by name (``query_table``) and force a checkpoint.
@@ -35,17 +35,16 @@ from aurora_mysql.engine.columnstore.scan_counters import ScanCounters
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.errors import CheckpointBlockedError
 from aurora_mysql.redo.catalog_codec import decode_catalog, decode_delta, encode_catalog, encode_delta
-from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
+from aurora_mysql.storage.cache.block_file import BlockFile
+from aurora_mysql.storage.cache.geometry import HEADER_BYTES
 
 #: Registers the SQL layer's macros and functions in a new DuckDB instance, before the configuration is locked.
 Bootstrap = Callable[[duckdb.DuckDBPyConnection], None]
 
 
-#: Suffixes of the database file and its companion files.
-_SUFFIXES = ("", ".wal", ".wal.checkpoint", ".wal.recovery")
 #: Prefix of the `aurora_meta` keys that hold catalog changes since the last checkpoint.
 _CATALOG_DELTA_PREFIX = "catalog+"
-#: A threshold that disables automatic checkpoints, since the file is copied between explicit ones.
+#: A threshold that disables automatic checkpoints, since the file is frozen between explicit ones.
 _NO_AUTO_CHECKPOINT = "1TB"
 #: Minimum size that a checkpoint writes.
 _CHECKPOINT_BYTES = 4 << 20
@@ -62,8 +61,7 @@ class ColumnStore:
 
     Args:
         root: the root key of an encrypted cluster, used for the file and for spilled data.
-        hydrating: the file at `path`, if it is still being fetched from a checkpoint. DuckDB reads it through a
-            Python file system until :meth:`try_attach_directly` succeeds.
+        file: the file at `path`, if it is open already. It is closed with the column store.
     """
 
     def __init__(
@@ -74,12 +72,10 @@ class ColumnStore:
         memory_limit_bytes: int,
         bootstrap: Sequence[Bootstrap],
         root: RootKey | None = None,
-        hydrating: HydratingFile | None = None,
+        file: BlockFile | None = None,
     ) -> None:
         self.path = path
-        self._hydrating = hydrating
-        self._encrypted = root is not None
-        path.parent.mkdir(parents=True, exist_ok=True)
+        self.file = file or BlockFile(path, root)
         spill = path.parent / "spill"
         spill.mkdir(exist_ok=True)
         self.scans = ScanCounters(spill)
@@ -104,14 +100,13 @@ class ColumnStore:
         connection = self._root
         # With a cursor of its own, the limit can be raised even after the applier's transaction has failed.
         self.memory = MemoryLimit(connection.cursor(), memory_limit_bytes)
-        name_of: Callable[[Path], str] = str
-        if root is not None or hydrating is not None:
-            name_of = filesystem.mount(connection, root, spill, None if hydrating is None else (path, hydrating))
+        name_of = filesystem.mount(connection, root, spill, (path, self.file))
         connection.execute(f"SET temp_directory = '{_escape(str(spill) if root is None else name_of(spill))}'")
         if root is not None:  # DuckDB can't see the disk behind this file system and would fill it
             max_bytes = int(shutil.disk_usage(spill).free * _SPILL_SHARE)
             connection.execute(f"SET max_temp_directory_size = '{max_bytes} bytes'")
-        self._attach(name_of(path))
+        connection.execute(f"ATTACH '{_escape(name_of(path))}' AS vol (RECOVERY_MODE 'no_wal_writes')")
+        connection.execute("USE vol")
         connection.execute("SET GLOBAL TimeZone = 'UTC'")
         connection.execute("SET GLOBAL python_enable_replacements = false")
         connection.create_function("mysql_collation_key", evaluate_key_call, ["VARCHAR", "VARCHAR"], "VARCHAR")
@@ -122,9 +117,6 @@ class ColumnStore:
             connection.execute("INSERT INTO vol.main.aurora_applied VALUES (0)")
         for step in bootstrap:
             step(connection)
-        if hydrating is not None and root is None:  # needed by try_attach_directly()
-            allowed = ", ".join(f"'{_escape(str(path) + suffix)}'" for suffix in _SUFFIXES)
-            connection.execute(f"SET allowed_paths = [{allowed}]")
         connection.execute("SET enable_external_access = false")
         connection.execute("SET allowed_configs = ['memory_limit']")
         connection.execute("SET lock_configuration = true")
@@ -132,14 +124,9 @@ class ColumnStore:
         self._stats_cursor = connection.cursor()
         self._eviction_queues = EvictionQueues(self._stats_cursor)
         self._pool: list[duckdb.DuckDBPyConnection] = []
-        #: Guards the pool, and is notified when no cursor is borrowed.
-        self._pool_lock = threading.Condition()
+        self._pool_lock = threading.Lock()
         #: Borrow time of each cursor by its `id`, oldest first.
         self._borrowed: dict[int, float] = {}
-
-    def _attach(self, name: str) -> None:
-        self._root.execute(f"ATTACH '{_escape(name)}' AS vol (RECOVERY_MODE 'no_wal_writes')")
-        self._root.execute("USE vol")
 
     @property
     def root(self) -> duckdb.DuckDBPyConnection:
@@ -195,7 +182,7 @@ class ColumnStore:
         """Return True if a COMMIT is safe within the normal memory limit. Call on the applier thread."""
         sql = "SELECT sum(memory_usage_bytes + temporary_storage_bytes) FROM duckdb_memory() WHERE tag <> 'BASE_TABLE'"
         ((used_bytes,),) = self._stats_cursor.execute(parse_cached(self._stats_cursor, sql)).fetchall()
-        return self.memory.has_headroom(used_bytes, self.path.stat().st_size)
+        return self.memory.has_headroom(used_bytes, self.file.size())
 
     def table_rows(self) -> dict[str, int]:
         """Return the estimated row counts by `Table.storage_name`."""
@@ -210,11 +197,13 @@ class ColumnStore:
 
     def used_bytes(self) -> int:
         """Return the size of the file's used blocks at its last checkpoint."""
+        return self._measure_blocks("used_blocks")
+
+    def _measure_blocks(self, column: str) -> int:
         cursor = self.borrow()
         try:
-            rows = cursor.execute(
-                "SELECT block_size * used_blocks FROM pragma_database_size() WHERE database_name = 'vol'"
-            ).fetchall()
+            sql = f"SELECT block_size * {column} FROM pragma_database_size() WHERE database_name = 'vol'"
+            rows = cursor.execute(sql).fetchall()
         finally:
             self.release(cursor)
         return int(rows[0][0])
@@ -244,8 +233,6 @@ class ColumnStore:
             if pooled:
                 self._pool.append(cursor)
             del self._borrowed[id(cursor)]
-            if not self._borrowed:
-                self._pool_lock.notify_all()
 
     @property
     def has_open_cursors(self) -> bool:
@@ -256,38 +243,6 @@ class ColumnStore:
         """The monotonic time at which the oldest open cursor was borrowed, or infinity if there is none."""
         with self._pool_lock:
             return next(iter(self._borrowed.values()), math.inf)
-
-    @property
-    def is_hydrated(self) -> bool:
-        """True if no chunk of the file remains to be fetched."""
-        return self._hydrating is None or not self._hydrating.missing
-
-    def try_attach_directly(self, timeout_s: float) -> bool:
-        """Reattach the fully hydrated file so that DuckDB reads it natively. An encrypted file stays as it is.
-
-        Call on the applier thread. The switch needs a moment with no borrowed cursor, and blocks new reads for a few
-        milliseconds.
-
-        Returns:
-            False if no such moment came within `timeout_s`. Nothing has changed, and the caller should retry.
-
-        Raises:
-            CheckpointHeldUpError: see :meth:`checkpoint`.
-        """
-        hydrating = self._hydrating
-        if hydrating is None or self._encrypted:
-            return True
-        self.checkpoint()  # write most of the data before reads are blocked
-        with self._pool_lock:
-            if not self._pool_lock.wait_for(lambda: not self._borrowed, timeout_s):
-                return False
-            self._root.execute("USE memory")
-            self._root.execute("DETACH vol")
-            # Close first: closing another descriptor later would drop DuckDB's POSIX lock on the file.
-            hydrating.close()
-            self._hydrating = None
-            self._attach(str(self.path))
-        return True
 
     def checkpoint(self) -> None:
         """Write all applied changes to the file. Call on the applier thread.
@@ -303,6 +258,7 @@ class ColumnStore:
                 self._root.execute("CHECKPOINT vol")
         except duckdb.TransactionException as error:
             raise CheckpointBlockedError("an older transaction is open: no checkpoint until it has ended") from error
+        self.file.truncate(HEADER_BYTES + self.memory.run_repeatable(lambda: self._measure_blocks("total_blocks")))
         self.memory.run_repeatable(self._eviction_queues.purge)
 
     def close(self) -> None:
@@ -312,20 +268,23 @@ class ColumnStore:
             self._pool.clear()
         self._stats_cursor.close()
         self._root.close()
-        if self._hydrating is not None:
-            self._hydrating.close()
+        self.file.close()
 
 
-def open_read_only(path: Path, root: RootKey | None) -> duckdb.DuckDBPyConnection:
-    """Return a read-only connection with the file as its default database.
+def open_read_only(
+    path: Path, root: RootKey | None, file: filesystem.OpenFile | None = None
+) -> duckdb.DuckDBPyConnection:
+    """Return a read-only connection with the file at `path`, or `file` under that name, as its default database.
 
     Raises:
         duckdb.Error: if the file can't be opened.
     """
     connection = duckdb.connect(":memory:", config={"threads": 1})
     spill = path.with_name("spill")
-    name_of = str if root is None else filesystem.mount(connection, root, spill)
-    connection.execute(f"SET temp_directory = '{_escape(name_of(spill))}'")
+    name_of: Callable[[Path], str] = str
+    if root is not None or file is not None:
+        name_of = filesystem.mount(connection, root, spill, None if file is None else (path, file))
+    connection.execute(f"SET temp_directory = '{_escape(str(spill) if root is None else name_of(spill))}'")
     connection.execute(f"ATTACH '{_escape(name_of(path))}' AS vol (READ_ONLY)")
     connection.execute("USE vol")
     return connection

@@ -1,4 +1,6 @@
-"""An fsspec file system through which DuckDB accesses encrypted files and files that are still being hydrated.
+"""An fsspec file system through which DuckDB accesses its database file, and encrypted files.
+
+The database file is a cache that tracks its changes (storage/cache/), or a checkpoint in the chunk store.
 
 DuckDB's own encryption is not used: the wheel refuses to write with it (its random numbers are unfit for nonces), and
 it treats spilled data differently. Instead DuckDB opens files named ``own://...``, which encryption/encrypted_file.py
@@ -15,34 +17,44 @@ import fcntl
 import threading
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 import duckdb
 from fsspec.spec import AbstractFileSystem
 
 from aurora_mysql.encryption.encrypted_file import DATABASE, SPILL, EncryptedFile
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.engine.columnstore.file_errors import FileAccessError
 from aurora_mysql.errors import StorageError
-from aurora_mysql.storage.chunks.database_file import DatabaseFile, PlainFile
-from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
+from aurora_mysql.storage.chunks.database_file import PlainFile
 from aurora_mysql.util import path_checks
 
 PROTOCOL = "own"
 _PREFIX = f"{PROTOCOL}://"
 
 
+class OpenFile(Protocol):
+    """What DuckDB needs of a file."""
+
+    def size(self) -> int: ...
+    def read(self, size: int, offset: int) -> bytes: ...
+    def write(self, data: bytes | memoryview, at: int) -> int: ...
+    def sync(self) -> None: ...
+    def close(self) -> None: ...
+
+
 def mount(
     connection: duckdb.DuckDBPyConnection,
     root: RootKey | None,
     spill: Path,
-    hydrating: tuple[Path, HydratingFile] | None = None,
+    database: tuple[Path, OpenFile] | None = None,
 ) -> Callable[[Path], str]:
     """Register the file system with `connection`, and return a function that maps a path to its DuckDB file name.
 
-    Files are encrypted with `root` unless it is None, and files under `spill` with a temporary key. `hydrating` is an
-    already open file with its path. Call this before the configuration is locked.
+    Files are encrypted with `root` unless it is None, and files under `spill` with a temporary key. `database` is the
+    open database file with its path. Call this before the configuration is locked.
     """
-    connection.register_filesystem(_DatabaseFileSystem(root, spill, hydrating))
+    connection.register_filesystem(_DatabaseFileSystem(root, spill, database))
     return lambda path: f"{_PREFIX}{path}"
 
 
@@ -52,19 +64,19 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
     protocol = PROTOCOL
     cachable = False
 
-    def __init__(self, root: RootKey | None, spill: Path, hydrating: tuple[Path, HydratingFile] | None) -> None:
+    def __init__(self, root: RootKey | None, spill: Path, database: tuple[Path, OpenFile] | None) -> None:
         super().__init__()
-        self._root, self._spill, self._hydrating = root, spill, hydrating
+        self._root, self._spill, self._database = root, spill, database
         self._spill_key = None if root is None else RootKey.generate()
 
-    def open(self, path: str, mode: str = "rb", **_: Any) -> _OpenFile:
+    def open(self, path: str, mode: str = "rb", **_: Any) -> _Handle:
         file = _path(path)
-        if self._hydrating is not None and file == self._hydrating[0]:
-            return _OpenFile(self._hydrating[1], closes=False)
+        if self._database is not None and file == self._database[0]:
+            return _Handle(self._database[1], closes=False)
         writable = mode != "rb"
         truncate = "w" in mode
         if self._root is None or self._spill_key is None:
-            return _OpenFile(PlainFile(file, writable=writable, create=writable, truncate=truncate))
+            return _Handle(PlainFile(file, writable=writable, create=writable, truncate=truncate))
         spilled = file.is_relative_to(self._spill)
         encrypted = EncryptedFile(
             file,
@@ -76,12 +88,14 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
         )
         if not spilled:
             _lock(encrypted, exclusive=writable)
-        return _OpenFile(encrypted)
+        return _Handle(encrypted)
 
     def exists(self, path: str, **_: Any) -> bool:
-        return path_checks.exists(_path(path))
+        return self.isfile(path) or self.isdir(path)
 
     def isfile(self, path: str) -> bool:
+        if self._database is not None and _path(path) == self._database[0]:
+            return self._database[1].size() > 0  # DuckDB initializes only a file that doesn't exist
         return path_checks.is_file(_path(path))
 
     def isdir(self, path: str) -> bool:
@@ -103,8 +117,8 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def _plain_size(self, file: Path) -> int:
         """Return the plaintext size, which DuckDB compares with what it reads."""
-        if self._hydrating is not None and file == self._hydrating[0]:
-            return self._hydrating[1].size()
+        if self._database is not None and file == self._database[0]:
+            return self._database[1].size()
         stored_bytes = file.stat().st_size
         if self._root is None:
             return stored_bytes
@@ -129,13 +143,13 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
         _path(path1).rename(_path(path2))
 
     def touch(self, path: str, truncate: bool = True, **_: Any) -> None:
-        """Do nothing: DuckDB truncates this way without a size. Free blocks are reused, and logs deleted afterwards."""
+        """Do nothing: DuckDB truncates this way without a size. The column store truncates its file itself."""
 
 
-class _OpenFile:
+class _Handle:
     """A file object for DuckDB. If `closes` is False, closing it leaves the underlying file open."""
 
-    def __init__(self, file: DatabaseFile, *, closes: bool = True) -> None:
+    def __init__(self, file: OpenFile, *, closes: bool = True) -> None:
         self._file, self._closes = file, closes
         self._positions: dict[int, int] = {}
         self.closed = False
@@ -153,13 +167,19 @@ class _OpenFile:
 
     def read(self, size: int) -> bytes:
         position = self.tell()
-        data = self._file.read(size, position)
+        try:
+            data = self._file.read(size, position)
+        except (OSError, StorageError) as error:
+            raise FileAccessError(str(error)) from None
         self._positions[threading.get_ident()] = position + len(data)
         return data
 
     def write(self, data: bytes) -> int:
         position = self.tell()
-        written = self._file.write(data, position)
+        try:
+            written = self._file.write(data, position)
+        except (OSError, StorageError) as error:
+            raise FileAccessError(str(error)) from None
         self._positions[threading.get_ident()] = position + written
         return written
 

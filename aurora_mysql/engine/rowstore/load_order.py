@@ -38,14 +38,24 @@ def measure_largest_row(cursor: duckdb.DuckDBPyConnection, table: Table) -> int:
     return int(sum(cursor.execute(f"SELECT {', '.join(sizes)} FROM vol.main.{table.physical_name}").fetchall()[0]))
 
 
-def plan_ranges(cursor: duckdb.DuckDBPyConnection, table: Table, rows: int, range_bytes: int) -> list[str]:
-    """Return clauses for queries that together read each row once. The table has an integer key, and about `rows`."""
-    key = quote(table.key_columns[0])
-    sizes = [
+def estimate_text_bytes(cursor: duckdb.DuckDBPyConnection, table: Table, rows: int) -> int:
+    """Return the size of the strings in `rows` rows, judging by the table's first ones."""
+    sample = f"SELECT {' + '.join(['0', *_list_string_sizes(table)])} n FROM vol.main.{table.physical_name}"
+    ((row_bytes,),) = cursor.execute(f"SELECT median(n) FROM ({sample} LIMIT {_SAMPLE_ROWS})").fetchall()
+    return int((row_bytes or 0) * rows)
+
+
+def _list_string_sizes(table: Table) -> list[str]:
+    return [
         f"coalesce({function}({quote(column.name)}), 0)"
         for column in table.columns
         if (function := SIZE_FUNCTIONS.get(duckdb_type(column.type)))
     ]
+
+
+def plan_ranges(cursor: duckdb.DuckDBPyConnection, table: Table, rows: int, range_bytes: int) -> list[str]:
+    """Return clauses for queries that together read each row once. The table has an integer key, and about `rows`."""
+    key, sizes = quote(table.key_columns[0]), _list_string_sizes(table)
     size, step = " + ".join([str(_VALUE_BYTES * len(table.columns)), *sizes]), rows // _SAMPLE_ROWS + 1
     query = f"SELECT {key}, {size} FROM vol.main.{table.physical_name} WHERE hash({key}) % {step} = 0"
     sample = cursor.execute(query).fetchall()

@@ -16,7 +16,7 @@ import pyarrow as pa
 
 from aurora_mysql.core._native import LoadedRows, Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
-from aurora_mysql.engine.rowstore.load_order import measure_largest_row, plan_ranges
+from aurora_mysql.engine.rowstore.load_order import estimate_text_bytes, measure_largest_row, plan_ranges
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_copy import STORE_ERRORS, TableCopy, count_rows
 from aurora_mysql.engine.rowstore.table_rows import TableRows
@@ -28,6 +28,10 @@ _LOAD_BYTES = 8 << 20
 _FETCH_ROWS = 4096
 #: A load sorts at most 1/N of DuckDB's memory limit at a time.
 _SORT_MEMORY_DIVISOR = 16
+
+
+class _NoRoomError(UnstorableError):
+    """A table is too large for the store."""
 
 
 class TableLoader:
@@ -52,6 +56,8 @@ class TableLoader:
     async def _run(self, stored: TableRows) -> None:
         try:
             await self._load(stored)
+        except _NoRoomError as error:
+            stored.suspend(str(error))  # an encrypted cluster's log hides the text of exceptions
         except STORE_ERRORS as error:
             if isinstance(error, StoreError) and stored.copy is not None:
                 self._file.on_failure(stored.copy.store, error)
@@ -103,7 +109,7 @@ class TableLoader:
     def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[LoadedRows, None, None]:
         batches: list[pa.RecordBatch] = []
         rows = size_bytes = written_bytes = 0
-        with closing(self._fetch(stored)) as fetched:
+        with closing(self._fetch(stored, store)) as fetched:
             for batch in fetched:
                 batches.append(batch)
                 rows, size_bytes = rows + batch.num_rows, size_bytes + batch.get_total_buffer_size()
@@ -117,11 +123,16 @@ class TableLoader:
 
     def _check_room(self, store: Store, table_bytes: int) -> None:
         if table_bytes > self._file.update_limit(store):
-            raise UnstorableError("it doesn't fit in cache_file_bytes, the free disk space or half of row_store_bytes")
+            raise _NoRoomError(
+                "it doesn't fit in cache_file_bytes, the free space, or half of disk_cache_bytes or row_store_bytes"
+            )
 
-    def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:
+    def _fetch(self, stored: TableRows, store: Store) -> Generator[pa.RecordBatch, None, None]:
         cursor, is_complete = self._column_store.borrow(), False
         try:
+            if not stored.policy.is_small and not self._column_store.file.is_complete:
+                # The queries below read whole columns, which would be fetched in vain.
+                self._check_room(store, estimate_text_bytes(cursor, stored.keys.table, stored.policy.rows))
             # The copies of a batch don't count towards DuckDB's memory limit.
             row_bytes = measure_largest_row(cursor, stored.keys.table) if stored.policy.rows else 0
             batch_rows = min(_LOAD_BYTES // (1 + row_bytes) + 1, _FETCH_ROWS)

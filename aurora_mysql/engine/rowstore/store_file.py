@@ -177,7 +177,7 @@ class StoreFile:
         reserved_bytes = min(int(disk.total * _RESERVED_SHARE), _MAX_RESERVED_BYTES)
         if size_bytes > _NEGLIGIBLE_BYTES and disk.free < reserved_bytes // 2:
             raise StoreError("the disk is nearly full")
-        return min(self._options.cache_file_bytes, size_bytes + max(disk.free - reserved_bytes, 0))
+        return min(self._options.row_file_bytes, size_bytes + max(disk.free - reserved_bytes, 0))
 
     def has_room_to_prefetch(self, store: Store) -> bool:
         return store.cache_bytes < self._options.row_store_bytes // 2

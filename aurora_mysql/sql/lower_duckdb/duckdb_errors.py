@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import errno
 import re
 
 import duckdb
 
+from aurora_mysql.engine.columnstore.file_errors import find_file_failure
 from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
 from aurora_mysql.sql.lower_duckdb.expression import text_literal
 from aurora_mysql.util.recursion_limit import stack_overrun_error
@@ -26,6 +28,8 @@ def error_expression(error: MySQLError) -> str:
 
 
 def map_duckdb_error(error: duckdb.Error) -> MySQLError:
+    if (failure := find_file_failure(error)) is not None:
+        return mysql_error(1030, errno.EIO, failure[:200])
     text = str(error)
     explicit = _EXPLICIT_ERROR.search(text)
     if explicit is not None:

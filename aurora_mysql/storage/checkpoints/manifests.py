@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import logging
 from collections.abc import Callable, Sequence
 from pathlib import PurePosixPath
@@ -21,6 +22,41 @@ class Manifests:
 
     def __init__(self, stores: Sequence[BlobStore]) -> None:
         self._stores = stores
+        #: The checkpoints that this process has read or written, by name, without their chunks.
+        self._summaries: dict[str, Checkpoint] = {}
+
+    def list_all(self, kind: str) -> set[str]:
+        """Return the names of the manifests in any store. Raises StorageError if no store answers."""
+        names, answered = set[str](), 0
+        for store in self._stores:
+            try:
+                names.update(manifest_name(key) for key in store.list_names(kind) if key.endswith(".json"))
+                answered += 1
+            except OSError as error:
+                log.log(log_level_for(error), "%s not listed in %s: %s", kind, store, error)
+        if not answered:
+            raise StorageError(f"{kind}: only 0 of {len(self._stores)} blob stores can be read")
+        return names
+
+    def read(self, kind: str, name: str) -> Checkpoint | None:
+        """Return one manifest from the first store that has it intact, or None."""
+        key = f"{kind}/{name}.json"
+        for store in self._stores:
+            try:
+                if (checkpoint := try_decode_manifest(store.read(key), f"{key} in {store}")) is not None:
+                    return checkpoint
+            except OSError as error:
+                log.log(log_level_for(error), "%s not read in %s: %s", key, store, error)
+        return None
+
+    def summarize_checkpoints(self) -> list[Checkpoint]:
+        """Return the checkpoints without their chunks, and read only the new manifests. Raises StorageError."""
+        known, summaries = self._summaries, {}
+        for name in self.list_all(CHECKPOINTS):
+            if (checkpoint := known.get(name) or self.read(CHECKPOINTS, name)) is not None:
+                summaries[name] = _summarize(checkpoint)
+        self._summaries = summaries
+        return list(summaries.values())
 
     def has_snapshot(self, name: str) -> bool:
         return any(f"{SNAPSHOTS}/{name}.json" in list_names(store, SNAPSHOTS) for store in self._stores)
@@ -48,6 +84,8 @@ class Manifests:
                 log.log(log_level_for(error), "manifest not stored in %s: %s", store, error)
         if stored < write_quorum(self._stores):
             raise StorageError(f"only {stored} of {len(self._stores)} blob stores could store the manifest")
+        if kind == CHECKPOINTS:
+            self._summaries = {**self._summaries, name: _summarize(checkpoint)}
 
     def read_all(self, kind: str, cluster_id: str | None, *, require_quorum: bool = False) -> dict[str, Checkpoint]:
         """Return the newest readable manifest of each name. A `cluster_id` of None matches every cluster.
@@ -59,7 +97,7 @@ class Manifests:
             StorageError: too few stores answered.
         """
         manifests: dict[str, Checkpoint] = {}
-        answered = 0
+        answered, decoded = 0, set[tuple[str, bytes | None]]()
         for store in self._stores:
             try:
                 documents = {key: store.read(key) for key in store.list_names(kind) if key.endswith(".json")}
@@ -68,15 +106,20 @@ class Manifests:
                 continue
             answered += 1
             for key, document in documents.items():
+                if (key, document) in decoded:
+                    continue
+                decoded.add((key, document))
                 checkpoint = try_decode_manifest(document, f"{key} in {store}")
                 if checkpoint is None or (cluster_id is not None and checkpoint.cluster_id != cluster_id):
                     continue
                 name = manifest_name(key)
                 known = manifests.get(name)
-                if known is None or checkpoint.created_us > known.created_us:
+                if known is None or (checkpoint.created_us, checkpoint.proved) > (known.created_us, known.proved):
                     manifests[name] = checkpoint
         if answered < (write_quorum(self._stores) if require_quorum else 1):
             raise StorageError(f"{kind}: only {answered} of {len(self._stores)} blob stores can be read")
+        if kind == CHECKPOINTS:
+            self._summaries = {name: _summarize(checkpoint) for name, checkpoint in manifests.items()}
         return manifests
 
     def drop(self, kind: str, should_drop: Callable[[str], bool]) -> None:
@@ -86,6 +129,10 @@ class Manifests:
                     store.remove(key)
             except OSError as error:
                 log.log(log_level_for(error), "manifests not removed in %s: %s", store, error)
+
+
+def _summarize(checkpoint: Checkpoint) -> Checkpoint:
+    return dataclasses.replace(checkpoint, chunks=(), redo=())
 
 
 def list_names(store: BlobStore, kind: str) -> list[str]:

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, Manifests
 from aurora_mysql.storage.checkpoints.shortening import ShorteningRecord
-from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+from aurora_mysql.storage.checkpoints.store import CHUNKS_ONLY_LSN, Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX, BACKUP_PREFIXES
 from aurora_mysql.storage.chunks.store import ChunkStore
 
@@ -70,12 +71,20 @@ class Relocation:
         store = self._store
         for state in (*store.all(), *store.snapshots()):
             self._copy_if_retained(state)
+        with store.lock("alone"):
+            pins = store.list_pins()
+        for pin in pins:
+            with suppress(StorageError):  # the pin may have ended; if not, the copy under the lock reports the error
+                self._copy_chunks(pin)
         self._copy_redo(allow_missing=True)
         with store.lock("publishing"), store.lock("alone") as check:
             if store.location.is_bucket:  # a concurrent command has finished first
                 raise ConfigError(f"the backups have meanwhile moved to {store.location.backend.url}")
-            if store.list_pins():
+            pins = store.list_pins()
+            if any(pin.lsn != CHUNKS_ONLY_LSN for pin in pins):
                 return False
+            for pin in pins:  # an instance whose cache lacks these chunks looks for them in the new location
+                self._copy_chunks(pin)
             source, target = Manifests(store.location), Manifests([self._bucket])
             self._copy_redo(allow_missing=False)
             for kind, cluster_id in ((CHECKPOINTS, store.cluster_id), (SNAPSHOTS, None)):

@@ -10,11 +10,15 @@ import itertools
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from aurora_mysql.storage.chunks.manifest import Checkpoint
+
 #: The number of checkpoints that are always kept. The older one is a fallback if the newer one is unreadable.
 MIN_CHECKPOINTS = 2
 
 #: Restoring an instant replays redo that spans at most this fraction of its age (or one checkpoint interval).
 REPLAY_SHARE = 0.5
+
+_MIN_PROOF_INTERVAL_US, _MAX_PROOF_INTERVAL_US = 3600 * 10**6, 86_400 * 10**6
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,24 +30,25 @@ class Retention:
 
 @dataclass(frozen=True, slots=True)
 class RestorePoint:
-    """A checkpoint's LSN and the time of its last commit (Unix microseconds)."""
+    """A checkpoint's LSN, the time of its last commit (Unix microseconds), and whether it was read in full."""
 
     lsn: int
     time_us: int
+    is_proved: bool = False
 
 
 def choose_retained(points: Sequence[RestorePoint], now_us: int, window_us: int) -> set[int]:
     """Return the LSNs of the checkpoints to keep.
 
-    The newest two are always kept. So is the newest one at or before the start of the window, which makes the whole
-    window restorable. Later ones are thinned out according to `REPLAY_SHARE`.
+    The newest two and the newest proved one are always kept. So is the newest one at or before the start of the window,
+    which makes the whole window restorable. Later ones are thinned out according to `REPLAY_SHARE`.
     """
     ordered = sorted(points, key=lambda point: point.lsn)
     newest, older = ordered[-MIN_CHECKPOINTS:], ordered[:-MIN_CHECKPOINTS]
     begin_us = now_us - window_us
     before_window = [point for point in ordered if point.time_us <= begin_us]
     base_lsn = before_window[-1].lsn if before_window else 0
-    kept = {point.lsn for point in newest}
+    kept = {point.lsn for point in (*newest, *[point for point in ordered if point.is_proved][-1:])}
     candidates = [point for point in older if point.lsn >= base_lsn]
     before: RestorePoint | None = None
     for point, after in itertools.pairwise([*candidates, *newest[:1]]):
@@ -53,6 +58,26 @@ def choose_retained(points: Sequence[RestorePoint], now_us: int, window_us: int)
         kept.add(point.lsn)
         before = point
     return kept
+
+
+def is_proof_due(newest: Checkpoint, proved: Checkpoint | None, now_us: int, window_us: int) -> bool:
+    """Return True if `newest` should be read in full, and so replace `proved` as the last resort of a recovery.
+
+    The chunks of `proved` and all later redo are retained, so it must not differ too much or be too old.
+    """
+    if proved is None:
+        return True
+    max_age_us = min(max(window_us, _MIN_PROOF_INTERVAL_US), _MAX_PROOF_INTERVAL_US)
+    return now_us - proved.created_us >= max_age_us or is_mostly_new(newest, proved)
+
+
+def list_changed_chunks(checkpoint: Checkpoint, base: Checkpoint) -> list[int]:
+    """Return the positions at which the file of `checkpoint` has another chunk than that of `base`."""
+    return [index for index, name in enumerate(checkpoint.chunks) if base.chunks[index : index + 1] != (name,)]
+
+
+def is_mostly_new(checkpoint: Checkpoint, base: Checkpoint) -> bool:
+    return 2 * len(list_changed_chunks(checkpoint, base)) >= len(checkpoint.chunks)
 
 
 def needs_empty_database(points: Sequence[RestorePoint], now_us: int, window_us: int) -> bool:

@@ -7,7 +7,6 @@ may include redo on top of the file, and stays until it is deleted.
 from __future__ import annotations
 
 import dataclasses
-import heapq
 import logging
 import re
 import time
@@ -21,6 +20,7 @@ from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.location import ChunkLocation
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, Manifests, list_names, manifest_name
+from aurora_mysql.storage.checkpoints.origin import Origin
 from aurora_mysql.storage.checkpoints.redo_archive import RedoArchive, RedoRange
 from aurora_mysql.storage.checkpoints.retention import (
     MIN_CHECKPOINTS,
@@ -30,20 +30,20 @@ from aurora_mysql.storage.checkpoints.retention import (
     needs_empty_database,
 )
 from aurora_mysql.storage.checkpoints.shortening import SHORTENING_KEY, ShorteningRecord
-from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX, log_level_for, write_quorum
+from aurora_mysql.storage.chunks.blob_store import log_level_for, write_quorum
 from aurora_mysql.storage.chunks.codec import ChunkCodec, codec_for
-from aurora_mysql.storage.chunks.database_file import ByteCounter, open_database, read_chunks, write_chunks
+from aurora_mysql.storage.chunks.database_file import ByteCounter, write_chunks
 from aurora_mysql.storage.chunks.gc_lock import LocalGcLock, LockKind
-from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
-from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest
-from aurora_mysql.storage.chunks.store import CHUNK_BYTES, ChunkScrubStats, ChunkStore
+from aurora_mysql.storage.chunks.manifest import Checkpoint
+from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.remote.gc_lock import DistributedGcLock
 from aurora_mysql.storage.remote.locator import get_locator
 
-__all__ = ["MIN_CHECKPOINTS", "Checkpoint", "CheckpointStore"]
+__all__ = ["CHUNKS_ONLY_LSN", "MIN_CHECKPOINTS", "Checkpoint", "CheckpointStore"]
 log = logging.getLogger(__name__)
 
-_SCRUB_BATCH_CHUNKS = 64
+#: The LSN of a pin that retains no redo.
+CHUNKS_ONLY_LSN = 1 << 62
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,62}")
 
 
@@ -73,63 +73,79 @@ class CheckpointStore:
         root: RootKey | None = None,
     ) -> None:
         self.location = self._stores = ChunkLocation(backend, volume_dir)
-        self._directory, self._manifests = volume_dir, Manifests(self._stores)
+        self.directory, self.manifests = volume_dir, Manifests(self._stores)
         self.retention, self.shortening = retention or Retention(), ShorteningRecord(self._stores)
-        self._root = root
-        self.cluster_id = cluster_id
-        self.chunks = ChunkStore(self._stores, codec_for(root))
+        self.cluster_id, self.root = cluster_id, root
+        self.origin = Origin(volume_dir)
+        self.chunks = ChunkStore(self._stores, codec_for(root), self.origin.find_store)
         self.archive = RedoArchive(self._stores, cluster_id, root)
 
     # -- checkpoints --------------------------------------------------------------------------------------------
 
-    def publish(self, file: Path, lsn: int, *, time_us: int = 0) -> Checkpoint:
-        """Store the verified `file` as the checkpoint at `lsn`, and drop checkpoints that have expired.
-
-        `time_us` is the time of its last commit (0: unknown).
+    def publish(self, checkpoint: Checkpoint) -> None:
+        """Add a verified checkpoint, whose chunks are stored and pinned, and drop the checkpoints that have expired.
 
         Raises:
             StorageError: fewer than two stores accepted it; earlier checkpoints stay.
         """
         # Concurrent publishers could leave different manifests for one LSN, and the chunks of only one of them.
-        with self.lock("publishing"):
-            # A large file takes long to store, so a shared lock lets backtracks and clones pin checkpoints meanwhile.
-            with self._collecting_on_failure(), self.lock("beside_others") as check:
-                file_chunks = ByteCounter(read_chunks(file, self._root, CHUNK_BYTES))
-                digests = tuple(self.chunks.put_all(file_chunks))
-                now_us = time.time_ns() // 1000
-                root_id = self.chunks.codec.root_id
-                checkpoint = Checkpoint(
-                    lsn, file_chunks.bytes, now_us, self.cluster_id, digests, time_us, root=root_id, proved=True
-                )
-                self._manifests.write_new(CHECKPOINTS, f"{lsn:020d}", checkpoint, check)
-            with self._lock_exclusive() as check:
-                self._apply_retention(now_us)
-                self._collect_chunks(check)
-        return checkpoint
+        with self.lock("publishing"), self._lock_exclusive() as check:
+            # The pin ends with its connections, so the chunks may have been collected during a long verification.
+            if not any(pin.chunks == checkpoint.chunks for pin in self.list_pins()):
+                raise StorageError(f"the chunks of the checkpoint at LSN {checkpoint.lsn} are no longer pinned")
+            self.manifests.write_new(CHECKPOINTS, _to_name(checkpoint.lsn), checkpoint, check)
+            self._collect_chunks(check, self._apply_retention(time.time_ns() // 1000))
+
+    def record_proof(self, checkpoint: Checkpoint) -> None:
+        """Record that the published and pinned `checkpoint` was read in full. Raises StorageError."""
+        with self._lock_exclusive():
+            if not any(pin.chunks == checkpoint.chunks for pin in self.list_pins()):
+                raise StorageError(f"the checkpoint at LSN {checkpoint.lsn} is no longer pinned")
+            self.manifests.write(CHECKPOINTS, _to_name(checkpoint.lsn), dataclasses.replace(checkpoint, proved=True))
+
+    def withdraw_unproved(self) -> int:
+        """Drop the checkpoints after the newest proved one, which may share a damaged block. Return their number."""
+        with self._lock_exclusive():
+            checkpoints = self._read_checkpoints()
+            proved_lsn = max((one.lsn for one in checkpoints if one.proved), default=None)
+            return 0 if proved_lsn is None else self._drop([one.lsn for one in checkpoints if one.lsn > proved_lsn])
+
+    def collect(self) -> None:
+        """Remove the chunks that nothing references, such as those of a failed checkpoint. Raises StorageError."""
+        with self._lock_exclusive() as check:
+            self._collect_chunks(check, self._read_checkpoints())
 
     def drop_older_half(self) -> int:
         """Drop the older half of the checkpoints that only the retention window needs, and return their number.
 
-        Snapshots, pinned checkpoints and the newest two verified checkpoints keep their chunks.
+        Snapshots, pinned checkpoints, the newest two verified checkpoints and the newest proved one keep their chunks.
         """
         with self._lock_exclusive() as check:
-            checkpoints = self._manifests.read_all(CHECKPOINTS, self.cluster_id, require_quorum=True).values()
-            needed = sorted(checkpoint.lsn for checkpoint in checkpoints if checkpoint.proved)[-MIN_CHECKPOINTS:]
+            checkpoints = self._read_checkpoints()
+            needed = sorted(checkpoint.lsn for checkpoint in checkpoints if checkpoint.is_verified)[-MIN_CHECKPOINTS:]
             if len(needed) < MIN_CHECKPOINTS:
                 return 0
-            older = sorted(checkpoint.lsn for checkpoint in checkpoints if checkpoint.lsn < needed[0])
-            dropped = {f"{CHECKPOINTS}/{lsn:020d}.json" for lsn in older[: (len(older) + 1) // 2]}
-            if dropped:
-                self._manifests.drop(CHECKPOINTS, lambda key: key in dropped)
-                self._collect_chunks(check)
-        return len(dropped)
+            proved_lsn = max((one.lsn for one in checkpoints if one.proved), default=None)
+            older = sorted(one.lsn for one in checkpoints if one.lsn < needed[0] and one.lsn != proved_lsn)
+            if dropped := self._drop(older[: (len(older) + 1) // 2]):
+                self._collect_chunks(check, self._read_checkpoints())
+        return dropped
+
+    def summarize(self) -> list[Checkpoint]:
+        """Return :meth:`all` without the names of the chunks. This reads only the manifests that are new."""
+        self.location.refresh()
+        own = (one for one in self.manifests.summarize_checkpoints() if one.cluster_id == self.cluster_id)
+        return sorted(own, key=lambda checkpoint: checkpoint.lsn, reverse=True)
+
+    def find_newest(self, accept: Callable[[Checkpoint], bool]) -> Checkpoint | None:
+        """Return the newest readable checkpoint whose summary is accepted, or None."""
+        found = (self.manifests.read(CHECKPOINTS, _to_name(one.lsn)) for one in self.summarize() if accept(one))
+        return next(filter(None, found), None)
 
     def all(self) -> list[Checkpoint]:
         """Return every readable checkpoint of this cluster, newest first."""
         self.location.refresh()
-        return sorted(
-            self._manifests.read_all(CHECKPOINTS, self.cluster_id).values(), key=lambda c: c.lsn, reverse=True
-        )
+        return sorted(self.manifests.read_all(CHECKPOINTS, self.cluster_id).values(), key=lambda c: c.lsn, reverse=True)
 
     def newest_lsn(self) -> int:
         """Return the LSN of the newest checkpoint, judging by manifest names only, or 0 if there is none."""
@@ -156,7 +172,7 @@ class CheckpointStore:
     def oldest_lsn(self) -> int:
         """Return the LSN above which redo is needed. It is 0 until the empty database has left the window."""
         now_us, window_us = time.time_ns() // 1000, round(self.retention.window_s * 1e6)
-        if needs_empty_database(_to_points(self.all()), now_us, window_us) and self.shortening.read() is None:
+        if needs_empty_database(_to_points(self.summarize()), now_us, window_us) and self.shortening.read() is None:
             return 0
         return self.oldest_checkpoint_lsn()
 
@@ -169,67 +185,18 @@ class CheckpointStore:
 
     def fallback_lsn(self) -> int:
         """Return :meth:`oldest_checkpoint_lsn` as if only the newest two verified checkpoints were retained."""
-        return self._find_needed_lsn(lambda kept: [one for one in kept if one.proved][MIN_CHECKPOINTS - 1])
+        return self._find_needed_lsn(lambda kept: [one for one in kept if one.is_verified][MIN_CHECKPOINTS - 1])
 
     def _find_needed_lsn(self, choose: Callable[[Sequence[Checkpoint]], Checkpoint]) -> int:
         with self._lock_exclusive():
-            kept, pinned = self.all(), self.list_pins()
-        if sum(checkpoint.proved for checkpoint in kept) < MIN_CHECKPOINTS:
+            kept, pinned = self.summarize(), self.list_pins()
+        if sum(checkpoint.is_verified for checkpoint in kept) < MIN_CHECKPOINTS:
             return 0
         return min(checkpoint.lsn for checkpoint in (choose(kept), *pinned))
 
     def record_shortening(self, cause: str) -> bool:
         """Give up the history before the oldest checkpoint. Return True if that is news, and shortens the window."""
-        return self.shortening.record(cause, self.all()[-1].time_us, self.retention.window_s)
-
-    def restore(self, target: Path) -> Checkpoint | None:
-        """Write the file of the newest intact checkpoint to `target` and return that checkpoint, or None.
-
-        Its archived redo must be intact too. No file is written for the empty database.
-
-        Raises:
-            StorageError: `target` can't be written.
-        """
-        tried: set[tuple[int, int]] = set()
-        while True:
-            # List again each time: a publisher may have replaced the checkpoints.
-            candidates = [c for c in self.all() if (c.lsn, c.created_us) not in tried]
-            if not candidates:
-                return None
-            checkpoint = candidates[0]
-            tried.add((checkpoint.lsn, checkpoint.created_us))
-            if self._restore(checkpoint, target):
-                return checkpoint
-
-    def hydrate(self, target: Path, on_complete: Callable[[], None]) -> tuple[Checkpoint, HydratingFile] | None:
-        """Open the newest checkpoint, without its redo, as a lazily loaded file at `target`.
-
-        Return None if there is no checkpoint or it is the empty database. The checkpoint stays pinned until the file is
-        complete or closed.
-
-        Raises:
-            StorageError: `target` can't be written.
-        """
-        pin = ExitStack()
-        checkpoints = self.all()
-        if not checkpoints or not checkpoints[0].chunks:
-            return None
-        checkpoint = pin.enter_context(self.pin(lambda kept: kept[0]))
-
-        def end(complete: bool) -> None:
-            if complete:
-                on_complete()
-            pin.close()
-
-        try:
-            self.check_key(checkpoint)
-            file = open_database(target, self._root, writable=True, create=True, truncate=True)
-            return checkpoint, HydratingFile(file, self.chunks, checkpoint.chunks, checkpoint.size_bytes, end)
-        except BaseException as error:
-            pin.close()
-            if isinstance(error, OSError):
-                raise StorageError(f"{target} can't be written: {error}") from error
-            raise
+        return self.shortening.record(cause, self.summarize()[-1].time_us, self.retention.window_s)
 
     def write_file(self, checkpoint: Checkpoint, target: Path) -> None:
         """Assemble the file of `checkpoint` at `target`. Nothing is written for the empty database.
@@ -242,7 +209,7 @@ class CheckpointStore:
             return
         temporary = target.with_name(target.name + ".restoring")
         try:
-            size_bytes = write_chunks(temporary, self._root, self.chunks.get_all(checkpoint.chunks))
+            size_bytes = write_chunks(temporary, self.root, self.chunks.get_all(checkpoint.chunks))
             if size_bytes != checkpoint.size_bytes:
                 raise StorageError(f"it has {size_bytes} bytes, not {checkpoint.size_bytes}")
             temporary.rename(target)
@@ -262,84 +229,18 @@ class CheckpointStore:
             how = f"encrypted with root key {checkpoint.root}" if checkpoint.root else "not encrypted"
             raise StorageError(f"the state at LSN {checkpoint.lsn} is {how}, unlike this cluster")
 
-    def scrub(self) -> list[str]:
-        """Check and repair every referenced chunk in every store, and return the names of the lost ones."""
-        stats = ChunkScrubStats()
-        after = self.scrub_batch("", _SCRUB_BATCH_CHUNKS, stats)
-        while after:
-            after = self.scrub_batch(after, _SCRUB_BATCH_CHUNKS, stats)
-        return stats.lost
-
-    def scrub_batch(self, after: str, count: int, stats: ChunkScrubStats) -> str:
-        """Check and repair the next `count` referenced chunks whose names sort after `after`.
-
-        The first call of a round (`after` is empty) also repairs manifests. The last calls check one object of
-        archived redo each. The stores may change between calls.
-
-        Returns:
-            The `after` for the next call; empty at the end of the round.
-
-        Raises:
-            StorageError: no store can be read.
-        """
-        with self._lock_exclusive():
-            if after.startswith(ARCHIVE_PREFIX):
-                return self.archive.scrub_next(after, stats)
-            kept, snapshots = self.all(), self.snapshots()
-            if not after:
-                self.location.repair()
-                self.shortening.repair()
-                for checkpoint in kept:
-                    self._manifests.write(CHECKPOINTS, f"{checkpoint.lsn:020d}", checkpoint)
-                for snapshot in snapshots:
-                    self._manifests.write(SNAPSHOTS, snapshot.name, snapshot)
-            remaining = {name for state in (*kept, *snapshots) for name in state.all_chunks if name > after}
-            names = heapq.nsmallest(count, remaining)
-            self.chunks.scrub(names, stats)
-            if len(names) < len(remaining):
-                return names[-1]
-            # A bucket has no second replica to repair the archive from.
-            return ARCHIVE_PREFIX if not self.location.is_bucket and any(self.archive.list_ranges()) else ""
-
-    def replicate(self) -> None:
-        """Copy all checkpoints, snapshots and archived redo to every store, after a zone has moved to another machine.
-
-        Raises:
-            StorageError, OSError: a store or a chunk is unavailable.
-        """
-        done: set[str] = set()
-        with self.lock("beside_others") as check:
-            self._replicate(done, check)
-        with self._lock_exclusive() as check:  # picks up checkpoints that were published meanwhile
-            self._replicate(done, check)
-
-    def _replicate(self, done: set[str], check: Callable[[], None]) -> None:
-        self.location.repair()
-        if not self.location.is_bucket:
-            self.archive.replicate()
-        for kind, cluster_id in ((CHECKPOINTS, self.cluster_id), (SNAPSHOTS, None)):
-            for name, state in self._manifests.read_all(kind, cluster_id, require_quorum=True).items():
-                for chunk in set(state.all_chunks) - done:
-                    self.chunks.replicate(chunk)
-                    done.add(chunk)
-                check()
-                key, document = f"{kind}/{name}.json", encode_manifest(state)
-                for store in self._stores:
-                    if store.read(key) != document:
-                        store.write(key, document)
-
     def adopt(self, checkpoint: Checkpoint) -> None:
         """Register `checkpoint`, whose chunks are already stored here, as a checkpoint of this cluster."""
         with self._lock_exclusive():
             own = dataclasses.replace(checkpoint, cluster_id=self.cluster_id, name="")
-            self._manifests.write(CHECKPOINTS, f"{own.lsn:020d}", own)
+            self.manifests.write(CHECKPOINTS, _to_name(own.lsn), own)
 
     # -- snapshots ----------------------------------------------------------------------------------------------
 
     def snapshots(self) -> list[Checkpoint]:
         """Return every readable snapshot, sorted by name."""
         self.location.refresh()
-        by_name = self._manifests.read_all(SNAPSHOTS, None)
+        by_name = self.manifests.read_all(SNAPSHOTS, None)
         return [by_name[name] for name in sorted(by_name)]
 
     def snapshot(self, name: str) -> Checkpoint:
@@ -356,7 +257,7 @@ class CheckpointStore:
                 f"{name!r} is not a valid snapshot name: a letter, then letters, digits, '-', '_' or '.'"
             )
         self.location.refresh()
-        if self._manifests.has_snapshot(name):
+        if self.manifests.has_snapshot(name):
             raise StorageError(f"there is a snapshot {name!r} already")
 
     def add_snapshot(
@@ -385,8 +286,15 @@ class CheckpointStore:
                 name=name,
                 root=self.chunks.codec.root_id,
             )
-            self._manifests.write_new(SNAPSHOTS, name, snapshot, check)
+            self.manifests.write_new(SNAPSHOTS, name, snapshot, check)
         return snapshot
+
+    def keep_as_snapshot(self, state: Checkpoint, name: str) -> None:
+        """Save a pinned checkpoint or snapshot as the snapshot `name`. Raises like :meth:`add_snapshot`."""
+        with self._lock_exclusive() as check:
+            self.check_new_name(name)
+            snapshot = dataclasses.replace(state, name=name, created_us=time.time_ns() // 1000)
+            self.manifests.write_new(SNAPSHOTS, name, snapshot, check)
 
     def copy_snapshot(
         self, snapshot: Checkpoint, name: str, source: ChunkCodec, target: ChunkCodec, progress: Callable[[int], None]
@@ -403,7 +311,7 @@ class CheckpointStore:
             copy = dataclasses.replace(
                 reencode(snapshot, old, new, progress), name=name, created_us=time.time_ns() // 1000
             )
-            self._manifests.write_new(SNAPSHOTS, name, copy, check)
+            self.manifests.write_new(SNAPSHOTS, name, copy, check)
         return copy
 
     def import_snapshot(
@@ -423,7 +331,7 @@ class CheckpointStore:
             with self._lock_exclusive():
                 self.check_new_name(name)
                 imported = dataclasses.replace(snapshot, name=name)
-                self._manifests.write(SNAPSHOTS, name, imported)
+                self.manifests.write(SNAPSHOTS, name, imported)
         return imported
 
     def delete_snapshot(self, name: str) -> int:
@@ -433,10 +341,10 @@ class CheckpointStore:
             StorageError: there is no such snapshot.
         """
         with self._lock_exclusive() as check:
-            if not _NAME.fullmatch(name) or not self._manifests.has_snapshot(name):
+            if not _NAME.fullmatch(name) or not self.manifests.has_snapshot(name):
                 raise StorageError(f"there is no snapshot {name!r}")
-            self._manifests.drop(SNAPSHOTS, lambda key: key == f"{SNAPSHOTS}/{name}.json")
-            return self._collect_chunks(check)
+            self.manifests.drop(SNAPSHOTS, lambda key: key == f"{SNAPSHOTS}/{name}.json")
+            return self._collect_chunks(check, self._read_checkpoints())
 
     # -- archived redo ------------------------------------------------------------------------------------------
 
@@ -471,6 +379,10 @@ class CheckpointStore:
                 pin.enter_context(gc_lock.pin(checkpoint))
             yield checkpoint
 
+    def pin_chunks(self, names: Sequence[str]) -> AbstractContextManager[None]:
+        """Return a context that retains stored chunks, but no redo. The caller enters it under the shared lock."""
+        return self._gc_lock().pin(Checkpoint(CHUNKS_ONLY_LSN, 0, 1, self.cluster_id, tuple(names)))
+
     def list_pins(self) -> list[Checkpoint]:
         """Return the pinned checkpoints. The caller holds the exclusive lock."""
         return self._gc_lock().pins()
@@ -484,55 +396,47 @@ class CheckpointStore:
 
     # -- internals ----------------------------------------------------------------------------------------------
 
-    def _restore(self, checkpoint: Checkpoint, target: Path) -> bool:
-        try:
-            for _ in self.read_redo(checkpoint):
-                pass  # detect damage now, while another checkpoint can still be chosen
-            self.write_file(checkpoint, target)
-        except StorageError as error:
-            if isinstance(error.__cause__, OSError):
-                raise
-            log.error("checkpoint at LSN %d is damaged: %s", checkpoint.lsn, error)
-            return False
-        return True
+    def _read_checkpoints(self) -> list[Checkpoint]:
+        return list(self.manifests.read_all(CHECKPOINTS, self.cluster_id, require_quorum=True).values())
 
-    def _apply_retention(self, now_us: int) -> None:
-        checkpoints = self._manifests.read_all(CHECKPOINTS, self.cluster_id, require_quorum=True).values()
+    def _drop(self, lsns: Sequence[int]) -> int:
+        keys = {f"{CHECKPOINTS}/{_to_name(lsn)}.json" for lsn in lsns}
+        self.manifests.drop(CHECKPOINTS, keys.__contains__)
+        return len(keys)
+
+    def _apply_retention(self, now_us: int) -> list[Checkpoint]:
+        """Drop the checkpoints that have expired, and return the others."""
+        checkpoints = self._read_checkpoints()
         kept = choose_retained(_to_points(checkpoints), now_us, round(self.retention.window_s * 1e6))
-        retained_keys = {SHORTENING_KEY, *(f"{CHECKPOINTS}/{lsn:020d}.json" for lsn in kept)}
-        self._manifests.drop(CHECKPOINTS, lambda key: key not in retained_keys)
+        retained_keys = {SHORTENING_KEY, *(f"{CHECKPOINTS}/{_to_name(lsn)}.json" for lsn in kept)}
+        self.manifests.drop(CHECKPOINTS, lambda key: key not in retained_keys)
+        remaining = self.manifests.list_all(CHECKPOINTS)  # a store may have refused to remove one
+        return [one for one in checkpoints if one.lsn in kept or _to_name(one.lsn) in remaining]
 
-    @contextmanager
-    def _collecting_on_failure(self) -> Iterator[None]:
-        """Remove the chunks of a checkpoint that fails, because they may have filled the disk."""
-        try:
-            yield
-        except StorageError:
-            with self._lock_exclusive() as check:
-                self._collect_chunks(check)
-            raise
-
-    def _collect_chunks(self, check: Callable[[], None]) -> int:
+    def _collect_chunks(self, check: Callable[[], None], checkpoints: Sequence[Checkpoint]) -> int:
         """Remove unreferenced chunks. Remove none if a snapshot manifest is unreadable, as it may reference them."""
-        checkpoints = self._manifests.read_all(CHECKPOINTS, self.cluster_id, require_quorum=True)
-        snapshots = self._manifests.read_all(SNAPSHOTS, None, require_quorum=True)
+        snapshots = self.manifests.read_all(SNAPSHOTS, None, require_quorum=True)
         for store in self._stores:
             for key in list_names(store, SNAPSHOTS):
                 if key.endswith(".json") and manifest_name(key) not in snapshots:
                     log.warning("chunks are not collected, since %s in %s can't be read", key, store)
                     return 0
-        states = [*checkpoints.values(), *snapshots.values(), *self.list_pins()]
+        states = [*checkpoints, *snapshots.values(), *self.list_pins()]
         return self.chunks.keep_only((name for state in states for name in state.all_chunks), check)
 
     def _gc_lock(self) -> LocalGcLock | DistributedGcLock:
-        return get_locator(self._directory.parent).gc_lock(self._directory)
+        return get_locator(self.directory.parent).gc_lock(self.directory)
 
     def _lock_exclusive(self) -> AbstractContextManager[Callable[[], None]]:
         return self.lock("alone")
 
 
 def _to_points(checkpoints: Iterable[Checkpoint]) -> list[RestorePoint]:
-    return [RestorePoint(checkpoint.lsn, checkpoint.time_us) for checkpoint in checkpoints]
+    return [RestorePoint(checkpoint.lsn, checkpoint.time_us, checkpoint.proved) for checkpoint in checkpoints]
+
+
+def _to_name(lsn: int) -> str:
+    return f"{lsn:020d}"
 
 
 def reencode(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress: Callable[[int], None]) -> Checkpoint:

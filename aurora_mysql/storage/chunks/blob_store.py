@@ -114,10 +114,13 @@ class LocalBlobStore:
     def share(self, other: BlobStore, name: str) -> bool:
         if not isinstance(other, LocalBlobStore):
             return False
-        path = self._root / name
-        path.parent.mkdir(parents=True, exist_ok=True)
+        source, path = f"{other._root}/{name}", f"{self._root}/{name}"
         try:
-            os.link(other._root / name, path)
+            try:
+                os.link(source, path)
+            except FileNotFoundError:
+                Path(path).parent.mkdir(parents=True, exist_ok=True)
+                os.link(source, path)
         except FileExistsError:
             return True
         except OSError as error:

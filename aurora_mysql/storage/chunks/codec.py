@@ -9,12 +9,10 @@ from __future__ import annotations
 
 import hashlib
 import hmac
-import os
 import struct
 from typing import Protocol
 
 import zstandard
-from cryptography.hazmat.primitives.poly1305 import Poly1305
 
 from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
 from aurora_mysql.encryption.root_key import RootKey
@@ -77,32 +75,6 @@ class EncryptedChunks:
         compressed = decrypt_bytes(self._root, "chunk", packed[_HEAD.size :], name.encode())
         return None if compressed is None else _decompress(compressed)
 
-
-class ChunkNameCache:
-    """A thread-safe LRU cache of chunk names. Most chunks recur in the next checkpoint, and hashing them is costly.
-
-    The cache key is a Poly1305 tag, eight times as fast as BLAKE2b, under a key that never leaves this object. Two 1
-    MiB chunks collide with probability 2**-87, even if an attacker chose them (Bernstein 2005, "The Poly1305-AES
-    message-authentication code", theorem 3.3).
-    """
-
-    def __init__(self, codec: ChunkCodec) -> None:
-        self._codec = codec
-        self._key = os.urandom(32)
-        #: Maps tags to names, most recently used last.
-        self._names: dict[bytes, str] = {}
-
-    def name_for(self, data: bytes) -> str:
-        tag = Poly1305.generate_tag(self._key, data)
-        name = self._names.pop(tag, None) or self._codec.name(data)
-        self._names[tag] = name
-        if len(self._names) > _MAX_CACHED_NAMES:
-            self._names.pop(next(iter(self._names)), None)
-        return name
-
-
-#: Enough for 256 GiB of chunks, in about 50 MiB of memory.
-_MAX_CACHED_NAMES = 1 << 18
 
 PLAIN_CHUNKS = PlainChunks()
 

@@ -9,6 +9,7 @@ from typing import Protocol
 
 from aurora_mysql.encryption.encrypted_file import DATABASE, EncryptedFile
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.util.sparse_files import punch_hole
 
 
 class DatabaseFile(Protocol):
@@ -21,6 +22,14 @@ class DatabaseFile(Protocol):
     def write(self, data: bytes | memoryview, at: int) -> int: ...
     def reserve(self, size_bytes: int) -> None:
         """Extend the file to at least `size_bytes` without writing. Unwritten ranges read as zeros."""
+        ...
+
+    def truncate(self, size_bytes: int) -> None:
+        """Shorten the file to `size_bytes`, which is the end of a block."""
+        ...
+
+    def discard(self, begin: int, end: int) -> None:
+        """Free the disk space of the whole blocks between the offsets. Their content is then undefined."""
         ...
 
     def sync(self) -> None: ...
@@ -53,6 +62,12 @@ class PlainFile:
         if size_bytes > self.size():
             os.ftruncate(self.fd, size_bytes)
 
+    def truncate(self, size_bytes: int) -> None:
+        os.ftruncate(self.fd, size_bytes)
+
+    def discard(self, begin: int, end: int) -> None:
+        punch_hole(self.fd, begin, end)
+
     def sync(self) -> None:
         os.fdatasync(self.fd)
 
@@ -82,24 +97,6 @@ class ByteCounter:
         for chunk in self._chunks:
             self.bytes += len(chunk)
             yield chunk
-
-
-def read_chunks(path: Path, root: RootKey | None, chunk_bytes: int) -> Iterator[bytes]:
-    """Yield the file's plaintext in chunks.
-
-    An encrypted page that a crash or a concurrent write has torn reads as zeros. DuckDB references no such block, and
-    would detect it by its checksum if it did.
-    """
-    if root is None:
-        with path.open("rb") as file:
-            while data := file.read(chunk_bytes):
-                yield data
-        return
-    with EncryptedFile(path, root, DATABASE) as encrypted:
-        offset = 0
-        while data := encrypted.read(chunk_bytes, offset, damaged_as_zeros=True):
-            yield data
-            offset += len(data)
 
 
 def write_chunks(path: Path, root: RootKey | None, chunks: Iterable[bytes]) -> int:

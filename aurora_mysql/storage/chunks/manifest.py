@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field, fields
 from typing import Any
 from zlib import crc32
 
@@ -33,7 +33,8 @@ class Checkpoint:
         redo_bytes: the uncompressed size of that redo.
         name: the snapshot's name; empty for a checkpoint.
         root: the id of the root key that encrypts its chunks; empty if they are unencrypted.
-        proved: the file was verified before it was published. Older releases did not verify.
+        proved: a process has read all tables of the file. The first release did not.
+        checked: the blocks in which the file differs from a proved or checked one were verified.
     """
 
     lsn: int
@@ -48,6 +49,7 @@ class Checkpoint:
     name: str = ""
     root: str = ""
     proved: bool = False
+    checked: bool = False
 
     def __post_init__(self) -> None:
         if self.base_lsn < 0:
@@ -56,19 +58,24 @@ class Checkpoint:
             object.__setattr__(self, "time_us", self.created_us)
 
     @property
+    def is_verified(self) -> bool:
+        return self.proved or self.checked
+
+    @property
     def all_chunks(self) -> tuple[str, ...]:
         return self.chunks + self.redo
 
 
 def encode_manifest(checkpoint: Checkpoint) -> bytes:
-    values = asdict(checkpoint)
+    values = {one.name: getattr(checkpoint, one.name) for one in fields(checkpoint)}
     version = FORMAT_VERSION
     if not checkpoint.root:
         values.pop("root")
         version = _PLAIN_FORMAT_VERSION
-    proved = values.pop("proved")  # stored outside the body, where older releases ignore it
+    # These are stored outside the body, where older releases ignore them.
+    flags = {"proved": values.pop("proved")} | ({"checked": True} if values.pop("checked") else {})
     body = json.dumps(values)
-    document = {"format_version": version, "crc32": crc32(body.encode()), "body": body, "proved": proved}
+    document = {"format_version": version, "crc32": crc32(body.encode()), "body": body, **flags}
     return json.dumps(document).encode()
 
 
@@ -89,7 +96,8 @@ def decode_manifest(data: bytes, source: str) -> Checkpoint:
             raise ValueError("wrong checksum")
         values = json.loads(document["body"])
         lists = {key: tuple(values.get(key, ())) for key in ("chunks", "redo")}
-        return Checkpoint(**{**values, **lists}, proved=document.get("proved", False))
+        flags = {key: document.get(key, False) for key in ("proved", "checked")}
+        return Checkpoint(**{**values, **lists, **flags})
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise CorruptRecordError(f"{source} can't be read: {error}") from error
 

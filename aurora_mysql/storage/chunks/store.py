@@ -15,9 +15,9 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from aurora_mysql.errors import StorageError
+from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for, write_quorum
-from aurora_mysql.storage.chunks.codec import CHUNK_BYTES, PLAIN_CHUNKS, ChunkCodec, ChunkNameCache, is_intact
+from aurora_mysql.storage.chunks.codec import CHUNK_BYTES, PLAIN_CHUNKS, ChunkCodec, is_intact
 
 __all__ = ["CHUNK_BYTES", "ChunkScrubStats", "ChunkStore", "map_ordered"]
 log = logging.getLogger(__name__)
@@ -45,16 +45,21 @@ class ChunkStore:
 
     Args:
         codec: packs and unpacks chunks in `put` and `get`.
+        find_origin: returns another cluster's store with chunks that have not been copied here yet, if there is one.
     """
 
-    def __init__(self, stores: Sequence[BlobStore], codec: ChunkCodec = PLAIN_CHUNKS) -> None:
-        self._stores = stores
+    def __init__(
+        self,
+        stores: Sequence[BlobStore],
+        codec: ChunkCodec = PLAIN_CHUNKS,
+        find_origin: Callable[[], BlobStore | None] = lambda: None,
+    ) -> None:
+        self._stores, self._find_origin = stores, find_origin
         self.codec = codec
-        self._names = ChunkNameCache(codec)
 
     def with_codec(self, codec: ChunkCodec) -> ChunkStore:
         """Return a chunk store over the same blob stores with another codec."""
-        return ChunkStore(self._stores, codec)
+        return ChunkStore(self._stores, codec, self._find_origin)
 
     def put(self, data: bytes) -> str:
         """Store `data` and return its name.
@@ -62,9 +67,21 @@ class ChunkStore:
         Raises:
             StorageError: fewer than two stores accepted it.
         """
-        name = self._names.name_for(data)
+        name = self.codec.name(data)
         self._store(name, lambda: self.codec.pack(data, name))
         return name
+
+    def list_stored(self) -> set[str]:
+        """Return the chunks that are in every store that answers. Raises StorageError if too few do."""
+        listings: list[set[str]] = []
+        for store in self._stores:
+            try:
+                listings.append({key.rpartition("/")[2] for key in store.list_names(_DIRECTORY)})
+            except OSError as error:
+                log.log(log_level_for(error), "chunks not listed in %s: %s", store, error)
+        if len(listings) < write_quorum(self._stores):
+            raise StorageError(f"only {len(listings)} of {len(self._stores)} blob stores can be read")
+        return set.intersection(*listings)
 
     def put_all(self, chunks: Iterable[bytes]) -> Iterator[str]:
         """Store each chunk, concurrently if the backend benefits, and yield the names in order."""
@@ -81,7 +98,8 @@ class ChunkStore:
             self.copy_from(source, name)
             return name
 
-        return self._map_ordered(copy, names, max(store.concurrency for store in source._stores))
+        stores = filter(None, (*source._stores, source._find_origin()))
+        return self._map_ordered(copy, names, max(store.concurrency for store in stores))
 
     def _map_ordered(self, work: Callable[[T], R], items: Iterable[T], min_threads: int = 1) -> Iterator[R]:
         return map_ordered(work, items, max(min_threads, *(store.concurrency for store in self._stores)))
@@ -135,6 +153,7 @@ class ChunkStore:
         """Return the chunk from the first store with an intact replica, and repair the stores tried before it.
 
         Raises:
+            ChunkUnavailableError: too many stores have failed to tell whether they have it.
             StorageError: no store has an intact replica.
         """
         return self._read_first_intact(name, self.codec.unpack)
@@ -147,19 +166,30 @@ class ChunkStore:
         self, name: str, decode: Callable[[bytes, str], bytes | None], *, repair: bool = True
     ) -> bytes:
         bad: list[BlobStore] = []
+        failed: list[BlobStore] = []
+        origin = self._find_origin()
         for store in sorted(self._stores, key=lambda store: store.concurrency):  # the nearest first
-            packed = _read(store, name)
+            packed = _read(store, name, failed)
             data = None if packed is None else decode(packed, name)
             if packed is None or data is None:
                 bad.append(store)
                 continue
-            for other in bad if repair else ():
+            for other in bad if repair and origin is None else ():
                 _repair(other, name, packed)
             return data
+        if origin is not None and (packed := _read(origin, name, failed)) and (data := decode(packed, name)):
+            return data
+        if origin in failed or len(failed) >= write_quorum(self._stores):
+            raise ChunkUnavailableError(f"chunk {name} can't be read from {', '.join(map(str, failed))}")
         raise StorageError(f"chunk {name} has no intact replica")
 
-    def scrub(self, names: Iterable[str], stats: ChunkScrubStats | None = None) -> list[str]:
-        """Check and repair every replica of `names`, add to `stats`, and return the chunks that are lost.
+    def scrub(
+        self,
+        names: Iterable[str],
+        stats: ChunkScrubStats | None = None,
+        is_needed: Callable[[str], bool] = lambda _: True,
+    ) -> list[str]:
+        """Check and repair every replica of `names`, add to `stats`, and return the needed chunks that are lost.
 
         The damaged replicas of a lost chunk are removed, so that the next put writes it again.
         """
@@ -169,7 +199,7 @@ class ChunkStore:
             intact: bytes | None = None
             bad: list[BlobStore] = []
             for store in self._stores:
-                packed = _read(store, name)
+                packed = _read(store, name, [])
                 stats.checked_bytes += len(packed or b"")
                 if packed is not None and is_intact(packed, name):
                     intact = packed
@@ -181,7 +211,7 @@ class ChunkStore:
                     stats.repaired += 1
                 else:
                     _remove(store, name)
-            if intact is None:
+            if intact is None and is_needed(name):
                 log.error("chunk %s has no intact replica", name)
                 lost.append(name)
         stats.lost += lost
@@ -233,12 +263,13 @@ def _object_key(name: str) -> str:
     return f"{_DIRECTORY}/{name[:2]}/{name}"
 
 
-def _read(store: BlobStore, name: str) -> bytes | None:
-    """The chunk as `store` has it; None when it is not there, or can't be read."""
+def _read(store: BlobStore, name: str, failed: list[BlobStore]) -> bytes | None:
+    """Return the chunk as `store` has it, or None. A store that can't be read is added to `failed`."""
     try:
         return store.read(_object_key(name))
     except OSError as error:
         log.log(log_level_for(error), "chunk not read in %s: %s", store, error)
+        failed.append(store)
         return None
 
 

@@ -29,6 +29,7 @@ from aurora_mysql.storage.checkpoints.relocation import Relocation
 from aurora_mysql.storage.checkpoints.retention import Retention
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
+from tests.support.checkpoints import publish_file, scrub
 from tests.support.exhaustive import mark_seeds
 from tests.support.redo_cluster import CLUSTER_ID
 from tests.unit.backup.test_new_cluster import instant_us, read_ids, restore_to, with_writer
@@ -57,7 +58,7 @@ class World:
 
     def checkpoint(self):
         (file := self.root / "file").write_text(str(lsn := self.writer.engine.visible_lsn))
-        self.store.publish(file, lsn, time_us=self.writer.engine.last_commit_time_us)
+        publish_file(self.store, file, lsn, time_us=self.writer.engine.last_commit_time_us)
         self.writer.volume.collect(self.archiver.release(self.store.oldest_lsn() + 1))
 
     async def write_and_checkpoint(self, rounds):
@@ -120,7 +121,7 @@ def test_the_window_holds_beyond_the_redo_limit(tmp_path):
         target = tmp_path / "restored"
         cluster = restore_to(tmp_path, CLUSTER_ID, target, world.marks[9][0], vdl=writer.volume.vdl, link=False)
         assert await read_ids(target, cluster) == list(range(10))
-        assert world.store.scrub() == []
+        assert scrub(world.store) == []
         shutil.rmtree(tmp_path / "volume" / "az-c" / "redo")
         assert world.check_history() == 40
         world.store.retention = Retention(0)

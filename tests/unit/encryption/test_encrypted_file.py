@@ -14,7 +14,8 @@ import pytest
 from aurora_mysql.encryption.encrypted_file import DATABASE, EXTRA_BYTES, HEAD_BYTES, SPILL, EncryptedFile, PageLayout
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
-from aurora_mysql.storage.chunks.database_file import read_chunks, write_chunks
+from aurora_mysql.storage.chunks.database_file import write_chunks
+from tests.support.checkpoints import read_file
 
 ROOT = RootKey.generate()
 SMALL = PageLayout(2, 8192)
@@ -77,7 +78,6 @@ def test_a_changed_page_a_moved_page_and_another_key_are_noticed(tmp_path: Path)
         assert file.read(4096, 0) == b"a" * 4096
         with pytest.raises(CorruptRecordError, match="page 1"):
             file.read(1, 4096)
-        assert file.read(8192, 0, damaged_as_zeros=True) == b"a" * 4096 + bytes(4096)
     with EncryptedFile(path, RootKey.generate(), SMALL) as file, pytest.raises(CorruptRecordError):
         file.read(1, 0)
 
@@ -122,7 +122,7 @@ def test_database_file_round_trips_in_chunks(tmp_path: Path, size: int) -> None:
     data = os.urandom(size)
     pieces = [data[at : at + 300_000] for at in range(0, size, 300_000)]
     assert write_chunks(tmp_path / "f", ROOT, pieces) == size
-    assert b"".join(read_chunks(tmp_path / "f", ROOT, 1 << 20)) == data
+    assert read_file(tmp_path / "f", ROOT) == data
     assert size < 32 or data[:32] not in (tmp_path / "f").read_bytes()
     assert write_chunks(tmp_path / "p", None, pieces) == size
-    assert (tmp_path / "p").read_bytes() == data == b"".join(read_chunks(tmp_path / "p", None, 1 << 20))
+    assert (tmp_path / "p").read_bytes() == data

@@ -13,8 +13,8 @@ import pytest
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import StorageError, UnappliableError
 from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
-from aurora_mysql.storage.chunks.hydrating_file import HydratingFile
 from replicas.bootstrap import FILE_NAME, open_engine
 from replicas.checkpointer import Checkpointer
 from replicas.unusable import mark_unusable
@@ -26,7 +26,9 @@ def store(root: Path) -> CheckpointStore:
     return CheckpointStore(root / "volume", CLUSTER_ID)
 
 
-async def start_engine(root: Path, name: str, *, first_lsn: int = 1, hydrate_above_bytes: int = 1 << 30) -> Engine:
+async def start_engine(
+    root: Path, name: str, *, first_lsn: int = 1, hydrate_above_bytes: int = 1 << 30, **more
+) -> Engine:
     return await open_engine(
         root / "instances" / name,
         instance_id=name,
@@ -35,6 +37,7 @@ async def start_engine(root: Path, name: str, *, first_lsn: int = 1, hydrate_abo
         checkpoints=store(root),
         first_lsn=first_lsn,
         hydrate_above_bytes=hydrate_above_bytes,
+        **more,
     )
 
 
@@ -135,80 +138,54 @@ def test_an_unusable_file_is_replaced_by_the_checkpoint(tmp_path: Path, damage: 
             file.with_name(FILE_NAME + ".wal").write_bytes(b"old")
         engine = await start_engine(tmp_path, "instance-2")
         assert engine.visible_lsn == writer.engine.visible_lsn
-        assert sorted(path.name for path in directory.iterdir()) == [FILE_NAME, "spill"]
+        assert sorted(path.name for path in directory.iterdir()) == [FILE_NAME, f"{FILE_NAME}.chunks", "spill"]
         await engine.close()
 
     with_writer(tmp_path, work)
 
 
 def test_a_large_checkpoint_is_used_while_it_is_hydrated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The instance serves and replicates during hydration. DuckDB and the next start then use the file directly."""
+    """The instance serves, replicates and publishes during hydration. The next start then uses the file."""
     go_on = threading.Event()
-    hydrate = HydratingFile.hydrate
-
-    def later(file: HydratingFile, stop: threading.Event) -> bool:
-        return go_on.wait(20) and hydrate(file, stop)
-
-    monkeypatch.setattr(HydratingFile, "hydrate", later)
+    hydrate_next = BlockFile.hydrate_next
+    monkeypatch.setattr(BlockFile, "hydrate_next", lambda *args: hydrate_next(*args) if go_on.wait(0.01) else None)
 
     async def work(writer: Node) -> None:
-        await writer.insert(*range(100, 20_000))
+        await writer.insert(*range(100, 150_000))
         await Checkpointer(writer.engine, store(tmp_path)).take()
+        directory = tmp_path / "instances" / "instance-2"
+        await (await start_engine(tmp_path, "instance-2", hydrate_above_bytes=0)).close()
+        assert (directory / "hydrating").exists()  # so the next start doesn't reuse the file
         node = await Node(tmp_path, "instance-2").open(
             await start_engine(tmp_path, "instance-2", hydrate_above_bytes=0)
         )
-        engine = node.engine
-        assert engine.visible_lsn == writer.engine.visible_lsn and not engine.column_store.is_hydrated
+        engine, file = node.engine, node.engine.column_store.file
+        assert engine.visible_lsn == writer.engine.visible_lsn
         await writer.insert(4, 5)
         await node.receiver.catch_up(writer.engine.visible_lsn)
-        with pytest.raises(StorageError, match="still being hydrated"):
-            await Checkpointer(engine, store(tmp_path)).take()
-        assert await node.ids() == [1, 2, 3, 4, 5, *range(100, 20_000)]
-        await engine.checkpoint()
-        busy = engine.column_store.borrow()
-        go_on.set()
-        await until(lambda: engine.column_store.is_hydrated)
-        await writer.insert(6)
-        await node.receiver.catch_up(writer.engine.visible_lsn)
-        assert await node.ids() == [1, 2, 3, 4, 5, 6, *range(100, 20_000)]
-        path = "SELECT path FROM duckdb_databases() WHERE database_name = 'vol'"
-        assert busy.execute(path).fetchall() == [(f"own://{engine.column_store.path}",)]
-        engine.column_store.release(busy)
-
-        def settled() -> bool:
-            cursor = engine.column_store.borrow()
-            found = cursor.execute(path).fetchall()
-            engine.column_store.release(cursor)
-            return found == [(str(engine.column_store.path),)]
-
-        await until(settled)
-        await writer.insert(7)
-        await node.receiver.catch_up(writer.engine.visible_lsn)
-        assert await node.ids() == [*range(1, 8), *range(100, 20_000)]
         await Checkpointer(engine, store(tmp_path)).take()
-        lsn = engine.visible_lsn
+        assert store(tmp_path).all()[0].lsn == engine.visible_lsn and not file.is_complete
+        assert await node.ids() == [1, 2, 3, 4, 5, *range(100, 150_000)]
+        go_on.set()
+        await until(lambda: not (directory / "hydrating").exists())
         await node.crash()
         engine = await start_engine(tmp_path, "instance-2", hydrate_above_bytes=0)
-        assert engine.visible_lsn == lsn and engine.hydration is None
+        assert engine.visible_lsn == writer.engine.visible_lsn and not engine.column_store.file.fetched_bytes
         await engine.close()
 
     with_writer(tmp_path, work)
 
 
-def test_partly_hydrated_file_is_not_reused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(HydratingFile, "hydrate", lambda file, stop: stop.wait(20) and False)
-
+def test_checkpoint_that_is_older_than_the_log_continues_with_the_archive(tmp_path: Path) -> None:
     async def work(writer: Node) -> None:
         await Checkpointer(writer.engine, store(tmp_path)).take()
-        directory = tmp_path / "instances" / "instance-2"
-        for _ in range(2):
-            engine = await start_engine(tmp_path, "instance-2", hydrate_above_bytes=0)
-            assert engine.visible_lsn == writer.engine.visible_lsn and engine.hydration is not None
-            await engine.close()
-            assert (directory / "hydrating").exists()
-        engine = await start_engine(tmp_path, "instance-2")  # a small checkpoint is restored in full
-        assert engine.hydration is None and not (directory / "hydrating").exists()
-        await engine.close()
+        lsns = [await writer.insert(number) for number in (4, 5, 6)]
+        engine = await start_engine(
+            tmp_path, "instance-2", first_lsn=lsns[-1], read_archive=lambda lsn: writer.reader.read(lsn, lsns[-1])
+        )
+        node = await Node(tmp_path, "instance-2").open(engine)
+        assert await node.ids() == [1, 2, 3, 4, 5]
+        await node.crash()
 
     with_writer(tmp_path, work)
 
@@ -221,7 +198,7 @@ def test_lost_chunk_fails_the_engine_and_restart_uses_an_older_checkpoint(tmp_pa
         await writer.insert(*range(100_000, 400_000))
         await checkpointer.take()
         newest = store(tmp_path).all()[0]
-        lost = newest.chunks[-1]
+        lost = newest.chunks[2]
         assert lost not in older.chunks
         for path in (tmp_path / "volume").rglob(lost):
             path.unlink()

@@ -2,54 +2,124 @@
 
 from __future__ import annotations
 
+import asyncio
 import dataclasses
+import hashlib
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
-from aurora_mysql.errors import StorageError
-from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.errors import DamagedFileError
+from aurora_mysql.storage.cache.block_file import BlockFile
+from aurora_mysql.storage.cache.geometry import BLOCK_BYTES, HEADER_BYTES
+from aurora_mysql.storage.checkpoints.retention import is_proof_due
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+from replicas import checkpointer as checkpointer_module
 from replicas.checkpointer import Checkpointer
-from replicas.proof import verify_copy
+from replicas.proof import has_valid_checksum, verify_checkpoint
+from tests.support.checkpoints import publish_file
 from tests.support.redo_cluster import CLUSTER_ID, Node, new_volume, run
 
+#: The column statistics in the metadata have only the beginning of a value.
+MARK = "a value whose end is going to be damaged"
 
-def test_damaged_file_is_not_published(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+
+async def start_writer(root: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Node, CheckpointStore, Checkpointer]:
+    """Return a writer with a first checkpoint, whose file counts as large."""
+    monkeypatch.setattr(checkpointer_module, "SMALL_FILE_BYTES", 0)
+    new_volume(root)
+    writer = await Node(root, "instance-1").open()
+    await writer.promote()
+    await writer.create_table()
+    await writer.insert(*(int(hashlib.md5(b"%d" % n).hexdigest()[:15], 16) for n in range(130_000)))
+    store = CheckpointStore(root / "volume", CLUSTER_ID)
+    checkpointer = Checkpointer(writer.engine, store)
+    await checkpointer.take()
+    return writer, store, checkpointer
+
+
+def damage_writes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Change a value after DuckDB has computed its block's checksum."""
+    write = BlockFile.write
+    monkeypatch.setattr(
+        BlockFile, "write", lambda file, data, at: write(file, data.replace(b"damaged", b"DAMAGED"), at)
+    )
+
+
+def test_changed_blocks_are_checked_and_a_damaged_one_is_not_published(tmp_path, monkeypatch) -> None:
     async def work() -> None:
-        new_volume(tmp_path)
-        writer = await Node(tmp_path, "instance-1").open()
-        await writer.promote()
-        await writer.create_table()
-        await writer.insert(*range(5000), value="some text")
-        copy = tmp_path / "copy"
-        lsn, time_us = await writer.engine.copy_file(copy)
-        await verify_copy(copy, lsn, time_us, None)
-        for wrong in ((lsn + 1, time_us), (lsn, time_us + 1)):
-            with pytest.raises(StorageError, match="it ends with the commit"):
-                await verify_copy(copy, *wrong, None)
+        writer, store, checkpointer = await start_writer(tmp_path, monkeypatch)
+        monkeypatch.setattr(checkpointer_module, "is_mostly_new", lambda *_: False)
+        monkeypatch.setattr(checkpointer_module, "is_proof_due", lambda *_: False)
+        first_lsn = store.all()[0].lsn
+        for number in (1, 2):
+            await writer.insert(number)
+            assert await checkpointer.take() == first_lsn  # the proved checkpoint and its redo stay
+        kept = store.all()
+        assert [(one.proved, one.checked) for one in kept] == [(False, True), (False, True), (True, False)]
+        assert store.fallback_lsn() == kept[1].lsn
+        with pytest.raises(DamagedFileError, match="it ends with the commit"):
+            await verify_checkpoint(store, dataclasses.replace(kept[0], time_us=5), tmp_path, [])
 
-        whole = copy.read_bytes()
-        store = CheckpointStore(tmp_path / "volume", CLUSTER_ID)
-        copy_file = writer.engine.copy_file
+        restored = dataclasses.replace(kept[0], lsn=kept[0].lsn + 5, time_us=5)  # with redo of its own
+        await verify_checkpoint(store, restored, tmp_path, [])
 
-        async def torn(target: Path) -> tuple[int, int]:
-            found = await copy_file(target)
-            data = bytearray(target.read_bytes())
-            at = whole.index(b"some text")
-            data[at : at + 9] = b"SOME TEXT"
-            target.write_bytes(data)
-            return found
-
-        monkeypatch.setattr(writer.engine, "copy_file", torn)
-        with pytest.raises(StorageError, match="failed verification"):
-            await Checkpointer(writer.engine, store).take()
-        assert store.all() == []
-        monkeypatch.setattr(writer.engine, "copy_file", copy_file)
-        await Checkpointer(writer.engine, store).take()
-        assert [checkpoint.lsn for checkpoint in store.all()] == [lsn]
+        damage_writes(monkeypatch)
+        await writer.insert(3, value=MARK)
+        with pytest.raises(DamagedFileError, match="checksum"):
+            await checkpointer.take()
+        assert store.all() == kept
+        assert store.chunks.list_stored() == {name for one in kept for name in one.chunks}
         await writer.crash()
 
     run(work)
+
+
+def test_background_proof_replaces_the_last_one_or_withdraws_checkpoints(tmp_path, monkeypatch) -> None:
+    async def work() -> None:
+        writer, store, checkpointer = await start_writer(tmp_path, monkeypatch)
+        monkeypatch.setattr(checkpointer_module, "is_mostly_new", lambda *_: False)
+        monkeypatch.setattr(checkpointer_module, "is_proof_due", lambda *_: True)
+        proved_lsn = await writer.insert(1)
+        await checkpointer.take()
+        await checkpointer.proof
+        assert (store.all()[0].lsn, store.all()[0].proved) == (proved_lsn, True) and checkpointer.rank > 1
+
+        damage_writes(monkeypatch)
+        monkeypatch.setattr(checkpointer_module, "list_changed_chunks", lambda *_: [])  # the check misses the damage
+        await writer.insert(2, value=MARK)
+        await checkpointer.take()
+        await checkpointer.proof
+        assert store.all()[0].lsn == proved_lsn and checkpointer.rank == 0
+        await writer.crash()
+
+    run(work)
+
+
+def test_earlier_release_gets_the_proof_of_its_copy(tmp_path, monkeypatch) -> None:
+    async def work() -> None:
+        writer, store, _ = await start_writer(tmp_path, monkeypatch)
+        (checkpoint,), copy = store.all(), tmp_path / "checkpoint.copy"
+        store.write_file(checkpoint, copy)
+        block = copy.read_bytes()[HEADER_BYTES:][:BLOCK_BYTES]
+        assert has_valid_checksum(block) and not has_valid_checksum(block[:-1] + b"?")
+        command = [sys.executable, "-m", "replicas.proof", str(copy), str(checkpoint.lsn), str(checkpoint.time_us)]
+        assert float(await asyncio.to_thread(subprocess.check_output, command, input=b"\n")) > 0
+        await writer.crash()
+
+    run(work)
+
+
+@pytest.mark.parametrize(
+    ("changed", "age_h", "window_h", "is_due"),
+    [(1, 23, 240, False), (1, 24, 240, True), (2, 0, 24, True), (1, 0.9, 0, False), (1, 1, 0, True)],
+)
+def test_proof_is_due_daily_or_when_half_has_changed(changed, age_h, window_h, is_due) -> None:
+    proved = Checkpoint(1, 0, 0, "c", tuple("abcd"))
+    newest = Checkpoint(2, 0, 0, "c", tuple("x" * changed + "abcd"[changed:]))
+    assert is_proof_due(newest, proved, age_h * 3600 * 10**6, window_h * 3600 * 10**6) == is_due
 
 
 def test_redo_is_kept_until_two_checkpoints_are_verified(tmp_path: Path) -> None:
@@ -58,9 +128,9 @@ def test_redo_is_kept_until_two_checkpoints_are_verified(tmp_path: Path) -> None
     file.write_bytes(b"x")
     store = CheckpointStore(tmp_path / "volume", CLUSTER_ID)
     for lsn in (3, 5):
-        store.adopt(dataclasses.replace(store.publish(file, lsn), proved=False))
+        store.adopt(dataclasses.replace(publish_file(store, file, lsn), proved=False))
     assert store.oldest_lsn() == 0
-    store.publish(file, 7)
+    publish_file(store, file, 7)
     assert store.oldest_lsn() == 0
-    store.publish(file, 9)
+    publish_file(store, file, 9)
     assert store.oldest_lsn() == 7

@@ -119,7 +119,6 @@ def restore_point_in_time(
     progress: Progress,
     *,
     is_latest: bool,
-    share: bool,
 ) -> None:
     """Create the cluster `name` from another one's state at `until_us`. With `is_latest`, a later state will do."""
     history = source.open_history()
@@ -132,7 +131,7 @@ def restore_point_in_time(
             point.base,
             point.redo_chunks(),
             lambda: (point.lsn, point.time_us),
-            share=share,
+            share=True,
             progress=progress,
             root=key.root,
             reencrypt=key.reencrypt,

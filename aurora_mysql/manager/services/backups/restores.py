@@ -96,7 +96,6 @@ async def restore_to_point_in_time(call: Call) -> Params:
         "cluster": name,
         "until_us": until_us,
         "is_latest": windows.is_empty or "RestoreToTime" not in params,
-        "is_clone": is_clone,
         "new_key": await choose_new_key(manager, params, collect_inherited(original)),
     }
     async with manager.store.change() as document:
@@ -161,7 +160,6 @@ async def _create_from_cluster(manager: Manager, cluster: ClusterRef, source: Pa
         cluster.identifier,
         cluster.directory,
         is_latest=source["is_latest"],
-        share=source["is_clone"],
     )
     await manager.get_component(CopyThreads).run(work)
 

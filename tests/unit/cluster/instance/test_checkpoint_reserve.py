@@ -31,7 +31,7 @@ class Writer:
         instance.directory.root, instance.locator.node_dir.exists = root, False
         instance.checkpoints.location.is_bucket = False
         instance.engine.column_store.path, instance.replication.binlog = self.file, self.binlog
-        instance.checkpoints.all = lambda: self.checkpoints
+        instance.checkpoints.summarize = lambda: self.checkpoints
         self.reserve = CheckpointReserve(instance, self.volume)
 
     async def write(self, redo_mib, data_mib):

@@ -12,6 +12,7 @@ from aurora_mysql.cluster.instance import full_disk
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.storage.checkpoints.retention import Retention
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from tests.support.checkpoints import publish_file
 from tests.support.engine_world import until
 
 
@@ -21,7 +22,7 @@ def store(tmp_path: Path) -> CheckpointStore:
     store, file = CheckpointStore(tmp_path / "volume", "cluster", retention=Retention(window_s=1e10)), tmp_path / "file"
     for lsn in range(1, 7):
         file.write_bytes(b"state %d" % lsn)
-        checkpoint = store.publish(file, lsn, time_us=lsn * 10**14 * 3 - 10**14)
+        checkpoint = publish_file(store, file, lsn, time_us=lsn * 10**14 * 3 - 10**14)
         if lsn == 1:
             store.add_snapshot("early", checkpoint, (), lambda: (1, 1))
     return store

@@ -79,6 +79,31 @@ def test_changes_of_a_key_coalesce(tmp_path: Path) -> None:
     close(applier)
 
 
+@pytest.mark.parametrize(
+    ("kind", "keys"),
+    [
+        (ColumnType("bigint", unsigned=True), [0, 1, 2, 1 << 31, 1 << 63, (1 << 64) - 1, (1 << 64) - 2]),
+        (
+            ColumnType("varchar", 9, charset="utf8mb4", collation="utf8mb4_general_ci"),
+            ["", "A", "b ", "é", "1", "'", "z"],
+        ),
+        (ColumnType("varbinary", 9), [b"", b"a", b"A", b"\0", b"\xff", b"\\x41", b"z"]),
+    ],
+)
+def test_keys_are_deleted_through_the_index_while_blocks_are_missing(tmp_path, monkeypatch, kind, keys) -> None:
+    table = Table(
+        1, "d", "t", (Column("id", kind, nullable=False),), (Index("PRIMARY", (IndexPart("id"),), unique=True),)
+    )
+    applier = open_applier(tmp_path)
+    applier.apply([create_commit(1, table), upsert_commit(2, *zip(keys))], None)
+    with monkeypatch.context() as patch:
+        patch.setattr(type(applier._column_store.file), "is_complete", False)
+        patch.setattr(applier._layouts[1]._keys, "run", lambda *_: pytest.fail("it has joined"))
+        applier.apply([delete_commit(3, *zip(keys[:-1]))], None)
+    assert read_rows(applier, table) == [(keys[-1],)]
+    close(applier)
+
+
 def test_last_change_to_a_key_wins(tmp_path: Path) -> None:
     applier = open_applier(tmp_path)
     applier.apply([create_commit(1, ITEMS), upsert_commit(2, (1, "a", 1))], None)

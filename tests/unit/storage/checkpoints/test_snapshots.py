@@ -14,6 +14,7 @@ from aurora_mysql.storage.checkpoints.retention import Retention
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from aurora_mysql.storage.chunks.store import CHUNK_BYTES, ChunkStore
+from tests.support.checkpoints import publish_file, scrub
 
 ZONES = ("az-a", "az-b", "az-c")
 
@@ -31,7 +32,7 @@ def publish(root: Path, lsn: int, text: bytes, **options: object) -> CheckpointS
     root.parent.mkdir(exist_ok=True)
     source = root.parent / "source"
     source.write_bytes(text * CHUNK_BYTES + text)
-    store.publish(source, lsn, time_us=lsn * 1_000_000)
+    publish_file(store, source, lsn, time_us=lsn * 1_000_000)
     return store
 
 
@@ -98,7 +99,7 @@ def test_an_unreadable_snapshot_stops_the_collection(tmp_path: Path) -> None:
         path.write_bytes(good)
     assert_all_readable(store)
     assert store.snapshot("s").lsn == 10
-    assert store.scrub() == []
+    assert scrub(store) == []
     assert [path.read_bytes() for path in manifests] == [good] * 3
 
 

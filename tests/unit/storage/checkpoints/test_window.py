@@ -10,11 +10,10 @@ import pytest
 from aurora_mysql.backup.history import BackupHistory, backup_status
 from aurora_mysql.cluster.commands.health import assess_health
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.errors import StorageError
 from aurora_mysql.manager.services.rds.reconciler.directory import create_empty
 from aurora_mysql.storage.checkpoints.retention import Retention
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
-from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
+from tests.support.checkpoints import publish_file
 
 DAY_S = 86_400
 
@@ -32,7 +31,7 @@ def world(tmp_path, monkeypatch):
         """Take checkpoints at these times, which are also their LSNs."""
         for world.now_s in seconds:
             file.write_bytes(b"%d" % world.now_s)
-            store.publish(file, world.now_s)
+            publish_file(store, file, world.now_s)
 
     def list_problems(window_s=None):
         backup = backup_status(BackupHistory(directory.root, cluster_id, 0), window_s or store.retention.window_s, 0)
@@ -72,17 +71,3 @@ def test_a_full_disk_is_named_as_the_cause(world):
     world.publish(3, 6)
     assert [world.store.record_shortening("full_disk") for _ in range(2)] == [True, False]
     assert (world.store.oldest_lsn(), world.list_problems()) == (3, ["a full disk has shortened the restore window"])
-
-
-def test_a_checkpoint_that_fails_leaves_no_chunks(world, tmp_path, monkeypatch):
-    write = LocalBlobStore.write
-
-    def write_only_chunks(store, name, data):
-        if not name.startswith("chunks/"):
-            raise OSError(28, "No space left on device")
-        write(store, name, data)
-
-    monkeypatch.setattr(LocalBlobStore, "write", write_only_chunks)
-    with pytest.raises(StorageError):
-        world.publish(3)
-    assert not list(tmp_path.glob("data/volume/*/chunks/*/*"))

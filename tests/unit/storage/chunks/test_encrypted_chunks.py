@@ -15,6 +15,7 @@ from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from aurora_mysql.storage.chunks.codec import PLAIN_CHUNKS, EncryptedChunks
 from aurora_mysql.storage.chunks.manifest import decode_manifest, encode_manifest
 from aurora_mysql.storage.chunks.store import ChunkStore
+from tests.support.checkpoints import publish_file, restore_newest, scrub
 
 ROOT = RootKey.generate()
 DATA = b"a row of somebody " * 1000
@@ -65,22 +66,22 @@ def test_encrypted_checkpoint_is_restored_encrypted(tmp_path: Path) -> None:
     with EncryptedFile(tmp_path / "f", ROOT, DATABASE, writable=True, create=True) as file:
         file.write(data, 0)
     store = CheckpointStore(tmp_path / "volume", "c", root=ROOT)
-    checkpoint = store.publish(tmp_path / "f", 5)
+    checkpoint = publish_file(store, tmp_path / "f", 5)
     assert (checkpoint.root, checkpoint.size_bytes) == (ROOT.id, len(data))
-    assert store.restore(tmp_path / "g") == checkpoint
+    assert restore_newest(store, tmp_path / "g") == checkpoint
     with EncryptedFile(tmp_path / "g", ROOT, DATABASE) as file:
         assert file.read(1 << 22, 0) == data
     assert not any(b"somebody" in path.read_bytes() for path in tmp_path.rglob("*") if path.is_file())
-    assert store.scrub() == []
+    assert scrub(store) == []
     # A store without the key, or with another key, ignores the checkpoint.
-    assert CheckpointStore(tmp_path / "volume", "c").restore(tmp_path / "h") is None
-    assert CheckpointStore(tmp_path / "volume", "c", root=RootKey.generate()).restore(tmp_path / "h") is None
+    assert restore_newest(CheckpointStore(tmp_path / "volume", "c"), tmp_path / "h") is None
+    assert restore_newest(CheckpointStore(tmp_path / "volume", "c", root=RootKey.generate()), tmp_path / "h") is None
 
 
 def test_a_snapshot_is_encrypted_by_copying_it(tmp_path: Path) -> None:
     (tmp_path / "f").write_bytes(DATA)
     store = CheckpointStore(tmp_path / "volume", "c")
-    base = store.publish(tmp_path / "f", 5)
+    base = publish_file(store, tmp_path / "f", 5)
     plain = store.add_snapshot("plain", base, iter([b"redo of somebody"]), lambda: (6, 60))
     heard: list[int] = []
     copy = store.copy_snapshot(plain, "sealed", PLAIN_CHUNKS, EncryptedChunks(ROOT), heard.append)
@@ -99,7 +100,7 @@ def test_a_snapshot_is_encrypted_by_copying_it(tmp_path: Path) -> None:
 
 def test_unencrypted_manifests_stay_readable_by_older_releases(tmp_path: Path) -> None:
     (tmp_path / "f").write_bytes(DATA)
-    plain = CheckpointStore(tmp_path / "volume", "c").publish(tmp_path / "f", 5)
+    plain = publish_file(CheckpointStore(tmp_path / "volume", "c"), tmp_path / "f", 5)
     assert b'"format_version": 2' in encode_manifest(plain)
     assert b"root" not in encode_manifest(plain)
     assert decode_manifest(encode_manifest(plain), "x") == plain

@@ -16,6 +16,7 @@ from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.object_store import ObjectStore as ObjectPlace
 from aurora_mysql.storage.chunks.store import CHUNK_BYTES, ChunkStore
+from tests.support.checkpoints import publish_file, restore_newest
 from tests.support.object_store import CREDENTIALS, ObjectStore, object_store
 
 
@@ -38,7 +39,7 @@ def publish(root: Path, medium: ChunkBackend, lsn: int, data: bytes) -> Checkpoi
     store = CheckpointStore(root / "volume", "c", backend=medium)
     file = root / "file"
     file.write_bytes(data)
-    store.publish(file, lsn)
+    publish_file(store, file, lsn)
     return store
 
 
@@ -69,7 +70,7 @@ def test_checkpoints_round_trip_and_share_chunks(objects: ObjectStore, medium: C
         "checkpoints/00000000000000000020.json",
     ]
     target = tmp_path / "restored"
-    restored = store.restore(target)
+    restored = restore_newest(store, target)
     assert restored is not None and restored.lsn == 20 and target.read_bytes() == second
     assert not (tmp_path / "volume" / "az-a").exists()
 
@@ -118,7 +119,7 @@ def test_nothing_is_deleted_while_the_store_is_unreadable(
 
     monkeypatch.setattr(ObjectPlace, "read", no_answer)
     with pytest.raises(StorageError, match="only 0 of 1 blob stores"):
-        store._collect_chunks(lambda: None)
+        store.collect()
     with pytest.raises(StorageError, match="only 0 of 1 blob stores"):
         store._apply_retention(0)
     assert objects.names(medium.url.rpartition("/")[2]) == before
@@ -129,6 +130,28 @@ def test_a_path_belongs_to_one_cluster(medium: ChunkBackend) -> None:
     medium.claim("one")
     with pytest.raises(ConfigError, match="belongs to cluster one"):
         medium.claim("two")
+
+
+def test_conflict_without_an_object_is_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
+    bucket = ObjectPlace("memory:///path")
+    put, errors = bucket._obstore.put, [bucket._errors.AlreadyExistsError("409")]
+
+    def conflict_once(*arguments, **options):
+        if errors:
+            raise errors.pop()
+        return put(*arguments, **options)
+
+    monkeypatch.setattr(bucket._obstore, "put", conflict_once)
+    assert bucket.create("owner", b"one") and not bucket.create("owner", b"two")
+
+
+def test_archive_that_is_listed_out_of_order_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    bucket = ObjectPlace("memory:///path")
+    pages = lambda _, key, offset: [[{"path": f"{key}/2"}], [{"path": f"{key}/1"}]]  # noqa: E731
+    monkeypatch.setattr(bucket._obstore, "list", pages)
+    assert list(bucket.list_names("chunks")) == ["chunks/2", "chunks/1"]
+    with pytest.raises(OSError, match="in order"):
+        list(bucket.list_names("redo"))
 
 
 def test_a_store_that_ignores_conditions_is_refused(medium: ChunkBackend, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,9 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from aurora_mysql.storage.checkpoints.repair import StoreRepair
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubber, ChunkScrubStatus
 from aurora_mysql.storage.chunks.store import CHUNK_BYTES, ChunkScrubStats
+from tests.support.checkpoints import publish_file
 
 CHUNKS = 40
 
@@ -23,7 +25,7 @@ def store(tmp_path: Path) -> CheckpointStore:
         for number in range(CHUNKS):
             out.write(number.to_bytes(8, "big") * (CHUNK_BYTES // 8))
     made = CheckpointStore(tmp_path / "volume", "c")
-    made.publish(file, 10)
+    publish_file(made, file, 10)
     return made
 
 
@@ -41,27 +43,37 @@ def until(condition: Callable[[], bool]) -> None:
 def test_steps_cover_all_chunks(store: CheckpointStore) -> None:
     names = sorted(store.all()[0].chunks)
     tally, after, ends = ChunkScrubStats(), "", []
+    repair = StoreRepair(store)
     while not ends or after:
-        after = store.scrub_batch(after, 16, tally)
+        after = repair.scrub_batch(after, 16, tally)
         ends.append(after)
     assert ends == [names[15], names[31], ""]
     assert (tally.repaired, tally.lost) == (0, [])
     size_bytes = tally.checked_bytes
     assert size_bytes > 0
-    store.scrub_batch("", CHUNKS, tally)
+    repair.scrub_batch("", CHUNKS, tally)
     assert tally.checked_bytes == 2 * size_bytes
 
 
 def test_checkpoint_removed_between_steps_is_not_reported_lost(store: CheckpointStore, tmp_path: Path) -> None:
-    tally = ChunkScrubStats()
-    after = store.scrub_batch("", 5, tally)
+    tally, repair = ChunkScrubStats(), StoreRepair(store)
+    after = repair.scrub_batch("", 5, tally)
     file = tmp_path / "file"
     for lsn in (20, 30):
         file.write_bytes(bytes([lsn]) * CHUNK_BYTES)
-        store.publish(file, lsn)
+        publish_file(store, file, lsn)
     assert [c.lsn for c in store.all()] == [30, 20]
     while after:
-        after = store.scrub_batch(after, 5, tally)
+        after = repair.scrub_batch(after, 5, tally)
+    assert tally.lost == []
+
+
+def test_a_round_reads_the_manifests_once(store: CheckpointStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    tally, repair = ChunkScrubStats(), StoreRepair(store)
+    after = repair.scrub_batch("", 5, tally)
+    monkeypatch.setattr(store.manifests, "read_all", lambda *_: pytest.fail("a step has read the manifests"))
+    while after:
+        after = repair.scrub_batch(after, 5, tally)
     assert tally.lost == []
 
 
@@ -71,7 +83,7 @@ def test_corruption_is_repaired_and_reported(store: CheckpointStore, tmp_path: P
     chunk(tmp_path, "az-b", second).unlink()
     for zone in ("az-a", "az-b", "az-c"):
         chunk(tmp_path, zone, third).write_bytes(b"rot")
-    scrubber = ChunkScrubber(store, interval_s=0.01, bytes_per_s=1 << 30)
+    scrubber = ChunkScrubber(StoreRepair(store), interval_s=0.01, bytes_per_s=1 << 30)
     assert scrubber.status() == ChunkScrubStatus()
     scrubber.start()
     try:

@@ -1,0 +1,60 @@
+"""Copy the chunks of a restored cluster or a clone from its source's bucket, while the cluster already serves."""
+
+from __future__ import annotations
+
+import logging
+import threading
+
+from aurora_mysql.errors import StorageError
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.util.threads import start_thread
+
+log = logging.getLogger(__name__)
+
+#: The chunks that are copied under one GC lock, which garbage collection waits for.
+_BATCH_CHUNKS = 32
+_RETRY_S = 10.0
+
+
+class OriginCopier:
+    """The copy during one writer's term. It does nothing unless the store has an origin."""
+
+    def __init__(self, store: CheckpointStore) -> None:
+        self._store, self._stopped = store, threading.Event()
+
+    def start(self) -> None:
+        start_thread(self._run, "origin-copy")
+
+    def stop(self) -> None:
+        """Stop after the current batch, without waiting for it."""
+        self._stopped.set()
+
+    def _run(self) -> None:
+        last_error = ""
+        while not self._stopped.is_set():
+            try:
+                self.copy()
+                return
+            except (OSError, StorageError) as error:
+                if not last_error:
+                    log.warning("this cluster still needs its source's bucket, and keeps trying to copy: %s", error)
+                last_error = str(error)
+                self._stopped.wait(_RETRY_S)
+
+    def copy(self) -> None:
+        """Copy every referenced chunk that the store lacks, then end the origin. Raises OSError or StorageError."""
+        store = self._store
+        if store.origin.find_store() is None:
+            return
+        # Later manifests and pins refer only to these chunks and to new ones.
+        with store.lock("alone"):
+            states = (*store.all(), *store.snapshots(), *store.list_pins())
+            names = sorted({name for state in states for name in state.all_chunks} - store.chunks.list_stored())
+        for start in range(0, len(names), _BATCH_CHUNKS):
+            if self._stopped.is_set():
+                return
+            with store.lock("beside_others"):
+                for _ in store.chunks.copy_all(store.chunks, names[start : start + _BATCH_CHUNKS]):
+                    pass
+        store.origin.end()
+        log.info("all chunks are copied: this cluster no longer needs its source's bucket")

@@ -1,0 +1,105 @@
+"""Check the replicas of a cluster's checkpoints, snapshots and archived redo, and restore those that are missing."""
+
+from __future__ import annotations
+
+import bisect
+from collections.abc import Callable, Iterable
+
+from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX
+from aurora_mysql.storage.chunks.manifest import encode_manifest
+from aurora_mysql.storage.chunks.store import ChunkScrubStats
+
+
+class StoreRepair:
+    """Scrubs and replicates one store. Methods block, and one thread calls them."""
+
+    def __init__(self, store: CheckpointStore) -> None:
+        self._store = store
+        #: The referenced chunks in order, and the names of the manifests from which they were read.
+        self._names: list[str] = []
+        self._listing: list[set[str]] = []
+
+    def scrub_batch(self, after: str, count: int, stats: ChunkScrubStats) -> str:
+        """Check and repair the next `count` referenced chunks whose names sort after `after`.
+
+        The first call of a round (`after` is empty) also repairs manifests. The last calls check one object of
+        archived redo each. The stores may change between calls.
+
+        Returns:
+            The `after` for the next call; empty at the end of the round.
+
+        Raises:
+            StorageError: no store can be read.
+        """
+        store = self._store
+        with store.lock("alone"):
+            if after.startswith(ARCHIVE_PREFIX):
+                return store.archive.scrub_next(after, stats)
+            if not after and not store.location.is_bucket:
+                self._repair_manifests()
+            listing = [store.manifests.list_all(kind) for kind in (CHECKPOINTS, SNAPSHOTS)]
+            if not after or listing != self._listing:
+                self._listing = listing
+                self._read_references()
+            start = bisect.bisect_right(self._names, after)
+            names, is_last = self._names[start : start + count], start + count >= len(self._names)
+            store.chunks.scrub(names, stats, self._is_needed)
+            if not is_last:
+                return names[-1]
+            self._names, self._listing = [], []
+            # A bucket has no second replica to repair the archive from.
+            return ARCHIVE_PREFIX if not store.location.is_bucket and any(store.archive.list_ranges()) else ""
+
+    def _read_references(self) -> None:
+        states = (*self._store.all(), *self._store.snapshots())
+        self._names = sorted({name for state in states for name in state.all_chunks})
+
+    def _is_needed(self, name: str) -> bool:
+        """Return False for a chunk that is still in the origin, or whose snapshot was replaced under the same name."""
+        if self._store.origin.find_store() is not None:
+            return False
+        self._read_references()
+        return name in self._names
+
+    def _repair_manifests(self) -> None:
+        store = self._store
+        store.location.repair()
+        store.shortening.repair()
+        for kind, cluster_id in ((CHECKPOINTS, store.cluster_id), (SNAPSHOTS, None)):
+            for name, state in store.manifests.read_all(kind, cluster_id).items():
+                store.manifests.write(kind, name, state)
+
+    def replicate(self) -> None:
+        """Copy everything to every store, after a zone has moved to another machine.
+
+        Raises:
+            StorageError, OSError: a store or a chunk is unavailable.
+        """
+        store, done = self._store, set[str]()
+        with store.lock("beside_others") as check:
+            self._replicate(done, check)
+        with store.lock("alone") as check:  # picks up checkpoints that were published meanwhile
+            self._replicate(done, check)
+            for pin in store.list_pins():  # the blocks that an instance's cache has evicted
+                self._replicate_chunks(pin.chunks, done)
+
+    def _replicate(self, done: set[str], check: Callable[[], None]) -> None:
+        store = self._store
+        store.location.repair()
+        if not store.location.is_bucket:
+            store.archive.replicate()
+        for kind, cluster_id in ((CHECKPOINTS, store.cluster_id), (SNAPSHOTS, None)):
+            for name, state in store.manifests.read_all(kind, cluster_id, require_quorum=True).items():
+                self._replicate_chunks(state.all_chunks, done)
+                check()
+                key, document = f"{kind}/{name}.json", encode_manifest(state)
+                for zone in store.location:
+                    if zone.read(key) != document:
+                        zone.write(key, document)
+
+    def _replicate_chunks(self, names: Iterable[str], done: set[str]) -> None:
+        for name in set(names) - done:
+            self._store.chunks.replicate(name)
+            done.add(name)

@@ -1,0 +1,61 @@
+"""A cluster whose data exceeds its instances' disks, on a real S3 server."""
+
+from __future__ import annotations
+
+import hashlib
+from contextlib import closing
+
+import pytest
+
+from tests.support.cluster import Cluster, wait_for
+from tests.support.grown.tables import numbers
+from tests.support.seaweedfs import WEED, run_seaweedfs
+
+pytestmark = [pytest.mark.cluster, pytest.mark.skipif(WEED is None, reason="not installed: seaweedfs")]
+
+LIMIT_BYTES, ROWS = 64 << 20, 36_000
+# The row store's file takes half of the limit. Text keys are stored uncompressed, which makes the file large quickly.
+CACHE = f'[engine]\ndisk_cache_bytes = {LIMIT_BYTES}\nrow_store_bytes = "8MiB"\n'
+CONFIG = f"{CACHE}[volume]\ncheckpoint_interval_s = 4.0\n"
+KEY = "CONCAT(MD5({}), REPEAT('k', 700))"
+STATE = "SELECT COUNT(*), SUM(n), MAX(LEFT(id, 32)) FROM d.t"
+
+
+def count_disk_bytes(cluster):
+    files = (cluster.data_dir / "instances" / name for name in ("instance-1", "instance-2"))
+    return max(sum(path.stat().st_blocks * 512 for path in directory.glob("materialisation*")) for directory in files)
+
+
+def test_data_beyond_the_limit_survives_a_failover_and_is_cloned_before_it_is_copied(tmp_path):
+    largest = max(hashlib.md5(b"%d" % number).hexdigest() for number in range(1, ROWS + 1))
+    with (
+        run_seaweedfs(tmp_path / "bucket") as seaweed,
+        closing(Cluster(tmp_path / "source", readers=1, config=CONFIG + seaweed.format_config("one"))) as cluster,
+        closing(Cluster(tmp_path / "clone", readers=0, config=CACHE)) as clone,
+    ):
+        cluster.start()
+        cluster.query("CREATE DATABASE d")
+        cluster.query("CREATE TABLE d.t (id VARCHAR(760) PRIMARY KEY, n INT)")
+        cluster.query(f"INSERT INTO d.t SELECT {KEY.format('n')}, 0 FROM {numbers(ROWS)} q")
+        vdl = cluster.status()["volume"]["vdl"]
+        wait_for(lambda: f"checkpoint at LSN {vdl}," in cluster.logs(), 120, "a checkpoint", every_s=0.5)
+        writer = cluster.writer()
+        cluster.kill(writer)
+        wait_for(lambda: cluster.writer() != writer, 60, "a failover")
+        keys = ", ".join(KEY.format(number) for number in range(1, ROWS, ROWS // 20))
+        cluster.query(f"UPDATE d.t SET n = n + 1 WHERE id IN ({keys})")
+        cluster.wait_all_available(60)
+        cluster.wait_caught_up()
+        assert cluster.query(STATE) == cluster.query(STATE, "reader") == [(ROWS, 20, largest)]
+        file_bytes = (cluster.data_dir / "instances" / cluster.writer() / "materialisation.duckdb").stat().st_size
+        assert file_bytes > LIMIT_BYTES and count_disk_bytes(cluster) <= LIMIT_BYTES // 2 + (1 << 20)
+
+        done = cluster.cli("clone", str(clone.data_dir))
+        assert "needs access to it until then" in done.stdout, done.stderr
+        assert sum(path.stat().st_size for path in clone.data_dir.glob("volume/*/chunks/*/*")) < 1 << 20
+        clone.start()
+        assert clone.query(STATE) == [(ROWS, 20, largest)]
+        wait_for(lambda: "all chunks are copied" in clone.logs(), 120, "the copy", every_s=0.2)
+        assert cluster.cli("snapshot", "list").stdout == "there are no snapshots\n"
+        cluster.assert_clean_logs()
+        clone.assert_clean_logs()

@@ -1,0 +1,64 @@
+"""Test which instance takes a checkpoint."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from aurora_mysql.cluster.members.instance_handle import InstanceHandle
+from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
+from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
+from aurora_mysql.cluster.supervisor.checkpoint_schedule import CheckpointSchedule, _choose_machine
+from aurora_mysql.cluster.supervisor.supervisor import Supervisor
+
+
+def create_supervisor(path, writer, reader):
+    supervisor = Supervisor(ClusterConfig(), DataDir(path), ClusterState("id", "name"))
+    for name, heartbeat in (("writer", writer), ("reader", reader)):
+        member = supervisor.members[name] = InstanceHandle(
+            InstanceSpec(name), DataDir(path), detector=Mock, forks=Mock()
+        )
+        member.control, member.is_writer = AsyncMock(), name == "writer"
+        member.control.call.return_value = {"kept_lsn": 0, "data_bytes": 0}
+        member.heartbeat = {"state": "available", **heartbeat}
+    return supervisor
+
+
+@pytest.mark.parametrize(
+    ("writer_rank", "reader", "chosen"),
+    [
+        (1, {"checkpoint_rank": 1}, "reader"),
+        (1, {}, "reader"),
+        (90, {"checkpoint_rank": 50}, "writer"),
+        (90, {"checkpoint_rank": 90}, "reader"),
+        (50, {"checkpoint_rank": 90, "lag_ms": 70_000}, "writer"),
+    ],
+)
+def test_instance_with_the_least_to_store_is_chosen(tmp_path, writer_rank, reader, chosen):
+    async def main():
+        return create_supervisor(tmp_path, {"checkpoint_rank": writer_rank}, reader).choose_checkpoint_worker().id
+
+    assert asyncio.run(main()) == chosen
+
+
+@pytest.mark.parametrize(("rank", "machine"), [(90, ""), (50, "b"), (1, "b")])
+def test_reader_on_another_machine_is_chosen_unless_it_has_more_to_store(rank, machine):
+    fleet = Mock(other_readers=lambda: {"one": "a", "two": "b"})
+    fleet.view().reports = {"a": Mock(checkpoint_rank=2), "b": Mock(checkpoint_rank=50)}
+    assert _choose_machine(fleet, Mock(checkpoint_rank=rank, is_writer=True))[0] == machine
+
+
+def test_large_checkpoint_waits_a_while_for_an_instance_that_restarts(tmp_path):
+    async def main():
+        supervisor = create_supervisor(tmp_path, {"checkpoint_rank": 2}, {"state": "starting"})
+        schedule, due_s, calls = CheckpointSchedule(supervisor), time.monotonic() + 301, []
+        for now_s in (due_s, due_s + 29, due_s + 31):
+            schedule.start_if_due(now_s, None)
+            await asyncio.sleep(0)
+            calls.append(supervisor.members["writer"].control.call.called)
+        return calls
+
+    assert asyncio.run(main()) == [False, False, True]
