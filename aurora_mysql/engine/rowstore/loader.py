@@ -109,7 +109,10 @@ class TableLoader:
     def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[LoadedRows, None, None]:
         batches: list[pa.RecordBatch] = []
         rows = size_bytes = written_bytes = 0
-        with closing(self._fetch(stored, store)) as fetched:
+        if not stored.policy.is_small and not self._column_store.file.is_complete:
+            # A load begins by reading whole columns, which would be fetched from the chunk store in vain.
+            self._check_room(store, self._estimate_text_bytes(stored))
+        with closing(self._fetch(stored)) as fetched:
             for batch in fetched:
                 batches.append(batch)
                 rows, size_bytes = rows + batch.num_rows, size_bytes + batch.get_total_buffer_size()
@@ -121,18 +124,22 @@ class TableLoader:
             self._check_room(store, size_bytes)
             yield native.encode_for_load(stored.layout.convert(batches))
 
+    def _estimate_text_bytes(self, stored: TableRows) -> int:
+        cursor = self._column_store.borrow()
+        try:
+            return estimate_text_bytes(cursor, stored.keys.table, stored.policy.rows)
+        finally:
+            self._column_store.release(cursor)
+
     def _check_room(self, store: Store, table_bytes: int) -> None:
         if table_bytes > self._file.update_limit(store):
             raise _NoRoomError(
                 "it doesn't fit in cache_file_bytes, the free space, or half of disk_cache_bytes or row_store_bytes"
             )
 
-    def _fetch(self, stored: TableRows, store: Store) -> Generator[pa.RecordBatch, None, None]:
+    def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:
         cursor, is_complete = self._column_store.borrow(), False
         try:
-            if not stored.policy.is_small and not self._column_store.file.is_complete:
-                # The queries below read whole columns, which would be fetched in vain.
-                self._check_room(store, estimate_text_bytes(cursor, stored.keys.table, stored.policy.rows))
             # The copies of a batch don't count towards DuckDB's memory limit.
             row_bytes = measure_largest_row(cursor, stored.keys.table) if stored.policy.rows else 0
             batch_rows = min(_LOAD_BYTES // (1 + row_bytes) + 1, _FETCH_ROWS)

@@ -41,8 +41,10 @@ class CacheWorker:
 
     def _run(self) -> None:
         file, last_error = self._file, ""
-        while not file.is_stopping:
+        while True:
             self._wakeup.clear()
+            if file.is_stopping:
+                return
             try:
                 is_busy, last_error = self._step(), ""
             except Exception as error:

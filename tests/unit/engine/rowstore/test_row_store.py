@@ -251,6 +251,26 @@ def test_enum_keys_are_read_in_declaration_order(tmp_path):
     with_session(tmp_path, work)
 
 
+def test_table_that_cannot_fit_is_not_read_while_blocks_are_missing(tmp_path, monkeypatch, caplog):
+    async def work(schema):
+        engine = schema.engine
+        await schema.run("CREATE TABLE t (id INT PRIMARY KEY, a TEXT)")
+        await schema.rows("t", [(key, "a" * 100) for key in range(load_policy.SMALL_TABLE_ROWS + 1)])
+        await engine.apply_queue.wait(engine.visible_lsn)
+        stored = engine.row_store.table(engine.catalog.tables["d", "t"].id)
+        stored.unload()
+        with monkeypatch.context() as patch:
+            patch.setattr(type(engine.column_store.file), "is_complete", False)
+            patch.setattr(engine.row_store.file, "update_limit", lambda _: 900_000)
+            patch.setattr(engine.row_store.loader, "_fetch", None)
+            stored.policy.want()
+            engine.row_store.loader.request(stored)
+            await until(lambda: "half of disk_cache_bytes" in caplog.text)
+        assert stored.readable is None
+
+    with_session(tmp_path, work)
+
+
 def test_large_rows_are_fetched_in_small_batches(tmp_path, monkeypatch):
     monkeypatch.setattr(loader, "_LOAD_BYTES", 10_000)
 
