@@ -29,7 +29,7 @@ def test_two_lost_copies_are_repaired_without_client_errors(tmp_path: Path) -> N
         ledger.start()
         ledger.wait_for_commit_after(time.monotonic(), 20)
         first, second = Path(str(copies(cluster)[0]["path"])), Path(str(copies(cluster)[3]["path"]))
-        shutil.rmtree(first)
+        first.rename(tmp_path / "lost")  # the writer would create files in it while they are being deleted
         for segment in second.glob("*.redo"):
             segment.unlink()
         ledger.wait_for_commit_after(time.monotonic() + 0.5, 20)
