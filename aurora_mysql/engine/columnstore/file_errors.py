@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-_FAILURE = re.compile(r"^aurora_mysql\.engine\.columnstore\.file_errors\.FileAccessError: (.*)", re.MULTILINE)
+_FAILURE = re.compile(r"^[\w.]*FileAccessError: (.*)", re.MULTILINE)
 
 
 class FileAccessError(OSError):

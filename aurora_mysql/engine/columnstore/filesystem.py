@@ -34,7 +34,7 @@ _PREFIX = f"{PROTOCOL}://"
 
 
 class OpenFile(Protocol):
-    """What DuckDB needs of a file."""
+    """The file operations that DuckDB calls."""
 
     def size(self) -> int: ...
     def read(self, size: int, offset: int) -> bytes: ...

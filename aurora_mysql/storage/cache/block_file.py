@@ -38,7 +38,7 @@ log = logging.getLogger(__name__)
 
 #: The marker of a file that may lack pages. Earlier releases know this name too.
 INCOMPLETE_MARKER = "hydrating"
-#: A write waits this long for an upload that makes no progress. It then exceeds the limit, so that commits go on.
+#: A write waits this long for an upload that makes no progress. It then exceeds the limit, so that commits continue.
 _MAX_STALL_S = 10.0
 _RETRY_S = 0.5
 #: Eviction frees 1/N of the limit at a time.

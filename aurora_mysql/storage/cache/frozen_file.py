@@ -1,4 +1,4 @@
-"""A state of an instance's file that stays readable while DuckDB goes on writing."""
+"""A copy-on-write snapshot of an instance's file, which stays readable while DuckDB continues to write."""
 
 from __future__ import annotations
 

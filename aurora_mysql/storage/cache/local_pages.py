@@ -18,7 +18,9 @@ from aurora_mysql.storage.chunks.database_file import open_database
 
 
 class LocalPages:
-    """An open file with at most about `max_pages` pages (0: no limit). The caller serializes all but :meth:`read`.
+    """An open file with at most about `max_pages` pages (0: no limit).
+
+    The caller serializes everything except reads of `file`.
 
     Attributes:
         present: 1 for each page that is on the disk, and 0 for one that is only in the chunk store.

@@ -90,17 +90,14 @@ class CheckpointStore:
         """
         # Concurrent publishers could leave different manifests for one LSN, and the chunks of only one of them.
         with self.lock("publishing"), self._lock_exclusive() as check:
-            # The pin ends with its connections, so the chunks may have been collected during a long verification.
-            if not any(pin.chunks == checkpoint.chunks for pin in self.list_pins()):
-                raise StorageError(f"the chunks of the checkpoint at LSN {checkpoint.lsn} are no longer pinned")
+            self._check_pinned(checkpoint)
             self.manifests.write_new(CHECKPOINTS, _to_name(checkpoint.lsn), checkpoint, check)
             self._collect_chunks(check, self._apply_retention(time.time_ns() // 1000))
 
     def record_proof(self, checkpoint: Checkpoint) -> None:
         """Record that the published and pinned `checkpoint` was read in full. Raises StorageError."""
         with self._lock_exclusive():
-            if not any(pin.chunks == checkpoint.chunks for pin in self.list_pins()):
-                raise StorageError(f"the checkpoint at LSN {checkpoint.lsn} is no longer pinned")
+            self._check_pinned(checkpoint)
             self.manifests.write(CHECKPOINTS, _to_name(checkpoint.lsn), dataclasses.replace(checkpoint, proved=True))
 
     def withdraw_unproved(self) -> int:
@@ -395,6 +392,11 @@ class CheckpointStore:
             yield check
 
     # -- internals ----------------------------------------------------------------------------------------------
+
+    def _check_pinned(self, checkpoint: Checkpoint) -> None:
+        """Raise StorageError if the pin has ended with its connections, because the chunks may then be collected."""
+        if not any(pin.chunks == checkpoint.chunks for pin in self.list_pins()):
+            raise StorageError(f"the pin of the checkpoint at LSN {checkpoint.lsn} was lost during its verification")
 
     def _read_checkpoints(self) -> list[Checkpoint]:
         return list(self.manifests.read_all(CHECKPOINTS, self.cluster_id, require_quorum=True).values())

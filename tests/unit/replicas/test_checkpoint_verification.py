@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from aurora_mysql.errors import DamagedFileError
+from aurora_mysql.errors import DamagedFileError, StorageError
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.geometry import BLOCK_BYTES, HEADER_BYTES
 from aurora_mysql.storage.checkpoints.retention import is_proof_due
@@ -63,6 +63,10 @@ def test_changed_blocks_are_checked_and_a_damaged_one_is_not_published(tmp_path,
         with pytest.raises(DamagedFileError, match="it ends with the commit"):
             await verify_checkpoint(store, dataclasses.replace(kept[0], time_us=5), tmp_path, [])
 
+        unreadable = dataclasses.replace(kept[0], chunks=("0" * 40,) * len(kept[0].chunks))
+        with pytest.raises(StorageError, match="no intact replica") as caught:
+            await verify_checkpoint(store, unreadable, tmp_path, None)
+        assert not isinstance(caught.value, DamagedFileError)  # which would withdraw checkpoints
         restored = dataclasses.replace(kept[0], lsn=kept[0].lsn + 5, time_us=5)  # with redo of its own
         await verify_checkpoint(store, restored, tmp_path, [])
 

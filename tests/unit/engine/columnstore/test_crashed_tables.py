@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
+from unittest.mock import Mock
 
 import duckdb
 import pytest
@@ -12,9 +14,10 @@ from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.crashed_tables import CrashedTables
 from aurora_mysql.engine.columnstore.database import ColumnStore
-from aurora_mysql.errors import UnappliableError
+from aurora_mysql.errors import ChunkUnavailableError, UnappliableError
 from aurora_mysql.redo.record import Commit, SchemaChange
 from aurora_mysql.sql.functions.bootstrap import bootstrap
+from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
 from tests.support.engine_world import ITEMS, refuse_rows_with
 from tests.unit.engine.columnstore.test_apply import PAIRS, close, create_commit, read_rows, upsert_commit
 
@@ -93,3 +96,20 @@ def test_other_redo_that_fails_ends_the_instance_again(tmp_path: Path) -> None:
 )
 def test_only_repeated_data_errors_mark_a_table_crashed(error: Exception, failed: range, gives_up: bool) -> None:
     assert CrashedTables(None, failed).should_mark_crashed(error, range(5, 8)) is gives_up
+
+
+def test_failed_read_gives_1030_and_is_not_blamed_on_a_row(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def open_store() -> ColumnStore:
+        return ColumnStore(tmp_path / "m.duckdb", threads=1, memory_limit_bytes=256 << 20, bootstrap=())
+
+    with closing(open_store()) as store:
+        store.root.execute("CREATE TABLE t AS SELECT hash(n) h FROM range(100000) r(n)")
+        store.checkpoint()
+    with closing(open_store()) as store:
+        with monkeypatch.context() as patch, pytest.raises(duckdb.Error) as caught:
+            patch.setattr(store.file, "read", Mock(side_effect=ChunkUnavailableError("the bucket is down")))
+            store.root.execute("SELECT bit_xor(h) FROM t").fetchall()
+        error = map_duckdb_error(caught.value)
+        assert (error.errno, error.message) == (1030, "Got error 5 - 'the bucket is down' from storage engine")
+        assert not CrashedTables(None, range(1, 2)).should_mark_crashed(caught.value, range(1, 2))
+        assert store.root.execute("SELECT count(DISTINCT h) FROM t").fetchall() == [(100000,)]
