@@ -6,6 +6,7 @@ The caller writes cluster.json last, so an interrupted run leaves a directory th
 from __future__ import annotations
 
 import dataclasses
+import logging
 import time
 import uuid
 from collections.abc import Callable, Iterable
@@ -13,13 +14,16 @@ from pathlib import Path
 
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, StorageError
+from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS, manifest_name
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore, reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.volume.volume import create_volume
 from aurora_mysql.util.private_files import make_private
 
-#: A state of up to this size is copied from a bucket at once, so that the new cluster never depends on it.
+log = logging.getLogger(__name__)
+
+#: A state of up to this size is copied at once, unless all its replicas can be shared.
 MAX_COPIED_BYTES = 64 << 20
 
 
@@ -67,7 +71,8 @@ def create_from_checkpoint(
     `end` returns the final LSN and time once `redo_chunks` is exhausted. With `share`, chunks are shared where the blob
     stores allow it, which takes no space; otherwise they are copied and verified. `progress` is called per chunk.
 
-    If `origin`, the store of `source`, is a bucket, the new cluster reads a large state there until it has a copy.
+    A large state with fewer than three replicas to share is copied later, by the new cluster's writer. It is read until
+    then from links to one replica, or from `origin`, the store of `source`, if that is a bucket.
 
     `root` is the new cluster's root key, or None if it has none or the key need not be known. With `reencrypt`, all
     chunks are encrypted with it. Otherwise it is the source's key, and chunks are transferred unchanged.
@@ -77,24 +82,17 @@ def create_from_checkpoint(
     """
     cluster_id = str(uuid.uuid4())
     store = CheckpointStore(target / "volume", cluster_id, root=root)
-    shared, pinned = share and not reencrypt, base
-    if origin is not None and not (shared and origin.location.is_bucket and base.size_bytes > MAX_COPIED_BYTES):
-        origin = None
+    source_state, is_large = base, base.size_bytes > MAX_COPIED_BYTES
     if redo_chunks is not None:
         base = dataclasses.replace(base, redo=(), redo_bytes=0)
-    names = list(dict.fromkeys(base.all_chunks))
+    names, shared = list(dict.fromkeys(base.all_chunks)), share and not reencrypt
+    bucket = origin if origin is not None and origin.location.is_bucket and shared and is_large else None
     if reencrypt:
         base = reencode(base, source, store.chunks, progress)
-    elif origin is None:
-        remaining = iter(names)
-        for name in remaining if share else ():
-            shared = store.chunks.share_from(source, name)
-            progress(1)
-            if not shared:
-                break
-        for _ in store.chunks.copy_all(source, remaining):
-            progress(1)
-        store.chunks.sync_shared()
+    elif bucket is None:
+        missing = _share_chunks(store, source, names, progress, may_defer=is_large) if share else names
+        _copy_chunks(store, source, missing, progress)
+        shared = share and not missing
     if redo_chunks is not None:
         stored: list[str] = []
         redo_bytes = 0
@@ -108,11 +106,42 @@ def create_from_checkpoint(
     state = dataclasses.replace(base, lsn=lsn, time_us=time_us, created_us=time.time_ns() // 1000, name="")
     store.adopt(state)
     create_volume(target, default_layout(target), cluster_id, first_lsn=lsn + 1)
-    snapshot_name = "" if origin is None else f"origin-of-{cluster_id}"
-    if origin is not None:
-        try:
-            store.origin.begin(origin.location.backend, snapshot_name)
-        except OSError as error:
-            raise StorageError(f"{target} can't be written: {error}") from error
-        origin.keep_as_snapshot(pinned, snapshot_name)
+    snapshot_name = f"origin-of-{cluster_id}"
+    if bucket is None:
+        snapshot_name = ""
+    elif not _try_use_bucket(store, bucket, source_state, snapshot_name):
+        _copy_chunks(store, source, names, progress)
+        snapshot_name, shared = "", False
     return CreatedCluster(cluster_id, lsn, time_us, len(names), shared, snapshot_name)
+
+
+def _share_chunks(
+    store: CheckpointStore, source: ChunkStore, names: list[str], progress: Callable[[int], None], *, may_defer: bool
+) -> list[str]:
+    """Link the chunks into the zones or, with `may_defer`, into the origin. Return those that must be copied."""
+    missing = []
+    for name in names:
+        if store.chunks.share_from(source, name) or (may_defer and source.share_with(store.origin.links, name)):
+            progress(1)
+        else:
+            missing.append(name)
+    store.chunks.sync_shared()
+    ChunkStore([store.origin.links]).sync_shared()
+    return missing
+
+
+def _copy_chunks(store: CheckpointStore, source: ChunkStore, names: list[str], progress: Callable[[int], None]) -> None:
+    for _ in store.chunks.copy_all(source, names):
+        progress(1)
+
+
+def _try_use_bucket(store: CheckpointStore, bucket: CheckpointStore, state: Checkpoint, snapshot_name: str) -> bool:
+    """Make `bucket` the origin of `store`. Return False if it can't retain `state`, as with read-only credentials."""
+    try:
+        bucket.keep_as_snapshot(state, snapshot_name)
+        store.origin.use_bucket(bucket.location.backend, snapshot_name)
+    except (StorageError, OSError) as error:
+        log.warning("the data is copied now, because the bucket can't keep a snapshot of it: %s", error)
+        bucket.manifests.drop(SNAPSHOTS, lambda key: manifest_name(key) == snapshot_name)
+        return False
+    return True

@@ -1,4 +1,4 @@
-"""Copy the chunks of a restored cluster or a clone from its source's bucket, while the cluster already serves."""
+"""Copy the chunks of a restored cluster or a clone from its origin to its zones, while the cluster already serves."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class OriginCopier:
                 return
             except (OSError, StorageError) as error:
                 if not last_error:
-                    log.warning("this cluster still needs its source's bucket, and keeps trying to copy: %s", error)
+                    log.warning("the source's data is not copied yet, and the writer keeps trying: %s", error)
                 last_error = str(error)
                 self._stopped.wait(_RETRY_S)
 
@@ -57,4 +57,4 @@ class OriginCopier:
                 for _ in store.chunks.copy_all(store.chunks, names[start : start + _BATCH_CHUNKS]):
                     pass
         store.origin.end()
-        log.info("all chunks are copied: this cluster no longer needs its source's bucket")
+        log.info("all chunks are copied from the source")

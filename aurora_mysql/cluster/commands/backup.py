@@ -58,6 +58,7 @@ CallSupervisor = Callable[..., Any]
 LoadConfig = Callable[[argparse.Namespace], ClusterConfig]
 AddCommand = Callable[..., argparse.ArgumentParser]
 
+_PROGRESS_INTERVAL_S = 5.0
 _UNRECORDED = Guards(omitted=["security groups and parameters, which this export does not record"])
 
 
@@ -169,7 +170,9 @@ class BackupCommands:
             key, codec = _resolve_keys(options, Keyrings([options.source]), snapshot, target)
             guards = _select_guards(options, load_guards(get_exported_path(options.source)) or _UNRECORDED)
             # An export has no source cluster to take the cluster name and password from.
-            return self._create_cluster("", "aurora", chunks.with_codec(codec), snapshot, target, key, guards)
+            return self._create_cluster(
+                "", "aurora", chunks.with_codec(codec), snapshot, target, key, guards, share=not options.copy
+            )
         directory, history = self._open_history(options, offline=True)
         snapshot = history.store.snapshot(options.name)
         key, codec = _resolve_keys(options, open_keyrings(directory), snapshot, target)
@@ -183,8 +186,17 @@ class BackupCommands:
                 print(f"the administrator's initial password was not copied: {error}", file=sys.stderr)
                 password = ""
             guards = _select_guards(options, self._find_snapshot_guards(options, directory))
-            source = None if options.copy else history.store
-            return self._create_cluster(password, state.name, chunks, snapshot, target, key, guards, source=source)
+            return self._create_cluster(
+                password,
+                state.name,
+                chunks,
+                snapshot,
+                target,
+                key,
+                guards,
+                share=not options.copy,
+                source=history.store,
+            )
 
     def copy(self, options: argparse.Namespace) -> int:
         directory, history = self._open_history(options, offline=True)
@@ -246,7 +258,7 @@ class BackupCommands:
         # The writer may be in another time zone. It resolves relative times itself, because commits use its clock.
         to = format_instant(until_us) if is_time_of_day(options.to) else options.to
         self._call_supervisor(options, "backtrack", to=to)
-        last_line = ""
+        last_phase, printed_s = "", 0.0
         while True:
             state = self._call_supervisor(options, "backtrack_state")
             if state is None:
@@ -255,10 +267,9 @@ class BackupCommands:
                 raise ControlError(f"backtrack failed, nothing has changed: {state['error']}")
             if state["state"] == "done":
                 break
-            line = f"{state['phase']}: {state['done']} rows"
-            if line != last_line:
-                print(line, file=sys.stderr, flush=True)
-                last_line = line
+            if state["phase"] != last_phase or time.monotonic() - printed_s >= _PROGRESS_INTERVAL_S:
+                print(f"{state['phase']}: {state['done']} rows", file=sys.stderr, flush=True)
+                last_phase, printed_s = state["phase"], time.monotonic()
             time.sleep(0.25)
         print(
             f"the cluster is as of {state['to']} (LSN {state['lsn']}): {state['rows']} rows differed,"
@@ -313,9 +324,18 @@ class BackupCommands:
         name, chunks = directory.load().name, history.store.chunks
         password = read_initial_password(directory, history.key)
         guards = _select_guards(options, read_guards(directory, history.key))
-        source = None if options.copy else history.store
         return self._create_cluster(
-            password, name, chunks, state.base, target, key, guards, state=state, source=source, is_clone=is_clone
+            password,
+            name,
+            chunks,
+            state.base,
+            target,
+            key,
+            guards,
+            state=state,
+            share=not options.copy,
+            source=history.store,
+            is_clone=is_clone,
         )
 
     def _create_cluster(
@@ -328,11 +348,12 @@ class BackupCommands:
         key: NewClusterKey,
         guards: Guards,
         *,
+        share: bool,
         state: RestorePoint | None = None,
         source: CheckpointStore | None = None,
         is_clone: bool = False,
     ) -> int:
-        """Create the cluster. It shares the chunks of `source` if that is given, and otherwise gets copies."""
+        """Create the cluster. `source` is the store of `chunks`, unless they are an export's."""
         began_s = time.monotonic()
         prepare_directory(target)
         progress = Progress("clone" if is_clone else "restore", len(set(base.all_chunks)), unit="chunks")
@@ -342,7 +363,7 @@ class BackupCommands:
             base,
             state.redo_chunks() if state is not None else None,
             _end_position_getter(state) if state is not None else lambda: (base.lsn, base.time_us),
-            share=source is not None,
+            share=share,
             progress=progress.add,
             root=key.root,
             reencrypt=key.reencrypt,
@@ -354,7 +375,7 @@ class BackupCommands:
         _warn_of_omitted(guards)
         for text in guards.describe_kept():
             print(f"kept: {text}")
-        _print_new_cluster(created, target, time.monotonic() - began_s, share_requested=is_clone and source is not None)
+        _print_new_cluster(created, target, time.monotonic() - began_s, share_requested=is_clone and share)
         return 0
 
     # -- helpers ------------------------------------------------------------------------------------------------

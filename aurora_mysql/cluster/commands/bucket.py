@@ -94,7 +94,7 @@ def upload_recovery_file(directory: DataDir, root: RootKey | None, backend: Chun
 
 
 def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int | None) -> CreatedCluster:
-    """Create a cluster in `target` from the bucket, which is only read.
+    """Create a cluster in `target` from the bucket. With `--copy`, the bucket is only read.
 
     The cluster gets the snapshot that `options` names, or else the state at `until_us` (None for the last commit).
 
@@ -122,10 +122,11 @@ def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int
         base,
         None if point is None else point.redo_chunks(),
         lambda: (base.lsn, base.time_us) if point is None else (point.lsn, point.time_us),
-        share=False,
+        share=not options.copy,
         progress=progress.add,
         root=key.root,
         reencrypt=key.reencrypt,
+        origin=store,
     )
     progress.finish()
     if options.no_guards:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
 import os
 import socket
@@ -48,6 +49,7 @@ from aurora_mysql.storage.volume.volume import create_volume as format_copies
 from aurora_mysql.util import subprocesses
 from aurora_mysql.util.addresses import format_endpoint
 from aurora_mysql.util.postgresql_programs import find_postgresql
+from aurora_mysql.util.sparse_files import check_holes
 from aurora_mysql.util.unix_sockets import check_socket_path
 
 log = logging.getLogger(__name__)
@@ -262,6 +264,7 @@ async def _prepare(
         plan_members(config, state, readers=readers, last_tiers=read_configured_tiers(directory))
     _check_ports(config, directory, state)
     _check_socket(config, directory, state)
+    _check_disk_cache(config, directory)
     is_running = any(directory.find_process(name) for name in (GATEWAY, *(spec.id for spec in state.members)))
     choose_postgresql_ports(config, directory, state, is_running=is_running)
     if note := choose_routing_port(config, directory, state):
@@ -339,6 +342,17 @@ def _obtain_root_key(
     root, keyring = make_key(directory.root, config.encryption_key)
     state.root_key_id = root.id
     return root, keyring
+
+
+def _check_disk_cache(config: ClusterConfig, directory: DataDir) -> None:
+    instances = directory.root / "instances"
+    try:
+        if config.disk_cache_bytes:
+            check_holes(instances if instances.is_dir() else directory.root)
+    except OSError as error:
+        if error.errno == errno.EOPNOTSUPP:
+            raise ConfigError(f"[engine] disk_cache_bytes needs a file system with holes, unlike {instances}") from None
+        log.warning("the file system of %s was not checked for holes: %s", instances, error)
 
 
 def _check_socket(config: ClusterConfig, directory: DataDir, state: ClusterState) -> None:

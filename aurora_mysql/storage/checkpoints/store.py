@@ -287,11 +287,22 @@ class CheckpointStore:
         return snapshot
 
     def keep_as_snapshot(self, state: Checkpoint, name: str) -> None:
-        """Save a pinned checkpoint or snapshot as the snapshot `name`. Raises like :meth:`add_snapshot`."""
+        """Save a checkpoint or snapshot as the snapshot `name`. Raises like :meth:`add_snapshot`, or if it has expired.
+
+        This needs no lock that the cluster's own processes honour. They drop a manifest before they list the snapshots
+        and collect chunks, so a state that is still listed after this write has lost no chunk.
+        """
         with self._lock_exclusive() as check:
             self.check_new_name(name)
+
+            def check_retained() -> None:
+                check()
+                others = (*self.all(), *self.snapshots(), *self.list_pins())
+                if not any(one.name != name and one.all_chunks == state.all_chunks for one in others):
+                    raise StorageError(f"the state at LSN {state.lsn} has expired")
+
             snapshot = dataclasses.replace(state, name=name, created_us=time.time_ns() // 1000)
-            self.manifests.write_new(SNAPSHOTS, name, snapshot, check)
+            self.manifests.write_new(SNAPSHOTS, name, snapshot, check_retained)
 
     def copy_snapshot(
         self, snapshot: Checkpoint, name: str, source: ChunkCodec, target: ChunkCodec, progress: Callable[[int], None]

@@ -132,3 +132,5 @@ class LocalBlobStore:
     def sync_shared(self, prefix: str) -> None:
         for directory, _, _ in os.walk(self._root / prefix):
             sync_directory(Path(directory))
+        if path_checks.exists(self._root):
+            sync_directory(self._root)

@@ -45,7 +45,7 @@ class ChunkStore:
 
     Args:
         codec: packs and unpacks chunks in `put` and `get`.
-        find_origin: returns another cluster's store with chunks that have not been copied here yet, if there is one.
+        find_origin: returns a store with chunks that have not been copied here yet, if there is one.
     """
 
     def __init__(
@@ -129,20 +129,16 @@ class ChunkStore:
         self._store(name, lambda: source.get_packed(name))
 
     def share_from(self, source: ChunkStore, name: str) -> bool:
-        """Link the chunk `name` of `source` here, unverified. That is safe because chunks are immutable.
+        """Link each replica of the chunk `name` of `source` here, and return False if the stores can't share them all.
 
-        If the blob stores can't share it, copy it and return False. Raises like :meth:`copy_from`.
+        Nothing is verified, which is safe because chunks are immutable. Raises StorageError.
         """
-        key = _object_key(name)
-        try:
-            if len(self._stores) == len(source._stores) and all(
-                own.share(other, key) for own, other in zip(self._stores, source._stores, strict=True)
-            ):
-                return True
-        except OSError as error:
-            raise StorageError(f"chunk {name} can't be shared: {error}") from error
-        self.copy_from(source, name)
-        return False
+        pairs = zip(self._stores, source._stores, strict=True)
+        return len(self._stores) == len(source._stores) and all(_share(own, other, name) for own, other in pairs)
+
+    def share_with(self, target: BlobStore, name: str) -> bool:
+        """Link any one replica of the chunk into `target`, and return False if none can be. Raises StorageError."""
+        return any(_share(target, store, name) for store in filter(None, (*self._stores, self._find_origin())))
 
     def sync_shared(self) -> None:
         """Make the shared chunks durable."""
@@ -179,6 +175,8 @@ class ChunkStore:
             return data
         if origin is not None and (packed := _read(origin, name, failed)) and (data := decode(packed, name)):
             return data
+        if origin is not None and self._find_origin() is None:  # the copy has ended during this read
+            return self._read_first_intact(name, decode, repair=repair)
         if origin in failed or len(failed) >= write_quorum(self._stores):
             raise ChunkUnavailableError(f"chunk {name} can't be read from {', '.join(map(str, failed))}")
         raise StorageError(f"chunk {name} has no intact replica")
@@ -261,6 +259,13 @@ def map_ordered(work: Callable[[T], R], items: Iterable[T], threads: int) -> Ite
 
 def _object_key(name: str) -> str:
     return f"{_DIRECTORY}/{name[:2]}/{name}"
+
+
+def _share(target: BlobStore, source: BlobStore, name: str) -> bool:
+    try:
+        return target.share(source, _object_key(name))
+    except OSError as error:
+        raise StorageError(f"chunk {name} can't be shared: {error}") from error
 
 
 def _read(store: BlobStore, name: str, failed: list[BlobStore]) -> bytes | None:

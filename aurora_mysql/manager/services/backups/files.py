@@ -102,7 +102,7 @@ def restore_snapshot(source: SourceSnapshot, new_key: str, name: str, target: Da
         snapshot,
         None,
         lambda: (snapshot.lsn, snapshot.time_us),
-        share=False,
+        share=True,
         progress=progress,
         root=key.root,
         reencrypt=key.reencrypt,
@@ -135,6 +135,7 @@ def restore_point_in_time(
             progress=progress,
             root=key.root,
             reencrypt=key.reencrypt,
+            origin=history.store,
         )
     _finish(target, created, name, read_initial_password(source.directory, history.key), key)
 

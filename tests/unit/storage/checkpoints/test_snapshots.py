@@ -205,7 +205,8 @@ def test_links_share_files_and_copies_do_not(tmp_path: Path) -> None:
     name = source.put(b"abc")
     (tmp_path / "a" / "az-b" / "chunks" / name[:2] / name).unlink()
     linked = ChunkStore([LocalBlobStore(tmp_path / "b" / zone) for zone in ZONES])
-    assert not linked.share_from(source, name)  # one zone had to be copied
+    assert not linked.share_from(source, name)  # one zone lacks it
+    linked.copy_from(source, name)
     other = source.put(b"xyz")
     assert linked.share_from(source, other) and linked.share_from(source, other)
     linked.sync_shared()

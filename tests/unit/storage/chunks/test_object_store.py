@@ -105,7 +105,6 @@ def test_a_clone_in_the_same_bucket_moves_no_bytes(objects: ObjectStore, tmp_pat
     assert target.get(name) == b"shared" and objects.names("from") == []
     local = ChunkStore(ChunkBackend().blob_stores(tmp_path / "volume"))
     assert not local.share_from(target, name)
-    assert local.get(name) == b"shared"
 
 
 def test_nothing_is_deleted_while_the_store_is_unreadable(
