@@ -168,6 +168,8 @@ class ClusterConfig:
     manager_region: str = "us-east-1"
     manager_tls_cert: str = ""
     manager_tls_key: str = ""
+    cluster_network: str = ""
+    cluster_backups: str = ""
     #: The rules of all [[security_group]] tables, or None if there is no such table.
     security_rules: tuple[Rule, ...] | None = None
     #: The settings that were set explicitly. The others are defaults, or the cluster's previous values.
@@ -379,6 +381,8 @@ SECTIONS: dict[str, dict[str, str]] = {
         "region": "manager_region",
         "tls_cert": "manager_tls_cert",
         "tls_key": "manager_tls_key",
+        "cluster_network": "cluster_network",
+        "cluster_backups": "cluster_backups",
     },
     "machines": {
         "port": "machine_port",

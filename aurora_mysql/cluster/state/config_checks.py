@@ -93,6 +93,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "query_log_bytes": (64 << 10, 1 << 40),
 }
 _MIN_DISK_CACHE_BYTES = 64 << 20
+_RESERVED_NETWORKS = tuple(map(ipaddress.IPv4Network, ("0.0.0.0/8", "127.0.0.0/16", "224.0.0.0/3")))
 
 
 def check(config: ClusterConfig) -> None:
@@ -137,7 +138,7 @@ def check(config: ClusterConfig) -> None:
         raise ConfigError("require_secure_transport needs tls enabled")
     if config.port and (config.host, config.port) == (config.reader_host, config.reader_port):
         raise ConfigError(f"the cluster and the reader endpoint are both {config.host}:{config.port}")
-    if not config.chunk_store_url:
+    if not (config.chunk_store_url or config.cluster_backups):
         for name in ("endpoint", "region", "allow_http"):
             if getattr(config, f"chunk_store_{name}"):
                 raise ConfigError(f"[chunk_store] {name} is set, but no url: chunks would be kept in the volume")
@@ -184,6 +185,23 @@ def _check_manager(config: ClusterConfig) -> None:
         raise ConfigError("[manager] host is not a loopback address, which requires tls_cert and tls_key")
     if not re.fullmatch(r"[a-z0-9-]{1,32}", config.manager_region):
         raise ConfigError(f"[manager] region is {config.manager_region!r}; it must be a name such as us-east-1")
+    if config.cluster_network:
+        _check_cluster_network(config.cluster_network)
+    if config.cluster_backups:
+        if "://" not in config.cluster_backups:
+            raise ConfigError(f"[manager] cluster_backups is {config.cluster_backups!r}; write s3://bucket/path")
+        check_backup_bucket(config, ChunkBackend(config.cluster_backups))
+
+
+def _check_cluster_network(text: str) -> None:
+    try:
+        network = ipaddress.IPv4Network(text)
+    except ValueError as error:
+        raise ConfigError(f"[manager] cluster_network must be a range such as 10.78.0.0/24: {error}") from None
+    if not 16 <= network.prefixlen <= 28 or any(map(network.overlaps, _RESERVED_NETWORKS)):
+        raise ConfigError(
+            f"[manager] cluster_network is {text}; it must be a /16 to /28 of unicast addresses outside 127.0.0.0/16"
+        )
 
 
 def check_backup_bucket(config: ClusterConfig, backups: ChunkBackend) -> None:

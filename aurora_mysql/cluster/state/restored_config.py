@@ -14,7 +14,14 @@ RESTORED_CONFIG = "restored.toml"
 
 #: The restored cluster has its own directory, keyring and chunk store, and is alone on its machine.
 _OMITTED_SECTIONS = ("chunk_store", "machines")
-_OMITTED_FIELDS = ("data_dir", "encrypted", "encryption_key", "admin_password_file", "admin_password_env")
+_OMITTED_FIELDS = (
+    "data_dir",
+    "encrypted",
+    "encryption_key",
+    "admin_password_file",
+    "admin_password_env",
+    "cluster_backups",
+)
 
 
 def format_settings(config: Mapping[str, Any]) -> str:

@@ -20,11 +20,6 @@ from aurora_mysql.manager.core.store import Document, Store
 T = TypeVar("T")
 #: Parameters and results have the structure that boto3 uses. A time is a `datetime`, or in a result also Unix seconds.
 Params = dict[str, Any]
-#: These actions create files that are not replicated, and that the next leader would therefore lack.
-_ONE_MACHINE_ACTIONS = (
-    *("CreateDBClusterSnapshot", "CopyDBClusterSnapshot"),
-    *("RestoreDBClusterFromSnapshot", "RestoreDBClusterToPointInTime"),
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +96,7 @@ class Manager:
         actions: by the service's boto3 name, and then by action name.
         forward: on a manager that follows another machine's, replaces :meth:`invoke`.
         ask_machines: among several machines, returns the answers of all that are reachable to a machine request.
+        ask_machine: among several machines, returns the answer of the named one. It raises ApiError or OSError.
     """
 
     def __init__(self, config: ClusterConfig, directory: ManagerDir, key: RootKey, services: Iterable[Service]) -> None:
@@ -114,6 +110,7 @@ class Manager:
         self.has_several_machines = False
         self.forward: Callable[[Principal | None, str, str, Params], Awaitable[Params]] | None = None
         self.ask_machines: Callable[[str, Any], Awaitable[list[Any]]] | None = None
+        self.ask_machine: Callable[[str, str, Any], Awaitable[Any]] | None = None
         self._components: dict[object, object] = {}
 
     @property
@@ -160,7 +157,4 @@ class Manager:
         # Clients send the defaults of features that they don't use.
         if unsupported := sorted(key for key, value in params.items() if value and key not in action.accepted):
             raise InvalidParameter(f"aurora-mysql does not support {', '.join(unsupported)} in {name}.")
-        if self.has_several_machines and name in _ONE_MACHINE_ACTIONS:
-            message = f"{name} needs a manager on a single machine, because its files are not replicated."
-            raise ApiError("InvalidAction", message)
         return await action.handler(call)

@@ -72,6 +72,7 @@ class Coordinator:
         """Send all further changes and calls through the leader."""
         self._store.replicate, self._manager.forward = self._leader.commit, self._forward
         self._manager.has_several_machines, self._manager.ask_machines = True, self._ask_machines
+        self._manager.ask_machine = self._ask_machine
 
     async def _follow_writer(self) -> None:
         while True:
@@ -146,13 +147,16 @@ class Coordinator:
         except ApiError as error:
             raise OSError(error.message) from None
 
+    async def _ask_machine(self, machine: str, operation: str, arguments: Any) -> Any:
+        if machine == self.own:
+            return await self._handle(operation, arguments)
+        request = self._node_dir, self._home.token(), machine, operation, arguments
+        return await call_peer(*request, timeout_s=_MACHINE_REQUEST_TIMEOUT_S)
+
     async def _ask_machines(self, operation: str, arguments: Any) -> list[Any]:
         async def ask(machine: str) -> list[Any]:
-            if machine == self.own:
-                return [await self._handle(operation, arguments)]
             try:
-                request = self._node_dir, self._home.token(), machine, operation, arguments
-                return [await call_peer(*request, timeout_s=_MACHINE_REQUEST_TIMEOUT_S)]
+                return [await self._ask_machine(machine, operation, arguments)]
             except OSError as error:
                 log.warning("the manager of %s did not answer %s: %r", machine, operation, error)
                 return []
